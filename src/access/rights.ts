@@ -70,10 +70,26 @@ function keysText(prefixes: readonly string[]): string {
   return `keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(" or ")}`;
 }
 
+const COUNT_ANY_KEY: Need = { right: "count", start: undefined };
+const READ_ANY_KEY: Need = { right: "read", start: undefined };
+
+/**
+ * The permissions needed to put an operation into the log. Even an operation that changes no counter takes a log
+ * entry and can take an idempotency key, so it needs the permission to change some counter.
+ */
 export function needsOfOperation(operation: Operation): readonly Need[] {
+  const needs = needsOfParts(operation);
+  return needs.some(isChange) ? needs : [...needs, COUNT_ANY_KEY];
+}
+
+function isChange({ right }: Need): boolean {
+  return right !== "read";
+}
+
+function needsOfParts(operation: Operation): readonly Need[] {
   switch (operation.kind) {
     case "openSession":
-      return [{ right: "count", start: undefined }];
+      return [];
     case "setting":
       return [{ right: "operate", start: undefined }];
     case "list": {
@@ -96,7 +112,8 @@ function needOf({ kind, key }: Change): Need {
 
 export function needsOfQuery(query: Query): readonly Need[] {
   if (query.kind === "settings") return [{ right: "operate", start: undefined }];
-  return startsOf(query).map((start) => ({ right: "read", start }));
+  const starts = startsOf(query);
+  return starts.length === 0 ? [READ_ANY_KEY] : starts.map((start) => ({ right: "read", start }));
 }
 
 function startsOf(query: Query): readonly string[] {

@@ -21,11 +21,11 @@ import { endStreamOf } from "./sse.ts";
 import { pathOf } from "./target.ts";
 
 /**
- * `nothing`: open to everybody. `known`: any token, or anybody while access is not required. `keys`: the rights for the keys in the
- * request, whichever they are. `operator`: the right to operate, by a token even while access is not required. A right: that one, and
- * for routes of counters also for the keys in the request (`permit`).
+ * What a caller needs before the request is parsed. `nothing`: the route is public. `known`: any token, or none while
+ * access is open. `operator`: a token with the permission to operate, even while access is open. A permission: that
+ * permission for at least one key; `permit` checks the keys of the request later.
  */
-export type RouteNeed = "nothing" | "known" | "keys" | "operator" | Right;
+export type RouteNeed = "nothing" | "known" | "operator" | Right;
 
 export const NEEDS: Readonly<Record<string, RouteNeed>> = {
   "GET /v1/counters/:key": "read",
@@ -40,9 +40,9 @@ export const NEEDS: Readonly<Record<string, RouteNeed>> = {
   "PUT /v1/counters/:key": "write",
   "DELETE /v1/counters/:key": "write",
   "PUT /v1/counters/:key/expiry": "write",
-  "POST /v1/batch": "keys",
+  "POST /v1/batch": "count",
   "POST /v1/sessions": "count",
-  "POST /v1/operations": "keys",
+  "POST /v1/operations": "count",
   "GET /v1/cluster": "known",
   "GET /v1/cluster/events": "known",
   "GET /v1/cluster/members": "known",
@@ -243,7 +243,8 @@ export function ofAccess(code: ErrorCode): boolean {
 
 const BEARER = /^bearer +([\w.~+/=-]+) *$/i;
 
-function tokenOf(context: ApiContext): string | undefined {
+/** The bearer token of a request, not verified. */
+export function tokenOf(context: ApiContext): string | undefined {
   const incoming = context.env?.incoming;
   const header =
     incoming === undefined ? context.req.raw.headers.get("authorization") : incoming.headers.authorization;
@@ -259,7 +260,7 @@ function mayAskNodes({ rights, token }: Caller): boolean {
 }
 
 function judge(caller: Caller, need: RouteNeed): void {
-  if (need === "keys" || need === "nothing") return;
+  if (need === "nothing") return;
   if (need === "operator") {
     if (caller.isOperator) return;
     const detail =

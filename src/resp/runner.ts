@@ -178,10 +178,21 @@ export class Runner {
     operations: readonly ListedOperation[],
     watched: readonly Watched[],
   ): Promise<ListDone | undefined> {
+    if (operations.every(isLook)) return await this.#readWatched(operations, watched);
     const list = { kind: "list", operations, ...(watched.length === 0 ? {} : { watched }) } as const;
     await this.#permit(() => needsOfOperation(list));
     const outcome = await this.#write(list);
     return outcome.kind === "refused" && outcome.code === "REVISION_MISMATCH" ? undefined : listOf(outcome);
+  }
+
+  /** A transaction that changes nothing is one read, so it needs neither a log entry nor the permission to write. */
+  async #readWatched(reads: readonly Look[], watched: readonly Watched[]): Promise<ListDone | undefined> {
+    const outcomes = await this.look([...watched, ...reads].map(({ key }) => key));
+    const isUnchanged = watched.every(({ revision }, at) => {
+      const outcome = outcomes[at];
+      return outcome?.kind === "done" && outcome.results[0]?.revision === revision;
+    });
+    return isUnchanged ? { parts: outcomes.slice(watched.length), time: await this.time() } : undefined;
   }
 
   /** Several are read at one moment. @throws {CommandError} */

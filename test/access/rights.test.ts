@@ -49,6 +49,17 @@ describe("a right", () => {
     expect(may({ read: [""] }, { kind: "openSession" })).toBe(false);
   });
 
+  it.each<[string, Operation]>([
+    ["an empty list", { kind: "list", operations: [] }],
+    ["an empty batch", { kind: "batch", changes: [] }],
+    ["a list that only reads", { kind: "list", operations: [{ kind: "look", key: "a" }] }],
+    ["a list that only watches", { kind: "list", operations: [], watched: [{ key: "a", revision: 0 }] }],
+  ])("to change some key is needed for %s", (_, operation) => {
+    expect(may({}, operation)).toBe(false);
+    expect(may({ read: [""], operate: [""] }, operation)).toBe(false);
+    expect(may({ read: [""], count: ["b"] }, operation)).toBe(true);
+  });
+
   it("tells what is allowed when more was asked for", () => {
     const shop = { rights: { count: ["stock:", "views:"] }, token: "shop" };
     expect(refusalText(shop, { right: "count", start: "x" })).toBe(
@@ -71,6 +82,12 @@ describe("a question", () => {
     expect(reads("a:", { kind: "sum", prefix: "a:b", depth: 0, limit: 1 })).toBe(true);
     expect(reads("a:", { kind: "select", keys: [], globs: ["a:*", "?:1"], limit: 1 })).toBe(false);
     expect(reads("a:", { kind: "changes", after: 0, limit: 1 })).toBe(false);
+  });
+
+  it("that names no key needs the permission to read some key", () => {
+    const query = { kind: "getMany", keys: [] } as const;
+    expect(unmet({ write: [""] }, needsOfQuery(query))).toBeDefined();
+    expect(reads("a:", query)).toBe(true);
   });
 
   it("with a glob needs the right to what both it and the prefix allow", () => {

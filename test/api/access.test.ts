@@ -3,6 +3,7 @@ import { AccessDesk, hashOfToken, RIGHTS, type Right } from "../../src/access/in
 import { NEEDS, type RouteNeed } from "../../src/api/access.ts";
 import { createApi } from "../../src/api/index.ts";
 import { OPERATIONS } from "../../src/api/reference/openapi.ts";
+import { type Operation, packOperation } from "../../src/counter/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { bodyOf, expectRefusal, get, INCREMENT, makeBench, OPERATOR, post } from "./kit.ts";
 import { MemoryService } from "./memory-service.ts";
@@ -25,12 +26,11 @@ async function closedBench(anyone: object = {}): Promise<Made> {
   return bench;
 }
 
-/** Who may use a route, by the table. Undefined where it depends on what is in the request. */
-function usersOf(need: RouteNeed | undefined): readonly (Right | undefined)[] | undefined {
+/** Who may use a route, by the table. */
+function usersOf(need: RouteNeed | undefined): readonly (Right | undefined)[] {
   if (need === undefined || need === "nothing") return [undefined, ...RIGHTS];
   if (need === "known") return RIGHTS;
   if (need === "operator") return ["operate"];
-  if (need === "keys") return undefined;
   return need === "count" ? ["count", "write"] : [need];
 }
 
@@ -50,10 +50,22 @@ describe("the table of what routes need is what nodes do", () => {
         const { Authorization: _, ...headers } = sent.headers;
         const own = caller === undefined ? {} : bearer(caller);
         const { status } = await send(bench, { ...sent, headers: { ...headers, ...own } });
-        if (users !== undefined)
-          expect([caller, REFUSED.includes(status)]).toEqual([caller, !users.includes(caller)]);
+        expect([caller, REFUSED.includes(status)]).toEqual([caller, !users.includes(caller)]);
         if (REFUSED.includes(status)) expect(bench.service.digest).toBe(before);
       }
+    },
+  );
+
+  it.each(OPERATIONS.filter(({ method }) => method !== "GET"))(
+    "$method $path checks the caller before it parses the body",
+    async (operation) => {
+      const bench = await closedBench();
+      const sent = requestOf(operation);
+      const { Authorization: _, ...rest } = sent.headers;
+      const headers = { ...rest, "Content-Type": "application/json" };
+      const anonymous = await send(bench, { ...sent, headers, body: "{" });
+      const reader = await send(bench, { ...sent, headers: { ...headers, ...bearer("read") }, body: "{" });
+      expect([anonymous.status, reader.status]).toEqual([401, 403]);
     },
   );
 
@@ -61,6 +73,22 @@ describe("the table of what routes need is what nodes do", () => {
     const routes = new Set(OPERATIONS.map(({ method, path }) => `${method} ${path}`));
     expect(Object.keys(NEEDS).filter((name) => !routes.has(name))).toEqual([]);
   });
+});
+
+it.each<[string, Operation]>([
+  ["is empty", { kind: "list", operations: [] }],
+  ["only reads", { kind: "list", operations: [{ kind: "look", key: "a" }] }],
+])("a list that %s is logged only for a caller who may write", async (_, operation) => {
+  const bench = await closedBench({ read: [""] });
+  const body = JSON.stringify({ operation: Buffer.from(packOperation(operation)).toString("base64") });
+  const pass = (headers: Record<string, string>): Promise<Response> =>
+    post(bench, "/v1/operations", { body, headers: { ...headers, "Idempotency-Key": "order-17" } });
+  const before = bench.service.digest;
+  await expectRefusal(await pass({}), "TOKEN_REQUIRED");
+  await expectRefusal(await pass(bearer("read")), "NOT_ALLOWED");
+  await expectRefusal(await pass(bearer("operate")), "NOT_ALLOWED");
+  expect(bench.service.digest).toBe(before);
+  expect((await pass(bearer("write"))).status).toBe(200);
 });
 
 describe("a token for some keys", () => {

@@ -52,7 +52,6 @@ import { WRITE_OPERATIONS } from "./openapi-writes.ts";
 const RIGHT_TEXTS: Readonly<Record<RouteNeed, string>> = {
   nothing: "",
   known: "Once access is required, this needs any token.",
-  keys: "Once access is required, this needs the rights to what is in it.",
   operator: "Needs a token with the right to `operate`, also while access is not required.",
   read: "Once access is required, this needs the right to `read`.",
   count: "Once access is required, this needs the right to `count`.",
@@ -155,7 +154,7 @@ demands that credentials are allowed.
 that do not lead forward such requests, because curl and browsers do not send a token on when they are redirected; with
 \`Prefer: redirect\` they redirect.
 
-**Rate limits.** With \`--rate-limit\` each client has a share of its own, and so has each \`Authorization: Bearer\` token.`;
+**Rate limits.** With \`--rate-limit\` each valid token has its own limit. Requests without a valid token share the limit of their address.`;
 
 const json = "application/json";
 const PROBLEM = "application/problem+json";
