@@ -22,6 +22,11 @@ export interface Caller {
  */
 export type Identified = Caller | "unknown" | NodeRefusal;
 
+/** The name of the caller's token; undefined unless the token is known to be valid. */
+export function validTokenName(caller: Identified): string | undefined {
+  return caller === "unknown" || "kind" in caller ? undefined : caller.token;
+}
+
 /** `latest`: what this node knew last will do, as for stale reads. `current`: it must be what the cluster knew a second ago. */
 export type Knowledge = "latest" | "current";
 

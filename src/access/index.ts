@@ -10,7 +10,14 @@
  * | refusals.ts | counts refusals for the log |
  */
 
-export { AccessDesk, type Caller, type Identified, type Knowledge, type Uses } from "./desk.ts";
+export {
+  AccessDesk,
+  type Caller,
+  type Identified,
+  type Knowledge,
+  type Uses,
+  validTokenName,
+} from "./desk.ts";
 export type { RefusalCounts } from "./refusals.ts";
 export {
   EVERYTHING,

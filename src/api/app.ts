@@ -159,7 +159,9 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const access = new AccessGate(desk, options.onOperated);
   const routes = routesOf({ service, limits, toLeader, passOn, options, onError, metrics, desk });
   const limiter =
-    rateLimit === undefined ? undefined : new RateLimiter(rateLimit, limits, new MemberAddresses(service));
+    rateLimit === undefined
+      ? undefined
+      : new RateLimiter(rateLimit, limits, new MemberAddresses(service), desk);
   const gate = new Gate(new Origins(service, options.origins), limiter);
   for (const route of routes)
     api.on(

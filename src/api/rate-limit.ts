@@ -1,13 +1,14 @@
 /**
- * `--rate-limit`: limits the requests of each client. A client is an address, or a bearer token. Each node counts by itself,
- * in bounded memory.
+ * `--rate-limit`: limits the requests of each client. A client is a valid token, or the address of a request without
+ * one. Each node counts by itself, in bounded memory.
  *
  * This does not protect from attackers inside: on a machine with a member, every program has the member's address and can
- * claim that its requests were forwarded. Behind a proxy all clients have the proxy's address.
+ * claim that its requests were forwarded. Behind a proxy all clients without a token have the proxy's address.
  */
 
-import { createHash } from "node:crypto";
+import { type AccessDesk, validTokenName } from "../access/index.ts";
 import { type Charge, type NodeLimits, networkOf, type RateLimit } from "../service/index.ts";
+import { tokenOf } from "./access.ts";
 import type { ApiContext } from "./call.ts";
 import { FORWARDED_BY } from "./forward.ts";
 import type { MemberAddresses } from "./member-addresses.ts";
@@ -17,10 +18,17 @@ export class RateLimiter {
   readonly #limit: RateLimit;
   readonly #limits: NodeLimits;
   readonly #peers: MemberAddresses;
+  readonly #access: Pick<AccessDesk, "identify">;
   readonly #allowances = new WeakMap<ApiContext, Charge>();
 
   /** @param limits where requests are counted. */
-  constructor(limit: RateLimit, limits: NodeLimits, peers: MemberAddresses) {
+  constructor(
+    limit: RateLimit,
+    limits: NodeLimits,
+    peers: MemberAddresses,
+    access: Pick<AccessDesk, "identify">,
+  ) {
+    this.#access = access;
     this.#limit = limit;
     this.#limits = limits;
     this.#peers = peers;
@@ -37,9 +45,10 @@ export class RateLimiter {
     // The member that forwarded the request has counted it.
     const isPassedOn = headers?.[FORWARDED_BY.toLowerCase()] !== undefined;
     if (isPassedOn && address !== undefined && (await this.#peers.has(address))) return;
-    const authorization =
-      headers === undefined ? context.req.raw.headers.get("authorization") : headers.authorization;
-    const charge = await this.#limits.charge(networkOf(address), tokenOf(authorization ?? undefined));
+    const token = tokenOf(context);
+    const name =
+      token === undefined ? undefined : validTokenName(await this.#access.identify(token, "latest"));
+    const charge = await this.#limits.charge(networkOf(address), name);
     this.#allowances.set(context, charge);
     if (!charge.isRefused) return;
     const { requests, seconds } = this.#limit;
@@ -57,10 +66,4 @@ export class RateLimiter {
     response.headers.set("RateLimit", `"default";r=${allowance.remaining};t=${wait}`);
     return response;
   }
-}
-
-/** A digest of a bearer token, so that no secret is kept. */
-function tokenOf(authorization: string | undefined): string | undefined {
-  const token = /^bearer +([\w.~+/=-]+) *$/i.exec(authorization ?? "")?.[1];
-  return token === undefined ? undefined : createHash("sha256").update(token).digest("base64url");
 }

@@ -4,6 +4,7 @@ import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
 import { bytesIn, CommandError, type Counting, LIST_BYTES_MAX, type Plan } from "./plan.ts";
+import type { Admit } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { isPlainAdd, type Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
@@ -33,8 +34,8 @@ const OF_BROWSERS = /^(?:post|host:)$/i;
 export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
-  /** Charges a command to the client, and resolves with the reply if it may not be carried out. */
-  readonly admit: (() => Promise<string | undefined>) | undefined;
+  /** Undefined without a rate limit. */
+  readonly admit: Admit | undefined;
   /** Hears the name of each command, and how often it came in a row. */
   readonly count: (name: string, times: number) => void;
   readonly onError: (failure: Error) => void;
@@ -120,7 +121,7 @@ export class Connection {
     while (this.#uncharged.length > 0) {
       const requests = this.#uncharged;
       this.#uncharged = [];
-      const refusals = await Promise.all(requests.map(() => admit()));
+      const refusals = await admit(requests);
       for (const [at, request] of requests.entries()) {
         // What is behind a QUIT is not carried out.
         if (this.#parts.session.isOver) break;

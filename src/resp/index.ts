@@ -7,6 +7,7 @@
  * | server.ts, connection.ts | connections, and their commands in order |
  * | parser.ts, replies.ts | bytes to requests, and replies to bytes |
  * | session.ts | protocol, name and transaction of a connection |
+ * | rate-limit.ts | charges commands to a token or an address |
  * | commands.ts | the table of all commands |
  * | counting.ts, ends.ts, scripts.ts, keyspace.ts, info.ts | what they do |
  * | plan.ts | a command as operations on counters |

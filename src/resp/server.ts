@@ -8,15 +8,15 @@ import {
   type Certificate,
   type NodeLimits,
   type NodeService,
-  networkOf,
   type RateLimit,
   SecurePort,
 } from "../service/index.ts";
-import { Connection, type ConnectionParts } from "./connection.ts";
+import { Connection } from "./connection.ts";
 import { Identity } from "./identity.ts";
 import { infoText, type PortUse } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
+import { rateLimiter } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { Runner } from "./runner.ts";
 import { Session } from "./session.ts";
@@ -70,7 +70,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     const connection = new Connection(socket, {
       session,
       runner,
-      admit: admitterFor(socket, options.rateLimit),
+      admit: options.rateLimit && rateLimiter(socket.remoteAddress, options.rateLimit, options.access),
       count: (name, times) => commands.set(name, (commands.get(name) ?? 0) + times),
       onError: options.onError,
     });
@@ -127,17 +127,6 @@ function securePort(
     onPlain: only ? refuse : serve,
     onSecure: serve,
   });
-}
-
-function admitterFor(socket: Socket, rateLimit: RedisOptions["rateLimit"]): ConnectionParts["admit"] {
-  if (rateLimit === undefined) return undefined;
-  const { limits, limit } = rateLimit;
-  const address = networkOf(socket.remoteAddress);
-  return async () => {
-    const { isRefused } = await limits.charge(address, undefined);
-    const { requests, seconds } = limit;
-    return isRefused ? error(`TOOMANYREQUESTS more than ${requests} commands in ${seconds} s`) : undefined;
-  };
 }
 
 /** Knows all members, so that it finds the next leader when one dies. */

@@ -26,9 +26,8 @@ export type StreamKind = "watch" | "events";
 
 export interface NodeLimits {
   /**
-   * Counts one request.
-   * @param token a digest of it. Tokens are not verified: each new one is charged to the address too, so that inventing
-   *   tokens gains nothing.
+   * Counts one request: for its token if it has a valid one, otherwise for its address.
+   * @param token the name of a token that has been verified.
    */
   charge(address: string, token: string | undefined): Charge | Promise<Charge>;
   /** Whether there was room for one more stream. It has to {@link leave}. */
@@ -36,7 +35,7 @@ export interface NodeLimits {
   leave(kind: StreamKind): void;
 }
 
-/** Clients with an account of their own. Others share a few accounts until older ones expire. */
+/** Addresses with an account of their own. Others share a few accounts until older ones expire. */
 const CLIENTS_MAX = 100_000;
 const SHARED_ACCOUNTS = 1_024;
 
@@ -75,14 +74,9 @@ export class OwnLimits implements NodeLimits {
   async charge(address: string, token: string | undefined): Promise<Charge> {
     const [accounts, clients] = [await this.#accounts, this.#clients];
     if (accounts === undefined || clients === undefined) throw new RangeError("there is no rate limit");
-    const from = clients.accountOf(`address ${address}`);
-    if (token === undefined) return await consume(accounts, from, "address");
-    const account = clients.accountOf(`token ${token}`);
-    if ((await accounts.get(account)) === null) {
-      const charge = await consume(accounts, from, "address");
-      if (charge.isRefused) return charge;
-    }
-    return await consume(accounts, account, "token");
+    // Only operators create tokens, so their number needs no limit, and they never share an account.
+    if (token !== undefined) return await consume(accounts, `token ${token}`, "token");
+    return await consume(accounts, clients.accountOf(`address ${address}`), "address");
   }
 
   enter(kind: StreamKind, most: number): boolean {

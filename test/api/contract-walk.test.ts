@@ -280,7 +280,8 @@ describe("a refusal that the document names", () => {
     const sent = cause?.(bench, requestOf(operation), operation);
     // These have tests of their own, which the causes here cannot bring about.
     if (sent === undefined) return;
-    if (isLimit) await bench.api.request("/v1/cluster");
+    // The same client, which is a token or an address, uses up its limit first.
+    if (isLimit) await bench.api.request("/v1/cluster", { headers: sent.headers });
     const response = await send(bench, sent);
     const status = ERRORS[code].status;
     expect([response.status, await codeOf(response, code)]).toEqual([

@@ -1,8 +1,9 @@
 import { describe, expect, it, onTestFinished } from "vitest";
+import { hashOfToken } from "../../src/access/index.ts";
 import { serveApi } from "../../src/api/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { networkOf } from "../../src/service/index.ts";
-import { type Bench, expectProblem, get, INCREMENT, makeBench, post } from "./kit.ts";
+import { type Bench, expectProblem, get, type Headers, INCREMENT, makeBench, post } from "./kit.ts";
 
 const LIMIT = { requests: 3, seconds: 60 };
 
@@ -76,27 +77,50 @@ describe("a rate limit", () => {
   });
 });
 
+/** A bench with the tokens "a" and "b", which may read and count. */
+async function withTokens(requests: number, anyone?: object): Promise<Bench> {
+  const bench = makeBench({ rateLimit: { requests, seconds: 60 } });
+  const set = (name: string, value: object): Promise<unknown> =>
+    bench.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
+  for (const name of ["a", "b"])
+    await set(`token:${name}`, { hash: hashOfToken(name), may: { read: [""], count: [""] } });
+  if (anyone !== undefined) await set("access", { may: anyone });
+  return bench;
+}
+
+/** The status of one read for each token, in order. */
+async function statusesOf(bench: Bench, tokens: readonly (string | undefined)[]): Promise<number[]> {
+  const statuses: number[] = [];
+  for (const token of tokens) {
+    const headers: Headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+    statuses.push((await get(bench, "/v1/counters", headers)).status);
+  }
+  return statuses;
+}
+
+describe.each([
+  ["open", undefined, 200],
+  ["required", {}, 401],
+])("while access is %s", (_, anyone, anonymous) => {
+  it("each valid token has its own limit, and uses none of its address", async () => {
+    const bench = await withTokens(2, anyone);
+    expect(await statusesOf(bench, ["a", "a", "a", "b", "b", "b"])).toEqual([200, 200, 429, 200, 200, 429]);
+    expect(await statusesOf(bench, [undefined, undefined])).toEqual([anonymous, anonymous]);
+  });
+
+  it("requests without a token do not lock out valid tokens from their address", async () => {
+    const bench = await withTokens(1, anyone);
+    expect(await statusesOf(bench, [undefined, undefined, "a"])).toEqual([anonymous, 429, 200]);
+  });
+
+  it("invented tokens share the limit of their address", async () => {
+    const bench = await withTokens(2, anyone);
+    const statuses = await statusesOf(bench, ["x", "x", "y", "x", undefined]);
+    expect(statuses).toEqual([anonymous, anonymous, 429, 429, 429]);
+  });
+});
+
 describe("a bearer token", () => {
-  const bearer = (token: string): Readonly<Record<string, string>> => ({ Authorization: `Bearer ${token}` });
-
-  it("has an account of its own", async () => {
-    const bench = makeBench({ rateLimit: { requests: 2, seconds: 60 } });
-    const ask = async (token: string): Promise<number> =>
-      (await get(bench, "/v1/counters", bearer(token))).status;
-    expect([await ask("a"), await ask("a"), await ask("a")]).toEqual([200, 200, 429]);
-    expect([await ask("b"), await ask("b"), await ask("b")]).toEqual([200, 200, 429]);
-  });
-
-  it("that is new costs its address one, so that making tokens up does not help", async () => {
-    const bench = makeBench({ rateLimit: LIMIT });
-    const statuses: number[] = [];
-    for (const token of ["a", "b", "c", "d", "e"]) {
-      statuses.push((await get(bench, "/v1/counters", bearer(token))).status);
-    }
-    expect(statuses).toEqual([200, 200, 200, 429, 429]);
-    expect((await get(bench, "/v1/counters", bearer("a"))).status).toBe(200);
-  });
-
   it("of another kind is none", async () => {
     const bench = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
     await get(bench, "/v1/counters", { Authorization: "Basic abc" });
@@ -147,10 +171,11 @@ describe("the network of a client", () => {
 });
 
 it("does not count a browser's question whether it may ask: a token that has a share could not be shown in it", async () => {
-  const bench = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
-  const Authorization = "Bearer of-the-page";
+  const bench = await withTokens(1);
+  const Authorization = "Bearer a";
   const headers = { Origin: "http://127.0.0.1:4000" };
   expect((await post(bench, INCREMENT, { headers: { ...headers, Authorization } })).status).toBe(200);
+  expect((await post(bench, INCREMENT, { headers })).status).toBe(200);
   expect((await post(bench, INCREMENT, { headers })).status).toBe(429);
   const asked = { ...headers, "Access-Control-Request-Method": "POST" };
   for (let time = 0; time < 3; time++) {

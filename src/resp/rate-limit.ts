@@ -1,0 +1,62 @@
+/**
+ * `--rate-limit` for one connection: a command counts for the connection's token, or for its address without a valid one.
+ *
+ * Pipelined commands are charged before the AUTH in front of them has run, so the limiter follows AUTH, HELLO and RESET
+ * itself. It grants no permissions: those come from `Identity`.
+ */
+
+import { type AccessDesk, validTokenName } from "../access/index.ts";
+import { type NodeLimits, networkOf, type RateLimit } from "../service/index.ts";
+import { error } from "./replies.ts";
+
+type Request = readonly string[];
+
+/**
+ * Charges requests in their order. Resolves with the error reply for each refused request, and undefined for the others.
+ * Calls must not overlap.
+ */
+export type Admit = (requests: readonly Request[]) => Promise<readonly (string | undefined)[]>;
+
+export function rateLimiter(
+  remoteAddress: string | undefined,
+  { limit, limits }: { readonly limit: RateLimit; readonly limits: NodeLimits },
+  access: Pick<AccessDesk, "identify" | "find">,
+): Admit {
+  const address = networkOf(remoteAddress);
+  const refusal = error(`TOOMANYREQUESTS more than ${limit.requests} commands in ${limit.seconds} s`);
+  let token: string | undefined;
+  return async (requests) => {
+    const offered = requests.map(offeredToken);
+    // All at once, so that unknown tokens share one query to the cluster.
+    const [current, ...callers] = await Promise.all([
+      token === undefined ? undefined : access.identify(token, "latest"),
+      ...offered.map((one) => (one === undefined ? undefined : access.find(one))),
+    ]);
+    let name = current === undefined ? undefined : validTokenName(current);
+    const charges = requests.map(async (request, at) => {
+      const caller = callers[at];
+      const signedIn = caller === undefined ? undefined : validTokenName(caller);
+      const switches = signedIn !== undefined || (token !== undefined && isReset(request));
+      if (switches) [token, name] = [offered[at], signedIn];
+      // A starting node cannot verify the token yet, but may accept it by the time that AUTH runs.
+      else if (typeof caller === "object" && "kind" in caller) token ??= offered[at];
+      const { isRefused } = await limits.charge(address, name);
+      // If a switch were refused, the commands after it would run as one client and count for another.
+      return isRefused && !switches ? refusal : undefined;
+    });
+    return await Promise.all(charges);
+  };
+}
+
+/** The token in `AUTH [user] token` or `HELLO version [AUTH user token] [SETNAME name]`. */
+function offeredToken(request: Request): string | undefined {
+  const command = request[0]?.toLowerCase();
+  if (command === "auth") return request.length === 2 || request.length === 3 ? request.at(-1) : undefined;
+  if (command !== "hello") return undefined;
+  const at = request[2]?.toLowerCase() === "setname" ? 4 : 2;
+  return request[at]?.toLowerCase() === "auth" ? request[at + 2] : undefined;
+}
+
+function isReset(request: Request): boolean {
+  return request.length === 1 && request[0]?.toLowerCase() === "reset";
+}
