@@ -28,6 +28,8 @@ export function faultyStore(store: NodeStore, fuse: Fuse): NodeStore {
       fuse.reach("afterApply");
       return applied;
     },
+    retainLog: (retention) => store.retainLog(retention),
+    loadEntries: (from, through) => store.loadEntries(from, through),
     query: (queries) => store.query(queries),
     totals: () => store.totals(),
     digests: () => store.digests(),

@@ -240,6 +240,14 @@ export interface IncomingSnapshot {
   abandon(): Promise<void>;
 }
 
+/** The compacted entries that a leader keeps on disk for followers that are behind. */
+export interface LogRetention {
+  /** The first entry that a follower still needs. */
+  readonly from: Index;
+  /** The limit for the retained segments. Beyond it, the oldest ones are deleted. */
+  readonly bytesMax: number;
+}
+
 /** What went to the log of this directory since it was opened. */
 export interface LogWritten {
   /** Synced writes to the disk. Several calls of `write` may share one. */
@@ -257,6 +265,13 @@ export interface NodeStore {
   readonly recovered: Recovered;
   /** Appends one batch; resolves when it and all before it are on disk. Calls are carried out in order. */
   write(write: LogWrite): Promise<void>;
+  /** Sets which compacted entries stay on disk from now on; undefined for none. A restart deletes them. */
+  retainLog(retention: LogRetention | undefined): void;
+  /**
+   * Reads committed, durable entries from `from` on: at most up to `through`, and at most one segment. Resolves with
+   * an empty list if they are no longer on disk.
+   */
+  loadEntries(from: Index, through: Index): Promise<readonly Entry[]>;
   /** Applies entries that follow the last applied one, in one transaction. */
   apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<Applied>;
   /** Runs after every apply asked for before it. */

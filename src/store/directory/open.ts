@@ -26,6 +26,7 @@ import type {
   Identity,
   IncomingSnapshot,
   LocalSnapshot,
+  LogRetention,
   LogWritten,
   NodeStore,
   Query,
@@ -173,6 +174,14 @@ class OpenStore implements NodeStore {
       }
       return wal.append(write);
     });
+  }
+
+  retainLog(retention: LogRetention | undefined): void {
+    this.#parts.wal.retain(retention);
+  }
+
+  loadEntries(from: Index, through: Index): Promise<readonly Entry[]> {
+    return this.#run(() => this.#parts.wal.read(from, through));
   }
 
   apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<Applied> {

@@ -58,13 +58,18 @@ export function segmentName(segment: number): string {
   return `${String(segment).padStart(20, "0")}.wal`;
 }
 
+/** The file name of a retained segment. It is a temporary name, so that the next start removes the file unread. */
+export function retainedName(segment: number): string {
+  return segmentName(segment) + TEMPORARY_SUFFIX;
+}
+
 /** The number in a segment's file name; undefined if it is not one. */
 export function segmentNumber(name: string): number | undefined {
   const digits = SEGMENT_NAME.exec(name)?.[1];
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** Whether a file is a segment that was never completed, and so can be removed. */
+/** Whether a file is a segment that was never completed or was only retained, and so can be removed. */
 export function isTemporary(name: string): boolean {
   return name.endsWith(TEMPORARY_SUFFIX) && SEGMENT_NAME.test(name.slice(0, -TEMPORARY_SUFFIX.length));
 }

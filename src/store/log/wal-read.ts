@@ -56,7 +56,7 @@ export interface LogOnDisk {
   readonly tailBytes: number;
   /** The same if they were written to, and 0 if they are only zeros. */
   readonly tornBytes: number;
-  /** Names of segments that were never completed. */
+  /** Names of segments that were never completed, or were only retained for followers. */
   readonly leftovers: readonly string[];
 }
 

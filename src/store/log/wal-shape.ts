@@ -22,6 +22,8 @@ export class LogShape {
   last: Last;
   /** In order; they cover what lies after `base` up to `last`, and the first may reach below `base`. */
   #stretches: Stretch[] = [];
+  /** In order; they cover the compacted entries whose segments are still on disk. */
+  #compacted: Stretch[] = [];
 
   constructor(base: SnapshotMeta) {
     this.base = base;
@@ -75,6 +77,23 @@ export class LogShape {
   /** The segment of the first entry after the base; undefined if there is none. */
   firstSegment(): number | undefined {
     return this.#stretches[0]?.segment;
+  }
+
+  /**
+   * The segment that holds an entry, compacted or not, and the index up to which the following entries are in it too.
+   * Undefined if that segment is gone.
+   */
+  locate(at: Index): { readonly segment: number; readonly through: Index } | undefined {
+    const all = [...this.#compacted, ...this.#stretches];
+    const segment = all.findLast(({ first }) => first <= at)?.segment ?? 0;
+    if (segment === 0) return undefined;
+    const later = all.find((stretch) => stretch.first > at && stretch.segment !== segment);
+    return { segment, through: later === undefined ? this.last.index : before(later.first) };
+  }
+
+  /** Records that the segments up to this one were deleted. */
+  forget(segment: number): void {
+    this.#compacted = this.#compacted.filter((stretch) => stretch.segment > segment);
   }
 
   /** Everything known, as the record that opens a segment. */
@@ -144,6 +163,7 @@ export class LogShape {
     this.base = base;
     this.last = { index: base.index, term: base.term };
     this.#stretches = [];
+    this.#compacted = [];
     return undefined;
   }
 
@@ -156,6 +176,8 @@ export class LogShape {
       return `the log is compacted to entry ${base.index} of term ${base.term}, and holds one of term ${held} there`;
     }
     this.base = base;
+    const known = this.#compacted.at(-1)?.first ?? 0;
+    this.#compacted.push(...this.#stretches.filter(({ first }) => first > known && first <= base.index));
     if (this.last.index === base.index) {
       this.last = { index: base.index, term: base.term };
       this.#stretches = [];

@@ -4,11 +4,19 @@
  */
 
 import { join } from "node:path";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { assert, InvariantViolation } from "../../base/index.ts";
-import type { HardState, LogWrite, SnapshotMeta } from "../../raft/index.ts";
+import {
+  type Entry,
+  type HardState,
+  type Index,
+  type LogWrite,
+  minIndex,
+  type SnapshotMeta,
+} from "../../raft/index.ts";
 import { type Disk, type DiskFile, replaceFile } from "../disk.ts";
 import { CorruptionError, StorageFailure } from "../errors.ts";
-import type { LogWritten } from "../types.ts";
+import type { LogRetention, LogWritten } from "../types.ts";
 import {
   APPEND_HEADER_BYTES,
   appendSeed,
@@ -17,6 +25,7 @@ import {
   LOG_FOLDER,
   type LogRecord,
   recordBytes,
+  retainedName,
   type SegmentHeader,
   sealAppend,
   segmentName,
@@ -24,6 +33,7 @@ import {
   type WalOwner,
 } from "./wal-format.ts";
 import { type LogOnDisk, readLog, type SegmentOnDisk } from "./wal-read.ts";
+import { RetainedSegments, readEntries } from "./wal-retained.ts";
 import { LogShape } from "./wal-shape.ts";
 
 /** A segment that would grow beyond this is followed by a new one. The log is deleted by whole segments. */
@@ -58,7 +68,10 @@ export class Wal {
   readonly #segmentBytes: number;
   /** Complete segments before the current one, in order. */
   readonly #sealed: SegmentOnDisk[];
+  readonly #retained: RetainedSegments;
   #current: OpenSegment;
+  /** The durable log needs no segment before this one. */
+  #firstNeeded = 0;
   #nextAppend: number;
   #queue: WaitingWrite[] = [];
   #writer: Promise<void> | undefined;
@@ -72,12 +85,13 @@ export class Wal {
     this.#shape = log.shape;
     this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES_DEFAULT;
     this.#sealed = log.segments.slice(0, -1);
+    this.#retained = new RetainedSegments(log.shape);
     this.#current = current;
     this.#nextAppend = log.nextAppend;
   }
 
   /**
-   * Goes on with a log that was read and found sound: cuts the torn tail, removes segments that were never completed,
+   * Goes on with a log that was read and found sound: cuts the torn tail, removes unfinished and retained segments,
    * and makes durable what was found. Otherwise entries that the previous process had written but not synced would be
    * acknowledged now, and could still vanish when the power fails.
    *
@@ -111,16 +125,16 @@ export class Wal {
         room: last.bytes,
       });
       // A crash between compacting and deleting leaves segments that nothing needs.
-      wal.#deleteUnneeded();
+      wal.#releaseUnneeded();
       return wal;
     } catch (cause) {
       throw new StorageFailure(`make ${LOG_FOLDER}/${name} ready for writing`, cause);
     }
   }
 
-  /** Bytes of all segments. */
+  /** Bytes of all segments, including the retained ones. */
   get bytes(): number {
-    return this.#sealed.reduce((sum, { bytes }) => sum + bytes, this.#current.bytes);
+    return this.#sealed.reduce((sum, { bytes }) => sum + bytes, this.#current.bytes + this.#retained.bytes);
   }
 
   /** What was appended since it was opened. */
@@ -135,6 +149,44 @@ export class Wal {
    */
   append(write: LogWrite): Promise<void> {
     return this.#enqueue(recordsOf(write));
+  }
+
+  /** Sets which compacted entries stay on disk from now on, and deletes the segments that this releases. */
+  retain(retention: LogRetention | undefined): void {
+    this.#retained.retention = retention;
+    if (!this.#closed) this.#startDeleting();
+  }
+
+  /**
+   * Reads committed, durable entries from `from` on: at most up to `through`, and at most one segment.
+   * @returns an empty list if the segment was deleted or is damaged.
+   * @throws {StorageFailure} (rejects) if the disk cannot be read.
+   */
+  async read(from: Index, through: Index): Promise<readonly Entry[]> {
+    const found = this.#shape.locate(from);
+    const segments = [...this.#retained.all, ...this.#sealed, this.#current];
+    const bytes = segments.find(({ segment }) => segment === found?.segment)?.bytes;
+    if (found === undefined || bytes === undefined) return [];
+    const content = await this.#readSegment(found.segment);
+    if (content === undefined || content.length < bytes) return [];
+    const range = { from, through: minIndex(through, found.through) };
+    const reading = readEntries(content.subarray(0, bytes), range);
+    for (let step = reading.next(); ; step = reading.next()) {
+      if (step.done === true) return step.value;
+      await nextTurn();
+    }
+  }
+
+  async #readSegment(segment: number): Promise<Uint8Array | undefined> {
+    const { disk, directory } = this.#options;
+    const read = (name: string): Promise<Uint8Array | undefined> =>
+      disk.read(join(directory, LOG_FOLDER, name));
+    try {
+      // In this order, the file is found even if it is renamed in between.
+      return (await read(segmentName(segment))) ?? (await read(retainedName(segment)));
+    } catch (cause) {
+      throw new StorageFailure(`read ${LOG_FOLDER}/${segmentName(segment)}`, cause);
+    }
   }
 
   /** Waits for what is under way, marks the log as closed in order, and lets go of the files. */
@@ -182,7 +234,7 @@ export class Wal {
         this.#written.bytes += append.length;
         for (const { resolve } of writes) resolve();
         writes = [];
-        this.#deleteUnneeded();
+        this.#releaseUnneeded();
       }
     } catch (cause) {
       this.#fail(doing, cause);
@@ -260,34 +312,50 @@ export class Wal {
   }
 
   /**
-   * Begins to delete the segments that are not needed: every entry in them lies at or below the base, which is durable,
-   * or was dropped. Writing goes on meanwhile.
+   * Releases the segments that the log does not need: every entry in them lies at or below the base, or was dropped.
+   * Only called between appends, when the base is durable.
    */
-  #deleteUnneeded(): void {
+  #releaseUnneeded(): void {
     const needed = Math.min(this.#shape.firstSegment() ?? this.#current.segment, this.#current.segment);
-    if (this.#deleting !== undefined || (this.#sealed[0]?.segment ?? needed) >= needed) return;
-    this.#deleting = this.#deleteBelow(needed).finally(() => {
+    this.#firstNeeded = needed;
+    this.#startDeleting();
+  }
+
+  /** Writing continues while segments are deleted. */
+  #startDeleting(): void {
+    if (this.#deleting !== undefined || this.#nextToDelete() === undefined) return;
+    this.#deleting = this.#deleteReleased().finally(() => {
       this.#deleting = undefined;
     });
   }
 
-  /** Oldest first and each durably, so that no crash leaves a gap in the numbers. Never rejects. */
-  async #deleteBelow(needed: number): Promise<void> {
+  #nextToDelete(): number | undefined {
+    const oldest = this.#sealed[0]?.segment ?? this.#firstNeeded;
+    return this.#retained.surplus ?? (oldest < this.#firstNeeded ? oldest : undefined);
+  }
+
+  /**
+   * Deletes released segments, or renames those that a follower needs. Oldest first and each durably, so that no crash
+   * leaves a gap in the numbers. Never rejects.
+   */
+  async #deleteReleased(): Promise<void> {
     const { disk, directory } = this.#options;
     const folder = join(directory, LOG_FOLDER);
-    for (
-      let first = this.#sealed[0];
-      first !== undefined && first.segment < needed;
-      first = this.#sealed[0]
-    ) {
+    for (let segment = this.#nextToDelete(); segment !== undefined; segment = this.#nextToDelete()) {
       if (this.#failure !== undefined) return;
+      const sealed = this.#sealed[0]?.segment === segment ? this.#sealed[0] : undefined;
+      const name = sealed === undefined ? retainedName(segment) : segmentName(segment);
+      const isRetained = sealed !== undefined && this.#retained.isWanted(segment);
       try {
-        await disk.remove(join(folder, segmentName(first.segment)));
+        if (isRetained) await disk.rename(join(folder, name), join(folder, retainedName(segment)));
+        else await disk.remove(join(folder, name));
         await disk.syncDirectory(folder);
       } catch (cause) {
-        return this.#fail(`delete ${LOG_FOLDER}/${segmentName(first.segment)}`, cause);
+        return this.#fail(`${isRetained ? "rename" : "delete"} ${LOG_FOLDER}/${name}`, cause);
       }
-      this.#sealed.shift();
+      if (sealed !== undefined) this.#sealed.shift();
+      if (isRetained) this.#retained.add(sealed);
+      else this.#retained.deleted(segment);
     }
   }
 

@@ -1,0 +1,87 @@
+/**
+ * Segments that the log no longer needs, but that a leader retains for followers that are behind: which ones to keep,
+ * and how to read entries back from a segment. Does no I/O.
+ */
+
+import type { Entry, Index } from "../../raft/index.ts";
+import type { LogRetention } from "../types.ts";
+import { appendSeed, decodeRecords, readAppend, SEGMENT_HEADER_BYTES } from "./wal-format.ts";
+import type { SegmentOnDisk } from "./wal-read.ts";
+import type { LogShape } from "./wal-shape.ts";
+
+export class RetainedSegments {
+  /** Undefined while no follower is behind. */
+  retention: LogRetention | undefined;
+  readonly #shape: LogShape;
+  readonly #segments: SegmentOnDisk[] = [];
+
+  constructor(shape: LogShape) {
+    this.#shape = shape;
+  }
+
+  /** Oldest first. */
+  get all(): readonly SegmentOnDisk[] {
+    return this.#segments;
+  }
+
+  get bytes(): number {
+    return this.#segments.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Whether a follower needs this segment. */
+  isWanted(segment: number): boolean {
+    if (this.retention === undefined) return false;
+    // If the slowest follower's entries are gone already, another follower may still need any later segment.
+    return segment >= (this.#shape.locate(this.retention.from)?.segment ?? 0);
+  }
+
+  add(segment: SegmentOnDisk): void {
+    this.#segments.push(segment);
+  }
+
+  /** The oldest retained segment, if no follower needs it or the limit is exceeded. */
+  get surplus(): number | undefined {
+    const oldest = this.#segments[0]?.segment;
+    if (oldest === undefined) return undefined;
+    return this.isWanted(oldest) && this.bytes <= (this.retention?.bytesMax ?? 0) ? undefined : oldest;
+  }
+
+  /** Records that the oldest segment on disk was deleted, whether or not it had been retained. */
+  deleted(segment: number): void {
+    if (this.#segments[0]?.segment === segment) this.#segments.shift();
+    this.#shape.forget(segment);
+  }
+}
+
+/** {@link readEntries} pauses after decoding this much, so that a leader can send its heartbeats in between. */
+const PAUSE_AFTER_BYTES = 256 * 1024;
+
+/**
+ * Decodes the entries `from` to `through` of a segment, and yields wherever the caller may pause.
+ * @param content the segment up to the end of its last durable append.
+ * @returns all of these entries, or an empty list if the segment is damaged.
+ */
+export function* readEntries(
+  content: Uint8Array,
+  { from, through }: { readonly from: Index; readonly through: Index },
+): Generator<undefined, readonly Entry[]> {
+  const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
+  const seed = appendSeed(bytes);
+  const entries: Entry[] = [];
+  let pausedAt = 0;
+  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+    const read = readAppend(bytes, at, seed);
+    // Not even the entries before the damage can be used: the damaged append may have replaced them.
+    if (read.kind !== "append") return [];
+    for (const record of decodeRecords(read.payload)) {
+      if (record.kind !== "entry" || record.entry.index < from || record.entry.index > through) continue;
+      // An index occurs again after a truncation. The later entry is the valid one.
+      entries[record.entry.index - from] = record.entry;
+    }
+    at = read.end;
+    if (at - pausedAt < PAUSE_AFTER_BYTES) continue;
+    pausedAt = at;
+    yield;
+  }
+  return entries.length === through - from + 1 ? entries : [];
+}
