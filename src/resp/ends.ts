@@ -1,6 +1,6 @@
 /** How commands say when a counter ends, and how they hear of it. */
 
-import { END_MS_MAX, type End } from "../counter/index.ts";
+import { END_MS_MAX, type End, INT64_MIN } from "../counter/index.ts";
 import { CommandError, int64Of, SYNTAX } from "./plan.ts";
 
 /** Long before the first count. An end that is over takes its counter along. */
@@ -31,7 +31,8 @@ export function endOf(unit: Unit, argument: string | undefined, command: string)
 export function anyEndOf(unit: Unit, argument: string | undefined, command: string): End {
   const { ms, isMoment } = UNITS[unit];
   const total = int64Of(argument) * ms;
-  if (total > END_MS_MAX || total < -END_MS_MAX) throw invalid(command);
+  // Redis takes every time that fits into 64 bits of ms. A past one is not stored, so only future ones are limited further.
+  if (total > END_MS_MAX || total < INT64_MIN) throw invalid(command);
   if (total <= 0n) return LONG_AGO;
   return isMoment ? { at: Number(total) } : { afterMs: Number(total) };
 }

@@ -73,6 +73,9 @@ const CASES: Readonly<Record<string, readonly (readonly [command: string, reply:
     ["INCREX k EXAT 1 ENX", "2 1"],
     ["EXISTS k", "1"],
     ["INCREX k EXAT 1", "3 1"],
+    ["INCREX past PXAT -5000000000000000", "1 1"],
+    ["INCREX past PXAT 4000000000000000", "1 1"],
+    ["INCREX past PXAT 4000000000000001", "ERR invalid expire time in 'increx' command"],
     ["EXISTS k", "0"],
   ],
   "counts once for each pair of IDMP": [
