@@ -15,10 +15,20 @@ const TOGETHER_MAX = 10_000;
 const EACH_MAX = 256;
 /** Commands that wait. Then the client waits, too. */
 const WAITING_MAX = 20_000;
-/** A reply that is known already counts for one more command with each of these. */
-const HEAVY_BYTES = 1_024;
 /** Refusals that wait. The client is cut off that sends more. */
 const REFUSED_MAX = 1_000_000;
+/** Parsing stops once this many bytes of replies are queued, or of requests received, until all queued commands are answered. */
+const QUEUED_REPLY_BYTES_MAX = 1_048_576;
+const RECEIVED_BYTES_MAX = 32 * 1_048_576;
+/** While parsing is stopped, the socket is paused once this many bytes are buffered. */
+const UNPARSED_BYTES_MAX = 65_536;
+/**
+ * Replaces the limits on queued and unread replies until the client has authenticated. It must not be below the socket's
+ * high-water mark, or no `drain` event would follow.
+ */
+const UNAUTHENTICATED_REPLY_BYTES_MAX = 65_536;
+/** A client that needs to authenticate is disconnected if it has not done so after this many ms. */
+export const AUTH_TIMEOUT_MS = 10_000;
 /** How often a client that waits is looked at, ms. */
 const LOOK_MS = 100;
 /** A client that reads no replies is not read either once so many bytes wait for it, and is cut off after a while. */
@@ -30,6 +40,8 @@ const LINGER_MS = 100;
 const OVERLOADED = error("OVERLOADED Too many commands wait for a leader. Nothing was changed");
 /** A web page can make a browser send these. */
 const OF_BROWSERS = /^(?:post|host:)$/i;
+/** The limits and permissions of later requests depend on the result of these commands. */
+const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
 
 export interface ConnectionParts {
   readonly session: Session;
@@ -39,6 +51,8 @@ export interface ConnectionParts {
   /** Hears the name of each command, and how often it came in a row. */
   readonly count: (name: string, times: number) => void;
   readonly onError: (failure: Error) => void;
+  /** {@link AUTH_TIMEOUT_MS} by default. */
+  readonly authTimeoutMs?: number | undefined;
 }
 
 /** What can be carried out with others, or is a reply already. */
@@ -48,15 +62,27 @@ export class Connection {
   readonly #socket: Socket;
   readonly #parts: ConnectionParts;
   readonly #parser = new RequestParser();
-  /** Requests that were not charged yet. */
-  #uncharged: (readonly string[])[] = [];
-  #isCharging = false;
+  /** Whether the parser may hold a complete request. */
+  #hasInput = false;
+  #isParsing = false;
+  /** Whether the socket is paused until the parser has caught up. */
+  #isBacklogged = false;
+  /** Both count from the last time that no command was queued. */
+  #replyBytes = 0;
+  #receivedBytes = 0;
+  /** Whether the queued commands have to be answered before another is planned. */
+  #mustDrain = false;
+  /** Whether the remaining input is ignored, after QUIT or a protocol error. */
+  #isOver = false;
+  #authTimer: NodeJS.Timeout | undefined;
   #plans: Plan[] = [];
   /** Commands in them. */
   #waiting = 0;
   #refused = 0;
   #isBusy = false;
-  /** Whether no request is read any more. */
+  /** Resolves when no command is queued. */
+  #drained: Promise<void> | undefined;
+  /** Whether no more bytes are accepted. Requests that were received are still answered. */
   #isEnding = false;
   /** The reply behind all others, if the client has sent what makes no sense. */
   #farewell: string | undefined;
@@ -84,54 +110,115 @@ export class Connection {
     socket.on("close", () => {
       this.#whenRead?.();
       clearInterval(this.#look);
+      clearTimeout(this.#authTimer);
     });
     // What it says is told by `close`.
     socket.on("error", () => undefined);
+    this.#startAuthTimer();
   }
 
   /** Ends it as soon as no reply is due. */
   end(): void {
     this.#isEnding = true;
-    if (!this.#isBusy && !this.#isCharging) this.#finish();
+    if (!this.#isBusy && !this.#isParsing) this.#finish();
+  }
+
+  #startAuthTimer(): void {
+    const { identity } = this.#parts.session;
+    const expire = async (): Promise<void> => {
+      this.#authTimer = undefined;
+      await identity.refresh();
+      // No error is sent: the client would take it for the reply to its next command.
+      if (identity.needsAuth) this.#socket.destroy();
+    };
+    this.#authTimer ??= setTimeout(
+      () => void expire().catch((failure: unknown) => this.#fail(failure)),
+      this.#parts.authTimeoutMs ?? AUTH_TIMEOUT_MS,
+    ).unref();
   }
 
   #take(chunk: Buffer): void {
-    if (this.#isEnding) return;
+    if (this.#isEnding || this.#isOver) return;
     this.#parser.feed(chunk);
-    try {
-      for (let request = this.#parser.next(); request !== undefined; request = this.#parser.next()) {
-        if (OF_BROWSERS.test(request[0] ?? "")) return void this.#socket.destroy();
-        if (this.#parts.admit === undefined) this.#plan(request);
-        else this.#uncharged.push(request);
-        if (this.#isEnding) break;
-      }
-    } catch (failure) {
-      if (!(failure instanceof ProtocolError)) return this.#fail(failure);
-      this.#farewell = error(`ERR Protocol error: ${failure.message}`);
-      this.#isEnding = true;
+    this.#hasInput = true;
+    this.#receivedBytes += chunk.length;
+    if (!this.#isParsing) this.#parse().catch((failure: unknown) => this.#fail(failure));
+    else if (this.#parser.bufferedBytes >= UNPARSED_BYTES_MAX) {
+      this.#isBacklogged = true;
+      this.#socket.pause();
     }
-    if (this.#waiting + this.#uncharged.length >= WAITING_MAX) this.#wait();
-    if (this.#parts.admit === undefined) this.#begin();
-    else this.#charge(this.#parts.admit).catch((failure: unknown) => this.#fail(failure));
   }
 
-  async #charge(admit: NonNullable<ConnectionParts["admit"]>): Promise<void> {
-    if (this.#isCharging) return;
-    this.#isCharging = true;
-    while (this.#uncharged.length > 0) {
-      const requests = this.#uncharged;
-      this.#uncharged = [];
-      const refusals = await admit(requests);
-      for (const [at, request] of requests.entries()) {
-        // What is behind a QUIT is not carried out.
-        if (this.#parts.session.isOver) break;
-        const refusal = refusals[at];
-        if (refusal === undefined) this.#plan(request);
-        else this.#push(this.#parts.session.refuse(request, refusal));
+  /** Plans the buffered requests in portions, because a few bytes of requests can ask for megabytes of replies. */
+  async #parse(): Promise<void> {
+    const { session, admit } = this.#parts;
+    this.#isParsing = true;
+    while (this.#hasInput && !this.#isOver) {
+      const refreshed = session.identity.refresh();
+      if (refreshed !== undefined) await refreshed;
+      if (this.#socket.destroyed) break;
+      if (session.identity.needsAuth) this.#startAuthTimer();
+      else if (this.#authTimer !== undefined) {
+        clearTimeout(this.#authTimer);
+        this.#authTimer = undefined;
       }
+      if (admit === undefined) this.#planBuffered();
+      else await this.#chargeBuffered(admit);
+      if (this.#waiting >= WAITING_MAX) this.#wait();
+      this.#begin();
+      if (this.#mustDrain || this.#receivedBytes >= RECEIVED_BYTES_MAX) await this.#drained;
     }
-    this.#isCharging = false;
-    this.#begin();
+    this.#isParsing = false;
+    if (this.#isBacklogged) {
+      this.#isBacklogged = false;
+      this.#readOn();
+    }
+    if (this.#isEnding || this.#isOver) this.end();
+  }
+
+  #planBuffered(): void {
+    while (!this.#mustDrain && !this.#isOver) {
+      const request = this.#nextRequest();
+      if (request === undefined) return;
+      this.#plan(request);
+    }
+  }
+
+  /** Charges and plans the buffered requests, up to the first one that can change the client's identity. */
+  async #chargeBuffered(admit: Admit): Promise<void> {
+    const { session } = this.#parts;
+    const requests: (readonly string[])[] = [];
+    for (let request = this.#nextRequest(); request !== undefined; request = this.#nextRequest()) {
+      requests.push(request);
+      if (CHANGES_IDENTITY.test(request[0] ?? "")) break;
+    }
+    const refusals = await admit(requests);
+    for (const [at, request] of requests.entries()) {
+      if (this.#mustDrain) {
+        this.#begin();
+        await this.#drained;
+      }
+      // Commands after a QUIT are not carried out.
+      if (session.isOver || this.#socket.destroyed) break;
+      const refusal = refusals[at];
+      if (refusal === undefined) this.#plan(request);
+      else this.#push(session.refuse(request, refusal));
+    }
+  }
+
+  /** Undefined if no complete request is buffered, or the input is invalid. */
+  #nextRequest(): readonly string[] | undefined {
+    try {
+      const request = this.#parser.next(this.#parts.session.identity.needsAuth);
+      if (request === undefined) this.#hasInput = false;
+      else if (OF_BROWSERS.test(request[0] ?? "")) this.#socket.destroy();
+      else return request;
+    } catch (failure) {
+      if (!(failure instanceof ProtocolError)) throw failure;
+      this.#farewell = error(`ERR Protocol error: ${failure.message}`);
+      this.#isOver = true;
+    }
+    return undefined;
   }
 
   /** Nobody could tell which reply belongs to which command from here on. */
@@ -151,15 +238,24 @@ export class Connection {
     }
     const { name, plan } = session.plan(request);
     // One add for all that are equal.
-    const times = isPlainAdd(plan) && this.#parts.admit === undefined ? 1 + this.#parser.repeats() : 1;
+    const combines = isPlainAdd(plan) && this.#parts.admit === undefined;
+    const times = combines ? 1 + this.#parser.repeats(TOGETHER_MAX - 1) : 1;
     this.#parts.count(name, times);
     this.#push(times === 1 ? plan : { ...(plan as Counting), times });
-    if (session.isOver) this.#isEnding = true;
+    if (session.isOver) this.#isOver = true;
+    if (CHANGES_IDENTITY.test(name)) this.#mustDrain = true;
   }
 
   #push(plan: Plan): void {
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
+    // Parsing continues without a leader, so that a disconnect is noticed. These refusals share one string.
+    if (plan !== OVERLOADED) this.#replyBytes += replyBytesOf(plan);
+    if (this.#replyBytes >= this.#replyLimit(QUEUED_REPLY_BYTES_MAX)) this.#mustDrain = true;
+  }
+
+  #replyLimit(bytes: number): number {
+    return this.#parts.session.identity.needsAuth ? UNAUTHENTICATED_REPLY_BYTES_MAX : bytes;
   }
 
   /** Lets the client wait until most of its commands are carried out, or no leader is known. */
@@ -176,11 +272,11 @@ export class Connection {
       clearInterval(this.#look);
       this.#look = undefined;
     }
-    if (this.#look === undefined && !this.#isUnread) this.#socket.resume();
+    if (this.#look === undefined && !this.#isUnread && !this.#isBacklogged) this.#socket.resume();
   }
 
   #begin(): void {
-    if (!this.#isBusy) void this.#work();
+    if (!this.#isBusy) this.#drained = this.#work();
   }
 
   async #work(): Promise<void> {
@@ -203,17 +299,21 @@ export class Connection {
       this.#fail(failure);
     }
     this.#refused = 0;
+    this.#replyBytes = 0;
+    this.#receivedBytes = 0;
+    this.#mustDrain = false;
     this.#flush();
     this.#isBusy = false;
-    if (this.#isEnding && !this.#isCharging) this.#finish();
+    if (this.#isEnding && !this.#isParsing) this.#finish();
   }
 
   /** The first of the waiting plans that can be carried out together; none if the next one has to be alone. */
   #together(): readonly Together[] {
     const group: Together[] = [];
-    let [size, bytes] = [0, 0];
+    let [size, bytes, replyBytes] = [0, 0, 0];
     for (const plan of this.#plans) {
-      if (!isShared(plan)) break;
+      if (!isShared(plan) || replyBytes >= QUEUED_REPLY_BYTES_MAX) break;
+      replyBytes += replyBytesOf(plan);
       const times = timesOf(plan);
       if (typeof plan === "object") {
         size += plan.operations.length * times;
@@ -267,7 +367,7 @@ export class Connection {
     this.#out = "";
     if (this.#socket.destroyed) return;
     this.#socket.write(text, "latin1");
-    if (this.#socket.writableLength < UNREAD_BYTES_MAX || this.#isUnread) return;
+    if (this.#socket.writableLength < this.#replyLimit(UNREAD_BYTES_MAX) || this.#isUnread) return;
     this.#isUnread = true;
     this.#socket.pause();
     this.#socket.setTimeout(UNREAD_MS);
@@ -287,10 +387,15 @@ function timesOf(plan: Plan): number {
   return typeof plan === "object" && plan.kind === "count" ? (plan.times ?? 1) : 1;
 }
 
-/** In commands; large ones count for several. */
+/** In commands; one with several operations counts for each of them. */
 function weightOf(plan: Plan): number {
-  if (typeof plan === "string") return 1 + Math.floor(plan.length / HEAVY_BYTES);
-  return plan.kind === "count" ? Math.max(1, plan.operations.length) * timesOf(plan) : 1;
+  if (typeof plan === "string" || plan.kind === "ask") return 1;
+  return Math.max(1, plan.operations.length) * timesOf(plan);
+}
+
+/** The part of a reply that is built before the command runs. */
+function replyBytesOf(plan: Plan): number {
+  return typeof plan === "string" ? plan.length : (plan.replyBytes ?? 0);
 }
 
 function isShared(plan: Plan): plan is Together {

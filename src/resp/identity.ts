@@ -5,7 +5,6 @@ import {
   type Caller,
   EVERYTHING,
   type Identified,
-  type Knowledge,
   type Need,
   needsOfListed,
   refusalText,
@@ -25,6 +24,7 @@ type Desk = Pick<AccessDesk, "identify" | "find" | "refusals">;
 export class Identity {
   readonly #desk: Desk;
   #token: string | undefined;
+  #needsAuth = false;
 
   constructor(desk: Desk) {
     this.#desk = desk;
@@ -43,12 +43,38 @@ export class Identity {
     this.#token = undefined;
   }
 
+  /** Whether the client has to authenticate before any other command, as of the latest {@link refresh}. */
+  get needsAuth(): boolean {
+    return this.#needsAuth;
+  }
+
+  /** Updates {@link needsAuth}. Returns a promise only if the tokens have to be read first. */
+  refresh(): Promise<void> | undefined {
+    const caller = this.#desk.identify(this.#token, "latest");
+    if (caller instanceof Promise) return caller.then((known) => this.#update(known));
+    this.#update(caller);
+    return undefined;
+  }
+
+  #update(caller: Identified): void {
+    if (caller === "unknown") this.#needsAuth = true;
+    // A node that cannot read the tokens keeps its latest result. Commands on counters are checked again when they run.
+    else if (!("kind" in caller))
+      this.#needsAuth =
+        caller.token === undefined && Object.values(caller.rights).every(({ length }) => length === 0);
+  }
+
+  /** Counts a command that is refused because of {@link needsAuth}. */
+  countRefusal(): void {
+    this.#desk.refusals.count("withoutToken");
+  }
+
   /**
    * A promise only when something has to be asked for. Undefined for those who may do everything; a refusal if the node cannot say.
-   * @param knowledge `current` for counters: this node passes writes on as an operator, so no other one judges them.
+   * Uses the cluster's current tokens: this node forwards writes with its own token, so the leader does not check the client's.
    */
-  restrictions(knowledge: Knowledge = "current"): Restricted | Promise<Restricted> {
-    const caller = this.#desk.identify(this.#token, knowledge);
+  restrictions(): Restricted | Promise<Restricted> {
+    const caller = this.#desk.identify(this.#token, "current");
     return caller instanceof Promise
       ? caller.then((known) => this.#restrictionsOf(known))
       : this.#restrictionsOf(caller);
@@ -65,7 +91,9 @@ export class Identity {
 
 export type Restricted = Restrictions | NodeRefusal | undefined;
 
-const STRANGER = "NOAUTH Authentication required.";
+export const NOAUTH = "NOAUTH Authentication required.";
+/** A refusal lists the token's prefixes, and is repeated for every command of a pipeline. */
+const REFUSAL_CHARACTERS_MAX = 300;
 
 export class Restrictions {
   readonly #caller: Caller | "unknown";
@@ -88,21 +116,13 @@ export class Restrictions {
     if (missing === undefined) return undefined;
     if (caller.token === undefined) return this.#refuseStranger();
     this.#refusals.count("notAllowed");
-    return `NOPERM ${bytesOf(refusalText(caller, missing))}`;
-  }
-
-  /** For what nodes tell of themselves: clients ask for it before anything else, also those that need no token for the rest. */
-  problemOfStranger(): string | undefined {
-    const caller = this.#caller;
-    const mayDoSomething =
-      caller !== "unknown" && Object.values(caller.rights).some(({ length }) => length > 0);
-    return mayDoSomething || (caller !== "unknown" && caller.token !== undefined)
-      ? undefined
-      : this.#refuseStranger();
+    const text = refusalText(caller, missing);
+    const shown = text.length > REFUSAL_CHARACTERS_MAX ? `${text.slice(0, REFUSAL_CHARACTERS_MAX)}...` : text;
+    return `NOPERM ${bytesOf(shown)}`;
   }
 
   #refuseStranger(): string {
     this.#refusals.count("withoutToken");
-    return STRANGER;
+    return NOAUTH;
   }
 }

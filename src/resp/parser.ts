@@ -11,6 +11,9 @@ const ARGUMENT_BYTES_MAX = 65_536;
 const REQUEST_BYTES_MAX = 1_048_576;
 /** Of a line without its end. */
 const LINE_BYTES_MAX = 65_536;
+/** The limits of Redis for a client that still has to authenticate. */
+const UNAUTHENTICATED_ARGUMENTS_MAX = 10;
+const UNAUTHENTICATED_ARGUMENT_BYTES_MAX = 16_384;
 
 /** The stream makes no sense from here on: the connection has to end. */
 export class ProtocolError extends Error {
@@ -35,6 +38,11 @@ export class RequestParser {
   #missing = 0;
   #taken = 0;
 
+  /** Bytes that were fed and are not parsed yet. */
+  get bufferedBytes(): number {
+    return this.#text.length - this.#at;
+  }
+
   feed(chunk: Buffer): void {
     const text = chunk.toString("latin1");
     this.#text = this.#at === this.#text.length ? text : this.#text.slice(this.#at) + text;
@@ -44,25 +52,26 @@ export class RequestParser {
 
   /**
    * The next request; undefined if it has not come whole. Never an empty one.
+   * @param needsAuth applies the limits for unauthenticated clients.
    * @throws {ProtocolError}
    */
-  next(): readonly string[] | undefined {
+  next(needsAuth: boolean = false): readonly string[] | undefined {
     for (;;) {
-      const request = this.#missing > 0 ? this.#rest() : this.#begin();
+      const request = this.#missing > 0 ? this.#rest(needsAuth) : this.#begin(needsAuth);
       if (request === undefined || request.length > 0) return request;
     }
   }
 
-  /** Takes the requests that come next and have the same bytes as the latest one, and says how many there were. */
-  repeats(): number {
+  /** Skips up to `max` requests that have the same bytes as the latest one, and returns their number. */
+  repeats(max: number): number {
     if (this.#start === undefined) return 0;
     const request = this.#text.slice(this.#start, this.#at);
     let count = 0;
-    for (; this.#text.startsWith(request, this.#at); count++) this.#at += request.length;
+    for (; count < max && this.#text.startsWith(request, this.#at); count++) this.#at += request.length;
     return count;
   }
 
-  #begin(): readonly string[] | undefined {
+  #begin(needsAuth: boolean): readonly string[] | undefined {
     const start = this.#at;
     this.#start = start;
     if (start >= this.#text.length) return undefined;
@@ -71,14 +80,16 @@ export class RequestParser {
     if (end === undefined) return undefined;
     if (!isArray) return wordsOf(this.#text.slice(start, end));
     const count = countIn(this.#text, start + 1, end);
+    if (needsAuth && count > UNAUTHENTICATED_ARGUMENTS_MAX)
+      throw new ProtocolError("unauthenticated multibulk length");
     if (!(count <= ARGUMENTS_MAX)) throw new ProtocolError("invalid multibulk length");
     if (count <= 0) return [];
     this.#missing = count;
     this.#taken = 0;
-    return this.#rest();
+    return this.#rest(needsAuth);
   }
 
-  #rest(): readonly string[] | undefined {
+  #rest(needsAuth: boolean): readonly string[] | undefined {
     while (this.#missing > 0) {
       const start = this.#at;
       if (start >= this.#text.length) return undefined;
@@ -89,6 +100,8 @@ export class RequestParser {
       const lineEnd = this.#lineEnd("too big bulk count string");
       if (lineEnd === undefined) return undefined;
       const length = countIn(this.#text, start + 1, lineEnd);
+      if (needsAuth && length > UNAUTHENTICATED_ARGUMENT_BYTES_MAX)
+        throw new ProtocolError("unauthenticated bulk length");
       if (!(length >= 0 && length <= ARGUMENT_BYTES_MAX)) throw new ProtocolError("invalid bulk length");
       if (this.#taken + length > REQUEST_BYTES_MAX) throw new ProtocolError("invalid bulk length");
       const end = this.#at + length;
@@ -134,11 +147,17 @@ function countIn(text: string, from: number, to: number): number {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
 
+/** Only ASCII separates words: 0xA0, which `\s` matches, is part of many UTF-8 characters. */
+const SPACE = /[ \t\n\v\f\r]/;
+/** As in Redis, a vertical tab or form feed inside a word is part of it. */
+const WORD_END = /[ \t\n\r]/;
+
 /** The words of a line, with quotes as a shell has them. */
 function wordsOf(line: string): readonly string[] {
   const words: string[] = [];
   let at = 0;
-  const isSpace = (character: string | undefined): boolean => character !== undefined && /\s/.test(character);
+  const isSpace = (character: string | undefined): boolean =>
+    character !== undefined && SPACE.test(character);
   while (at < line.length) {
     while (isSpace(line[at])) at++;
     if (at >= line.length) break;
@@ -147,7 +166,7 @@ function wordsOf(line: string): readonly string[] {
     for (; at < line.length; at++) {
       const character = line[at] ?? "";
       if (quote === "") {
-        if (isSpace(character)) break;
+        if (WORD_END.test(character)) break;
         if (character === '"' || character === "'") quote = character;
         else word += character;
         continue;
@@ -155,7 +174,8 @@ function wordsOf(line: string): readonly string[] {
       if (character === quote) {
         if (at + 1 < line.length && !isSpace(line[at + 1])) throw unbalanced();
         quote = "";
-        continue;
+        at++;
+        break;
       }
       const next = line[at + 1];
       if (character !== "\\" || next === undefined || (quote === "'" && next !== "'")) {

@@ -29,12 +29,16 @@ export interface Counting {
   readonly isWhole?: true;
   /** How often it came in a row, of an add that answers with the value; 1 if left out. */
   readonly times?: number;
+  /** For a transaction: the size of the replies that are already built. */
+  readonly replyBytes?: number;
 }
 
 /** What needs more than operations. It is asked when all commands before it are done. */
 export interface Asking {
   readonly kind: "ask";
   readonly ask: () => Promise<string>;
+  /** See {@link Counting.replyBytes}. */
+  readonly replyBytes?: number;
 }
 
 /**

@@ -11,7 +11,7 @@ import {
   type RateLimit,
   SecurePort,
 } from "../service/index.ts";
-import { Connection } from "./connection.ts";
+import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
 import { Identity } from "./identity.ts";
 import { infoText, type PortUse } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
@@ -30,6 +30,8 @@ export interface RedisOptions {
   readonly tls?: { readonly certificate: Certificate; readonly only: boolean } | undefined;
   /** How long a write may take at the leader, ms. */
   readonly writeMs: number;
+  /** How long a client may take to authenticate where that is required, ms; 10 s by default. */
+  readonly authTimeoutMs?: number;
   readonly rateLimit?: { readonly limit: RateLimit; readonly limits: NodeLimits } | undefined;
   readonly access: Pick<AccessDesk, "identify" | "find" | "refusals">;
   /** With which this node passes writes on; undefined in a cluster without a secret. */
@@ -73,6 +75,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       admit: options.rateLimit && rateLimiter(socket.remoteAddress, options.rateLimit, options.access),
       count: (name, times) => commands.set(name, (commands.get(name) ?? 0) + times),
       onError: options.onError,
+      authTimeoutMs: options.authTimeoutMs,
     });
     open.set(socket, connection);
     socket.on("close", () => open.delete(socket));
@@ -81,6 +84,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   // A client that writes no more may still read.
   const settings = { noDelay: true, keepAlive: true, allowHalfOpen: true };
   const server = createServer(settings, secure?.accept ?? serve);
+  if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
   await new Promise<void>((resolve, reject) => {
     const { host, port, reusePort = false } = options;
     const refuse = (cause: Error): void => reject(new ListenError({ host, port }, cause));
@@ -108,6 +112,20 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
         secure?.dropWaiting();
       }),
   };
+}
+
+/** On a port with TLS, a socket becomes a `Connection` only with its first byte, so until then it needs its own AUTH timeout. */
+function closeIfSilent(
+  socket: Socket,
+  { access, authTimeoutMs = AUTH_TIMEOUT_MS, onError }: RedisOptions,
+): void {
+  const expire = async (): Promise<void> => {
+    const anonymous = new Identity(access);
+    await anonymous.refresh();
+    if (anonymous.needsAuth && socket.bytesRead === 0) socket.destroy();
+  };
+  const timer = setTimeout(() => void expire().catch(onError), authTimeoutMs).unref();
+  socket.once("close", () => clearTimeout(timer));
 }
 
 function securePort(

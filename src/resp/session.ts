@@ -3,7 +3,7 @@
 import type { Watched } from "../counter/index.ts";
 import { Channels } from "./channels.ts";
 import { commandFor, unknownSubcommand } from "./commands.ts";
-import { type Identity, Restrictions } from "./identity.ts";
+import { type Identity, NOAUTH } from "./identity.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { type Asked, CommandError, type Counting, keyOf, type Plan, resultOf, SYNTAX } from "./plan.ts";
 import { array, bulk, error, integer, map, nil, nilArray, OK, type Protocol, simple } from "./replies.ts";
@@ -31,10 +31,16 @@ const ABORTED = "EXECABORT Transaction discarded because of previous errors.";
 const DEFERRED: ReadonlySet<string> = new Set(["hello", "ping", "select", "auth"]);
 /** What a transaction does while it is queued, by name: these are carried out at once. */
 const OF_TRANSACTIONS: ReadonlySet<string> = new Set(["exec", "discard", "multi", "watch", "quit", "reset"]);
+/** The commands that Redis allows before authentication. */
+const BEFORE_AUTH: ReadonlySet<string> = new Set(["auth", "hello", "quit", "reset"]);
+const HELLO_NEEDS_AUTH =
+  "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be " +
+  "used to authenticate the client and select the RESP protocol version at the same time";
 
 export class Session {
   readonly keyspace: Keyspace;
   readonly runner: Runner;
+  readonly identity: Identity;
   readonly channels: Channels = new Channels();
   readonly #parts: SessionParts;
   #protocol: Protocol = 2;
@@ -54,6 +60,7 @@ export class Session {
     this.#parts = parts;
     this.keyspace = parts.keyspace;
     this.runner = parts.runner;
+    this.identity = parts.identity;
   }
 
   /** What to do for a request. */
@@ -62,6 +69,8 @@ export class Session {
     try {
       const command = commandFor(request);
       ({ name } = command);
+      if (this.identity.needsAuth && !BEFORE_AUTH.has(name))
+        return { name, plan: this.#refuseUnauthenticated(name) };
       const problem = this.channels.problemOf(name, this.#protocol);
       if (problem !== undefined) throw new CommandError(problem);
       const asked = { args: request.slice(1), protocol: this.#protocol };
@@ -95,6 +104,16 @@ export class Session {
     }
     if (this.#queued !== undefined) this.#isBroken = true;
     return reply;
+  }
+
+  /** A transaction can be open here if the token was revoked, or access was required, after its MULTI. */
+  #refuseUnauthenticated(name: string): Plan {
+    this.identity.countRefusal();
+    this.#isBroken = true;
+    if (name !== "exec" && name !== "discard") return error(NOAUTH);
+    this.#queued = undefined;
+    const text = name === "exec" ? `EXECABORT Transaction discarded because of: ${NOAUTH}` : NOAUTH;
+    return this.#forgettingAll(error(text));
   }
 
   #queue(name: string, make: () => Plan): string {
@@ -156,14 +175,23 @@ export class Session {
       return array(replies);
     };
     const operations = plans.flatMap((plan) => (typeof plan === "object" ? plan.operations : []));
+    const replyBytes = plans.reduce((sum, plan) => sum + (typeof plan === "string" ? plan.length : 0), 0);
     if (!this.#watches) {
       if (operations.length === 0) return answer([], 0);
       const needsTime = plans.some((plan) => typeof plan === "object" && plan.needsTime === true);
-      return { kind: "count", operations, answer, isWhole: true, ...(needsTime ? { needsTime } : {}) };
+      return {
+        kind: "count",
+        operations,
+        answer,
+        replyBytes,
+        isWhole: true,
+        ...(needsTime ? { needsTime } : {}),
+      };
     }
     this.#watches = false;
     return {
       kind: "ask",
+      replyBytes,
       ask: async () => {
         const watched: Watched[] = [...this.#watched].map(([key, revision]) => ({ key, revision }));
         this.#watched.clear();
@@ -223,7 +251,7 @@ export class Session {
     return {
       kind: "ask",
       ask: async () => {
-        await this.#parts.identity.signIn(args.at(-1) ?? "");
+        await this.identity.signIn(args.at(-1) ?? "");
         return OK;
       },
     };
@@ -245,6 +273,10 @@ export class Session {
         at += 2;
       } else throw new CommandError(`ERR Syntax error in HELLO option '${(options[at] ?? "").slice(0, 64)}'`);
     }
+    if (token === undefined && this.identity.needsAuth) {
+      this.identity.countRefusal();
+      throw new CommandError(HELLO_NEEDS_AUTH);
+    }
     const before = [this.#name, this.#protocol] as const;
     if (name !== undefined) this.#name = name;
     // At once, because replies to the requests behind it depend on it.
@@ -256,7 +288,7 @@ export class Session {
       kind: "ask",
       ask: async () => {
         try {
-          await this.#parts.identity.signIn(shown);
+          await this.identity.signIn(shown);
           return greeting;
         } catch (refusal) {
           [this.#name, this.#protocol] = before;
@@ -313,7 +345,7 @@ export class Session {
       kind: "ask",
       // Commands that came before may still wait, an AUTH among them.
       ask: async () => {
-        this.#parts.identity.signOut();
+        this.identity.signOut();
         this.#watched.clear();
         return simple("RESET");
       },
@@ -326,15 +358,7 @@ export class Session {
   }
 
   info({ args }: Asked): Plan {
-    return {
-      kind: "ask",
-      ask: async () => {
-        const restrictions = await this.#parts.identity.restrictions("latest");
-        const problem = restrictions instanceof Restrictions ? restrictions.problemOfStranger() : undefined;
-        if (problem !== undefined) throw new CommandError(problem);
-        return bulk(await this.#parts.info(args));
-      },
-    };
+    return { kind: "ask", ask: async () => bulk(await this.#parts.info(args)) };
   }
 
   wait(): Plan {

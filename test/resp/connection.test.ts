@@ -262,6 +262,7 @@ describe.concurrent("bytes", () => {
   it.each([
     ["nothing in empty requests", "\r\n*0\r\n*-1\r\nPING\r\n", "+PONG\r\n"],
     ["a typed line", "SET a 5\nincr a\r\n", "+OK\r\n:6\r\n"],
+    ["a typed key with the byte 0xA0", "INCR voil\xc3\xa0\r\n", ":1\r\n"],
     ["quoted words", `ECHO "a\\x41\\n\\"" \r\nECHO 'it\\'s'\r\n`, "$4\r\naA\n\"\r\n$4\r\nit's\r\n"],
     [
       "an unknown command among others",

@@ -3,12 +3,13 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { CAPABILITIES, requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { compare } from "./compare.ts";
 import { startRedis } from "./redis-server.ts";
+import { exchange } from "./restricted.ts";
 import { serveMemory } from "./service.ts";
 
 /** DBSIZE is not possible in a transaction here: only operations on counters are part of an entry. */
@@ -50,6 +51,48 @@ it.each(["2", "3"])("confirms subscriptions as Redis does, with protocol %s", as
   await server.close(0);
   expect(said[0]).toEqual(said[1]);
   expect(said[0]?.length).toBeGreaterThan(15);
+});
+
+/** Sends each text on its own connection to Redis and to an empty node, and compares the replies. */
+async function expectSameReplies(texts: readonly string[]): Promise<void> {
+  const server = await serveMemory();
+  onTestFinished(() => server.close(0));
+  for (const text of texts)
+    expect(await exchange(server.port, text), JSON.stringify(text)).toBe(await exchange(redis.port, text));
+}
+
+it("splits an inline command at the same bytes as Redis", async () => {
+  // Redis reads the line as a C string, so it never answers one with a NUL byte.
+  const bytes = Array.from({ length: 255 }, (_, at) => String.fromCharCode(at + 1));
+  await expectSameReplies(
+    bytes.flatMap((byte) => [`ECHO a${byte}b\r\n`, `ECHO ${byte}b\r\n`, `ECHO "a"${byte}\r\n`]),
+  );
+});
+
+it("treats expiry times far in the past as Redis does", async () => {
+  const times = [
+    "-4000000000001",
+    "-4000000000000001",
+    "-9223372036854775",
+    "-9223372036854776",
+    `${-(2n ** 63n)}`,
+  ];
+  const commands = [
+    ...["EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT"].flatMap((name) =>
+      ["", "NX", "XX", "GT", "LT"].map((condition) => `${name} k TIME ${condition}`),
+    ),
+    ...["EX", "PX", "EXAT", "PXAT"].flatMap((unit) => [`SET k 2 ${unit} TIME`, `GETEX k ${unit} TIME`]),
+    ...["SETEX k TIME 2", "PSETEX k TIME 2"],
+  ];
+  await expectSameReplies(
+    commands.flatMap((command) =>
+      times.flatMap((time) =>
+        ["SET k 1", "SET k 1 EX 1000"].map(
+          (set) => `${set}\r\n${command.replace("TIME", time)}\r\nGET k\r\n`,
+        ),
+      ),
+    ),
+  );
 });
 
 it("answers as Redis does, byte for byte", { timeout: 300_000 }, async () => {

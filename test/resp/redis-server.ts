@@ -16,7 +16,7 @@ export async function startRedis(directory: string, options: readonly string[] =
     const client = new RedisConnection(port);
     const reply = await client.ask("PING");
     client.socket.destroy();
-    if (reply === "+PONG\r\n") return { port, stop: () => void child.kill() };
+    if (/^(?:\+PONG|-NOAUTH)/.test(reply)) return { port, stop: () => void child.kill() };
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   child.kill();
