@@ -17,6 +17,7 @@ import { type Certificate, SecurePort } from "../service/index.ts";
 import { type Api, BODY_BYTES_MAX, makeRequestId } from "./call.ts";
 import { FastLane } from "./fast-lane.ts";
 import { SCHEME } from "./forward.ts";
+import { hasQueuedRequests, isQueued, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
 import { Slices } from "./slices.ts";
 import { endStreamOf } from "./sse.ts";
@@ -82,41 +83,38 @@ const LIMITS: ServerLimits = {
  */
 export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServer> {
   let closing = false;
-  const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: answerOutside });
   const latest: LatestRequests = new Map();
-  const slices = new Slices();
   const { tls } = options;
-  const serve: RequestListener = (incoming, outgoing) => {
-    // Nobody would hear the answer to it (RFC 9112, section 9.6): a client that sends on has been told, or will be.
-    if (isOver(incoming.socket, latest)) return;
-    latest.set(incoming.socket, outgoing);
-    if (closing) outgoing.shouldKeepAlive = false;
-    const host = hostProblem(incoming);
-    if (host !== undefined) return refuseEarly(outgoing, host);
-    if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
-    if (tls !== undefined && !noteScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
-    slices.run(() => {
-      // The client has gone, and nothing has been done for it yet.
-      if (incoming.socket.destroyed) return;
-      // It never rejects: what the application throws becomes an answer in it or in answerOutside.
-      void handle(incoming, outgoing);
-    });
-  };
+  /** Passes each request to `respond` when the earlier requests of its connection have been answered. */
+  const inOrder =
+    (respond: RequestListener): RequestListener =>
+    (incoming, outgoing) => {
+      // The response could not be delivered (RFC 9112, section 9.6). The request still counts towards the queue's limit.
+      if (isOver(incoming.socket, latest))
+        return isQueued(outgoing) ? runInTurn(outgoing, ignore) : undefined;
+      latest.set(incoming.socket, outgoing);
+      if (closing) outgoing.shouldKeepAlive = false;
+      if (!isQueued(outgoing)) return respond(incoming, outgoing);
+      runInTurn(outgoing, () => {
+        const refusal = BROKEN_WHILE_QUEUED.get(outgoing);
+        if (refusal === undefined) respond(incoming, outgoing);
+        else refuseEarly(outgoing, refusal);
+      });
+    };
+  const route = routeTo(api, tls);
+  const serve = inOrder(route);
   // Node's own check of the Host answers without a word, so it is made here instead.
   const settings = { ...LIMITS, ...options.limits, noDelay: true, requireHostHeader: false };
-  const server = createServer(settings, serve);
-  server.on("checkContinue", (incoming, outgoing) => {
-    if (isOver(incoming.socket, latest)) return;
+  // By default Node closes a connection as soon as the client half-closes it, and drops the pending responses.
+  const server = Object.assign(createServer(settings, serve), { httpAllowHalfOpen: true });
+  const continueAndRoute: RequestListener = (incoming, outgoing) => {
     // Without "100 Continue" a client that announced too much keeps it to itself.
     if (!(Number(incoming.headers["content-length"]) > BODY_BYTES_MAX)) outgoing.writeContinue();
-    serve(incoming, outgoing);
-  });
-  server.on("checkExpectation", (incoming, outgoing) => {
-    if (isOver(incoming.socket, latest)) return;
-    latest.set(incoming.socket, outgoing);
-    refuseEarly(outgoing, EXPECTATION_UNKNOWN);
-  });
-  server.on("clientError", (error, socket) => answerClientError(error, socket, latest));
+    route(incoming, outgoing);
+  };
+  server.on("checkContinue", inOrder(continueAndRoute));
+  server.on("checkExpectation", inOrder(refuseExpectation));
+  server.on("clientError", clientErrorListener(latest, settings.requestTimeout));
   const toNode = connectionListener(server);
   const lane = new FastLane({
     serve,
@@ -159,6 +157,32 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
       return closed;
     },
   };
+}
+
+/** Checks the head of a request, and passes the request to `api`. */
+function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
+  const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: answerOutside });
+  const slices = new Slices();
+  return (incoming, outgoing) => {
+    const host = hostProblem(incoming);
+    if (host !== undefined) return refuseEarly(outgoing, host);
+    if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
+    if (tls !== undefined && !noteScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
+    slices.run(() => {
+      // The client has gone, and nothing has been done for it yet.
+      if (incoming.socket.destroyed) return;
+      // It never rejects: what the application throws becomes an answer in it or in answerOutside.
+      void handle(incoming, outgoing);
+    });
+  };
+}
+
+function refuseExpectation(_: IncomingMessage, outgoing: ServerResponse): void {
+  refuseEarly(outgoing, EXPECTATION_UNKNOWN);
+}
+
+function ignore(): void {
+  // The connection closes without a response to this request.
 }
 
 /** Takes from Node's server what it does with a new connection. */
@@ -317,10 +341,40 @@ type LatestRequests = Map<Duplex, ServerResponse>;
 /** Connections on which something was refused before there was a request. */
 const REFUSED: WeakSet<Duplex> = new WeakSet();
 
+/** Queued requests whose body turned out to be malformed. They are refused when their turn comes. */
+const BROKEN_WHILE_QUEUED: WeakMap<ServerResponse, EarlyRefusal> = new WeakMap();
+
 /** Whether the last answer of a connection has been given: what still comes is not carried out. */
 function isOver(socket: Duplex, latest: LatestRequests): boolean {
   const before = latest.get(socket);
   return before === undefined ? REFUSED.has(socket) : !before.shouldKeepAlive;
+}
+
+/**
+ * Handles the errors of Node's parser and timers. The server may stop reading in the middle of a request while earlier
+ * ones are queued. That delay is not the client's fault, so the request gets another `requestMs`.
+ */
+function clientErrorListener(
+  latest: LatestRequests,
+  requestMs: number,
+): (error: ClientError, socket: Duplex) => void {
+  const onError = (error: ClientError, socket: Duplex): void => {
+    if (error.code === "ERR_HTTP_REQUEST_TIMEOUT" && hasQueuedRequests(socket)) extend(error, socket);
+    else answerClientError(error, socket, latest);
+  };
+  // Node reports the timeout of a request only once.
+  const extend = (error: ClientError, socket: Duplex): void => {
+    const before = latest.get(socket)?.req;
+    const wasComplete = before?.complete;
+    const check = (): void => {
+      const request = latest.get(socket)?.req;
+      if (request === undefined) return;
+      if (request === before && request.complete === wasComplete) onError(error, socket);
+      else if (!request.complete) extend(error, socket);
+    };
+    setTimeout(check, requestMs).unref();
+  };
+  return onError;
 }
 
 /**
@@ -339,7 +393,9 @@ function answerClientError(error: ClientError, socket: Duplex, latest: LatestReq
   } else if (pending.req.complete) {
     // It has arrived whole and may be done by now: its own answer is the last on this connection.
     pending.shouldKeepAlive = false;
-  } else if (pending.socket === socket && !pending.headersSent) {
+  } else if (isQueued(pending)) {
+    BROKEN_WHILE_QUEUED.set(pending, refusalOf(error));
+  } else if (!pending.headersSent) {
     // Broken inside its body, so it has not been acted upon, and no other answer is due before its own. If it was only
     // late, its handler does not get to see the rest.
     pending.req.pause();

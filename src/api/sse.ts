@@ -4,6 +4,7 @@
  */
 
 import type { ServerResponse } from "node:http";
+import type { Socket } from "node:net";
 import { type ApiContext, Call } from "./call.ts";
 import { problemResponse } from "./problem.ts";
 import { pathOf } from "./target.ts";
@@ -65,11 +66,12 @@ export function refuseHead(call: Call): Response | undefined {
   return problemResponse("METHOD_NOT_ALLOWED", { detail, allow: "GET" }, call.requestId());
 }
 
-const streams: WeakMap<ServerResponse, SseStream> = new WeakMap();
+/** A connection runs one request at a time, so it has at most one stream. */
+const streams: WeakMap<Socket, SseStream> = new WeakMap();
 
-/** Ends the stream in `outgoing`, if there is one, because the server stops. */
+/** Ends the stream on the connection of `outgoing`, if there is one. */
 export function endStreamOf(outgoing: ServerResponse): void {
-  streams.get(outgoing)?.end();
+  streams.get(outgoing.req.socket)?.end();
 }
 
 export class SseStream {
@@ -104,7 +106,7 @@ export class SseStream {
     const heartbeatMs = options.heartbeatMs ?? HEARTBEAT_MS;
     this.#heartbeat = setInterval(() => this.#write(HEARTBEAT), heartbeatMs).unref();
     if (this.#outgoing !== undefined) {
-      streams.set(this.#outgoing, this);
+      streams.set(this.#outgoing.req.socket, this);
       this.#held = [];
       setImmediate(() => this.#release());
     }
@@ -170,13 +172,24 @@ export class SseStream {
     const held = this.#held ?? [];
     this.#held = undefined;
     if (!outgoing.writableEnded) for (const bytes of held) outgoing.write(bytes);
+    if (this.#isOver) return;
+    const { socket } = outgoing.req;
+    if (socket.readableEnded) this.end();
+    else socket.once("end", this.#onHalfClose);
   }
+
+  /** TCP does not distinguish a half-close from a client that has gone, so both end the stream. */
+  readonly #onHalfClose = (): void => this.end();
 
   #finish(): void {
     if (this.#isOver) return;
     this.#isOver = true;
     clearInterval(this.#heartbeat);
-    if (this.#outgoing !== undefined) streams.delete(this.#outgoing);
+    if (this.#outgoing !== undefined) {
+      const { socket } = this.#outgoing.req;
+      streams.delete(socket);
+      socket.off("end", this.#onHalfClose);
+    }
     this.#onEnd?.();
   }
 }

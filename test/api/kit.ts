@@ -115,8 +115,9 @@ export class RawConnection {
   #closed = false;
   #wake: () => void = () => {};
 
-  constructor(port: number) {
-    this.socket = connect(port, "127.0.0.1");
+  /** @param target a port on this machine, or an open socket. */
+  constructor(target: number | Socket) {
+    this.socket = typeof target === "number" ? connect(target, "127.0.0.1") : target;
     this.socket.on("data", (chunk) => {
       this.#received = Buffer.concat([this.#received, chunk]);
       this.#wake();

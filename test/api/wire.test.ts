@@ -190,7 +190,7 @@ describe("a connection", () => {
     broken.send(post(INCREMENT, "Content-Type: application/json", "Transfer-Encoding: chunked"));
     expect((await broken.send("zz\r\n").answer()).status).toBe(400);
     await broken.untilClosed();
-    // Behind another request the same bytes get no answer, which could be taken for that request's.
+    // Behind another request, the same bytes are refused only after that request has been answered.
     let release: () => void = () => {};
     const arrived = new Promise<void>((resolve) => {
       bench.service.instead = () =>
@@ -202,8 +202,12 @@ describe("a connection", () => {
     const behind = open().send(`${post(INCREMENT, "Transfer-Encoding: chunked")}0\r\n\r\n`);
     await arrived;
     behind.send(`${post(INCREMENT, "Content-Type: application/json", "Transfer-Encoding: chunked")}zz\r\n`);
-    await expect(behind.answer()).rejects.toThrow('closed after ""');
+    // The server has read the broken chunk by the time it answers on another connection.
+    await open().send(get("/livez")).answer();
     release();
+    expectProblem(JSON.parse((await behind.answer()).body), "OVERLOADED");
+    expectProblem(JSON.parse((await behind.answer()).body), "MALFORMED_REQUEST");
+    await behind.untilClosed();
     expect(bench.service.index).toBe(0);
   });
 
