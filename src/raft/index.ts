@@ -30,6 +30,7 @@
  * DESIGN.md says where and why this departs from the paper.
  */
 
+export { Backoff } from "./backoff.ts";
 export {
   changeProblem,
   changesVoters,

@@ -100,12 +100,12 @@ export function tickLeader(state: State): void {
   if (role.heartbeatTicks >= state.settings.heartbeatTicks) broadcastHeartbeat(state);
 }
 
-/** A leader's disk that takes this many times as long as a voter's counts as stalled after one election timeout. */
+/** A leader's disk that takes this many times as long as a voter's counts as stalled after `diskBackoff`. */
 const OUTPACED_TIMES = 3;
 
 /** Counts a tick. Returns true if a voter's disk is much faster than this leader's own. */
 function isOutpaced(state: State): boolean {
-  const { role, ledger, log, settings } = state;
+  const { role, ledger, log, diskBackoff, uptimeTicks } = state;
   if (role.kind !== "leader") return false;
   const isAhead = [...role.progress].some(
     ([id, { match }]) => match > ledger.durable && isVoter(log.configuration, id),
@@ -113,7 +113,7 @@ function isOutpaced(state: State): boolean {
   role.outpacedTicks = isAhead ? role.outpacedTicks + 1 : 0;
   const { waitingTicks } = ledger;
   const itsTicks = waitingTicks - role.outpacedTicks;
-  return waitingTicks >= settings.electionTicks && waitingTicks >= OUTPACED_TIMES * itsTicks;
+  return waitingTicks >= diskBackoff.delay(uptimeTicks) && waitingTicks >= OUTPACED_TIMES * itsTicks;
 }
 
 /**
@@ -126,6 +126,7 @@ function abandonStalledDisk(state: State): void {
   if (successor !== undefined && match === state.log.last.index)
     send(state, successor, { kind: "timeoutNow" });
   state.ledger.giveUp();
+  state.diskBackoff.record(state.uptimeTicks);
   becomeFollower(state, { term: state.term, leader: undefined, why: "its own disk has stalled" });
 }
 

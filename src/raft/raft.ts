@@ -4,6 +4,7 @@
  */
 
 import { assert, hash52, Prng } from "../base/index.ts";
+import { Backoff } from "./backoff.ts";
 import { isNoConfiguration, isVoter } from "./configuration.ts";
 import {
   campaignSoon,
@@ -109,6 +110,8 @@ export class Raft {
       ledger: new Ledger(hardState, log.last.index),
       outbox: new Outbox(),
       proposals: new Proposals(),
+      diskBackoff: new Backoff(options.settings.electionTicks),
+      uptimeTicks: 0,
       term: hardState.term,
       vote: hardState.vote,
       role: follower,
@@ -290,6 +293,7 @@ export class Raft {
   #tick(): void {
     const state = this.#state;
     const { role } = state;
+    state.uptimeTicks++;
     state.ledger.tick();
     if (state.support !== undefined) state.support.ticks++;
     if (role.kind === "leader") return tickLeader(state);

@@ -1,6 +1,7 @@
 /** The state of a node (figure 2 of the paper), its roles, and the transitions that several rules share. */
 
 import { assert, type Prng } from "../base/index.ts";
+import type { Backoff } from "./backoff.ts";
 import { isVoter } from "./configuration.ts";
 import type { ConfirmedRead, RaftSettings, RoleKind, TraceEvent } from "./events.ts";
 import type { Ledger, Outbox } from "./ledger.ts";
@@ -18,6 +19,10 @@ export interface State {
   readonly ledger: Ledger;
   readonly outbox: Outbox;
   readonly proposals: Proposals;
+  /** How many ticks this node, as leader, waits for a disk that a voter's disk outpaces. */
+  readonly diskBackoff: Backoff;
+  /** Ticks since this process started. */
+  uptimeTicks: number;
   term: Term;
   vote: NodeId | undefined;
   role: Role;

@@ -193,6 +193,9 @@ describe("handing over on request", () => {
     const [cluster, leader] = led(3);
     cluster.tick(1);
     cluster.cut.add(id("n3"));
+    // n3 lacks this entry, so it is never told to campaign.
+    cluster.write(leader, add("b"));
+    cluster.settle();
     const asked = cluster.transfer(leader, id("n3"));
     cluster.tick(30);
     expect(leader.outcome(asked)).toMatchObject({ code: "TRANSFER_FAILED" });

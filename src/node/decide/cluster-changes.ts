@@ -10,6 +10,7 @@ import {
   index as indexOf,
   isVoter,
   type Member,
+  type Message,
   memberOf,
   type NodeId,
   type ProposalId,
@@ -23,9 +24,9 @@ import type {
   MembershipResult,
   NodeRefusal,
   PlanResult,
-  TransferResult,
 } from "../../service/index.ts";
 import type { NodeSettings, NodeTrace, RequestId, Response } from "./events.ts";
+import { type Fitness, Handover } from "./handover.ts";
 import {
   type Change,
   type ClusterView,
@@ -37,6 +38,7 @@ import {
   refusedByCore,
 } from "./membership-plan.ts";
 import { noLeader, stopping } from "./refusals.ts";
+import { TransferQueue, type TransferTarget } from "./transfer-queue.ts";
 import type { Versions } from "./versions.ts";
 
 interface ClusterChangesOptions {
@@ -56,7 +58,8 @@ export class ClusterChanges {
   readonly #self: NodeId;
   readonly #settings: NodeSettings;
   readonly #changes = new MembershipQueue();
-  readonly #transfers = new TransferQueue();
+  readonly #transfers: TransferQueue;
+  readonly #handover: Handover;
   readonly #heard: Heard;
   readonly #autoremove: Autoremove;
   readonly #reachableTicks: number;
@@ -78,6 +81,13 @@ export class ClusterChanges {
     this.#heartbeatTicks = heartbeatTicks;
     this.#heard = new Heard(reachableTicks);
     this.#autoremove = new Autoremove(settings, this.#heard);
+    this.#handover = new Handover({ raft, applyStallMs: settings.applyStallMs, isReachable: this.#isAtHand });
+    this.#transfers = new TransferQueue({
+      self,
+      raft,
+      isReachable: (id) => this.isReachable(id) || !this.#isInformed,
+      begin: (to) => this.#handover.begin(to),
+    });
   }
 
   /** Whether every request has its response. */
@@ -89,8 +99,13 @@ export class ClusterChanges {
     this.#changes.add({ id, request, arrivedMs: nowMs });
   }
 
-  transfer(id: RequestId, { to, from }: TransferTarget, nowMs: number): void {
-    this.#transfers.add({ id, to, from, nowMs });
+  transfer(id: RequestId, target: TransferTarget, nowMs: number): void {
+    this.#transfers.add(id, target, nowMs);
+  }
+
+  /** Whether this node takes over when its leader asks it to. */
+  acceptsLeadership(fitness: Fitness): boolean {
+    return this.#handover.accepts(fitness);
   }
 
   /** Whether a member was heard from within an election timeout; true for this node. */
@@ -138,9 +153,13 @@ export class ClusterChanges {
     }
   }
 
-  /** Refuses, redirects or proposes the waiting requests. Called before the core is asked what to do. */
-  advance(): void {
-    this.#advanceTransfers();
+  /**
+   * Refuses, redirects or proposes the waiting requests, and hands over if this node is unfit to lead. Called before the
+   * core is asked what to do.
+   */
+  advance(fitness: Fitness, nowMs: number): void {
+    this.#transfers.advance();
+    this.#handover.advance(fitness, nowMs);
     const { leader, isLeader } = this.#raft;
     if (this.#changes.waiting.length === 0 || leader === undefined) return;
     if (!isLeader) return this.#redirect(leader);
@@ -203,20 +222,9 @@ export class ClusterChanges {
       this.#changes.refuse(change, { kind: "redirect", leader, url });
   }
 
-  #advanceTransfers(): void {
-    if (this.#transfers.isEmpty) return;
-    const { leader, transferring, configuration } = this.#raft;
-    this.#transfers.advance({
-      self: this.#self,
-      leader,
-      transferring,
-      configuration,
-      reachable: (id) => this.isReachable(id) || !this.#isInformed,
-      begin: (to) => {
-        this.#raft.step({ kind: "transfer", to });
-        return this.#raft.transferring;
-      },
-    });
+  /** Takes note of the messages that the core sends now. */
+  sent(messages: readonly Message[]): void {
+    this.#transfers.sent(messages);
   }
 
   /** Takes the outcome of a proposal if it was made here. @returns whether it was. */
@@ -344,7 +352,8 @@ interface CommittedConfiguration {
 class MembershipQueue {
   #waiting: PendingChange[] = [];
   readonly #proposed: Map<ProposalId, PendingChange> = new Map();
-  #taking: { readonly change: PendingChange; readonly at: number }[] = [];
+  /** `isOwn`: the entry at `at` was proposed for this request, and not for an earlier one. */
+  #taking: { readonly change: PendingChange; readonly at: number; readonly isOwn: boolean }[] = [];
   /** Timed out while proposed. The core still reports their fate. */
   readonly #late: Set<PendingChange> = new Set();
   /** Ended by {@link abandon}. The core goes on for a moment and still reports their fate. */
@@ -398,7 +407,7 @@ class MembershipQueue {
   /** The log has this change already, at `at`. The response comes when that is committed. */
   standsAt(change: PendingChange, at: number): void {
     this.#stopWaiting(change);
-    this.#taking.push({ change, at });
+    this.#taking.push({ change, at, isOwn: false });
   }
 
   owns(id: ProposalId): boolean {
@@ -422,7 +431,7 @@ class MembershipQueue {
   }
 
   #committed(change: PendingChange, at: EntryId): void {
-    this.#taking.push({ change, at: at.index });
+    this.#taking.push({ change, at: at.index, isOwn: true });
   }
 
   #rejected(change: PendingChange, reason: (ProposalOutcome & { kind: "rejected" })["reason"]): void {
@@ -448,13 +457,15 @@ class MembershipQueue {
     if (this.#taking.length === 0 || committed.outgoing.length > 0) return;
     const open = [];
     for (const one of this.#taking) {
-      const { change, at } = one;
+      const { change, at, isOwn } = one;
       if (at > committedIndex) open.push(one);
       else if (isSo(committed, change.request)) {
         const index = configurationIndex <= committedIndex ? configurationIndex : at;
         this.#answer(change, { kind: "changed", configuration: committed, index });
+      } else if (isOwn) {
+        this.#answer(change, unknown("it was committed, but a later change has undone it"));
       } else if (change.id !== undefined) {
-        // Its entry was replaced by another leader's, or the change has been undone since: it is judged again.
+        // The earlier request's entry was replaced by another leader's, or has been undone: this request is judged again.
         this.#waiting.push(change);
       }
     }
@@ -513,149 +524,6 @@ function unknown(why: string): NodeRefusal {
 function notYet(heldMs: number): MembershipRefusal {
   const detail = `This leader could not begin with the change for ${heldMs} ms, because it has only just taken office, hands over, or hears too seldom of the member concerned. Nothing was changed; try again.`;
   return { kind: "failed", code: "ALREADY_CHANGING", detail, retryAfterMs: 1_000 };
-}
-
-/** By default any leader hands over to any other voter. */
-interface TransferTarget {
-  readonly to?: NodeId | undefined;
-  /** Done already if another node leads. */
-  readonly from?: NodeId | undefined;
-}
-
-interface PendingTransfer extends TransferTarget {
-  readonly id: RequestId;
-  readonly arrivedMs: number;
-  /** Whether the core was told. */
-  begun: boolean;
-}
-
-interface Leadership {
-  readonly self: NodeId;
-  readonly leader: NodeId | undefined;
-  readonly transferring: boolean;
-  readonly configuration: Configuration;
-  readonly reachable: (id: NodeId) => boolean;
-  /** Tells the core. @returns whether the transfer has begun. */
-  readonly begin: (to: NodeId | undefined) => boolean;
-}
-
-/** Transfers of leadership from their request to their response. */
-class TransferQueue {
-  #open: PendingTransfer[] = [];
-  #responses: Response[] = [];
-
-  get isEmpty(): boolean {
-    return this.#open.length === 0;
-  }
-
-  add({ id, to, from, nowMs }: TransferTarget & { readonly id: RequestId; readonly nowMs: number }): void {
-    this.#open.push({ id, to, from, arrivedMs: nowMs, begun: false });
-  }
-
-  takeResponses(): readonly Response[] {
-    const responses = this.#responses;
-    this.#responses = [];
-    return responses;
-  }
-
-  /** Begins or ends each transfer if possible. */
-  advance(leadership: Leadership): void {
-    if (this.#open.length === 0) return;
-    this.#open = this.#open.filter((transfer) => {
-      const result = transfer.begun ? outcome(transfer, leadership) : begin(transfer, leadership);
-      if (result !== undefined) this.#answer(transfer, result);
-      return result === undefined;
-    });
-  }
-
-  expire(nowMs: number, limits: { readonly holdMs: number; readonly writeMs: number }): void {
-    this.#open = this.#open.filter((transfer) => {
-      const { arrivedMs, begun } = transfer;
-      if (nowMs - arrivedMs < (begun ? limits.writeMs : limits.holdMs)) return true;
-      const late =
-        "Leadership was given up, but no new leader is known yet. Look at the status of the nodes.";
-      this.#answer(transfer, begun ? failed(late) : noLeader(limits.holdMs));
-      return false;
-    });
-  }
-
-  abandon(): void {
-    for (const transfer of this.#open) this.#answer(transfer, stopping());
-    this.#open = [];
-  }
-
-  #answer({ id }: PendingTransfer, result: TransferResult): void {
-    this.#responses.push({ kind: "transfer", id, result });
-  }
-}
-
-/** Begins a transfer. @returns its result if it has ended already. */
-function begin(transfer: PendingTransfer, leadership: Leadership): TransferResult | undefined {
-  const { self, leader, configuration } = leadership;
-  const { to, from } = transfer;
-  if (leader === undefined) return undefined;
-  const isDone = leader === to || (to === undefined && from !== undefined && leader !== from);
-  if (isDone) return led(leadership, leader, "transferred");
-  if (leader !== self) return led(leadership, leader, "redirect");
-  const problem = targetProblem(leadership, to);
-  if (problem !== undefined) return problem;
-  transfer.begun = leadership.begin(to);
-  if (transfer.begun) return undefined;
-  const voters = configuration.voters.filter((id) => id !== self).join(", ");
-  return failed(`Leadership cannot be handed to any of ${voters} now. ${self} leads on.`);
-}
-
-function targetProblem(
-  { self, configuration, reachable }: Leadership,
-  to: NodeId | undefined,
-): MembershipRefusal | undefined {
-  const { voters, members } = configuration;
-  if (to === undefined) {
-    if (voters.some((id) => id !== self)) return undefined;
-    return never(`${self} is the only voter, so nobody else can lead. Promote another member first.`);
-  }
-  if (memberOf(configuration, to) === undefined) {
-    const names = members.map(({ id }) => id).join(", ");
-    const detail = `${to} is no member of this cluster; its members are ${names}.`;
-    return { kind: "failed", code: "MEMBER_NOT_FOUND", detail, retryAfterMs: undefined };
-  }
-  if (!voters.includes(to)) {
-    return never(`${to} has no vote, so it cannot lead. Promote it first.`);
-  }
-  if (!reachable(to)) return failed(`${to} cannot be reached from ${self}, which leads on.`);
-  return undefined;
-}
-
-/** The result of a transfer that has begun; undefined while it is under way. */
-function outcome({ to }: PendingTransfer, leadership: Leadership): TransferResult | undefined {
-  const { self, leader, transferring } = leadership;
-  if (leader === undefined || transferring) return undefined;
-  if (leader === self) {
-    return failed(
-      `${to ?? "The successor"} has not taken over in time. ${self} leads on; nothing was lost, so try again.`,
-    );
-  }
-  if (to === undefined || leader === to) return led(leadership, leader, "transferred");
-  return failed(`${leader} leads now, and not ${to}. Ask ${leader} to hand over to ${to}.`);
-}
-
-/** Undefined while the leader's address is not known here: its entries will bring it. */
-function led(
-  { configuration }: Leadership,
-  leader: NodeId,
-  kind: "transferred" | "redirect",
-): TransferResult | undefined {
-  const url = memberOf(configuration, leader)?.api;
-  return url === undefined ? undefined : { kind, leader, url };
-}
-
-/** A retry would end in the same way. */
-function never(detail: string): MembershipRefusal {
-  return { kind: "failed", code: "INVALID_CHANGE", detail, retryAfterMs: undefined };
-}
-
-function failed(detail: string): MembershipRefusal {
-  return { kind: "failed", code: "TRANSFER_FAILED", detail, retryAfterMs: 1_000 };
 }
 
 /**

@@ -27,6 +27,7 @@ import { ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import type { Effects, NodeEvent, NodeSettings, NodeTrace, Response } from "./events.ts";
 import { LOOK_TICKET } from "./foretelling.ts";
+import type { Fitness } from "./handover.ts";
 import { Contact, ReadQueue } from "./read-queue.ts";
 import { diverged, noLeader, overloaded, stopping } from "./refusals.ts";
 import { Soundness } from "./soundness.ts";
@@ -104,8 +105,6 @@ export class NodeReducer {
         this.#reads.expire(nowMs, this.#settings.readMs, this.#raft);
         this.#clusterChanges.tick(nowMs);
         this.#askReads = true;
-        // A node that must not lead may still be elected, and then hands over again.
-        if (this.#mustNotLead(nowMs)) this.#raft.step({ kind: "transfer", to: undefined });
         return;
       case "write":
         return this.#write(event, nowMs);
@@ -152,8 +151,7 @@ export class NodeReducer {
         return this.#raft.step({ kind: "transfer", to: event.to });
       case "stop":
         this.#stopping = true;
-        this.#clusterChanges.stop();
-        return this.#raft.step({ kind: "transfer", to: undefined });
+        return this.#clusterChanges.stop();
     }
   }
 
@@ -161,12 +159,13 @@ export class NodeReducer {
   drain(nowMs: number): Effects {
     this.#steer();
     this.#ask();
-    this.#clusterChanges.advance();
+    this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
     const proposed = this.#propose(nowMs);
     const ready = this.#raft.ready(
       this.#applies.hasRoom(this.#isStateAwaited) ? this.#settings.applyBytesMax : 0,
     );
     if (proposed && ready.write !== undefined) this.#entrySeq = ready.write.seq;
+    this.#clusterChanges.sent(ready.send);
     for (const outcome of ready.outcomes) {
       if (!this.#clusterChanges.settle(outcome)) this.#writes.settle(outcome);
     }
@@ -298,6 +297,8 @@ export class NodeReducer {
     }
     // The state machine is slower than the log. The leader will send this again, as if it had been lost.
     if (message.kind === "append" && message.entries.length > 0 && this.#isFull) return;
+    if (message.kind === "timeoutNow" && !this.#clusterChanges.acceptsLeadership(this.#fitness(nowMs)))
+      return;
     this.#raft.step({ kind: "receive", message });
   }
 
@@ -313,10 +314,9 @@ export class NodeReducer {
     return this.#raft.isLeader || !this.#writes.isEmpty || !this.#reads.isEmpty || piledUp;
   }
 
-  /** A node that stops, has a wrong state or a stalled state machine could commit writes but not answer them. */
-  #mustNotLead(nowMs: number): boolean {
-    const stalled = this.#applies.waitingMs(nowMs) >= this.#settings.applyStallMs;
-    return this.#stopping || this.#soundness.diverged || stalled;
+  #fitness(nowMs: number): Fitness {
+    const mustLeave = this.#stopping || this.#soundness.diverged;
+    return { mustLeave, applyWaitMs: this.#applies.waitingMs(nowMs) };
   }
 
   /** A wrong state must not spread, and a new one only to those that understand it. */
@@ -478,7 +478,6 @@ export class NodeReducer {
     if (!wrong) return;
     this.#writes.answerWaiting(diverged(this.alarm));
     this.#reads.refuseAll(diverged(this.alarm));
-    this.#raft.step({ kind: "transfer", to: undefined });
   }
 
   #responses(): readonly Response[] {

@@ -1,6 +1,6 @@
 /**
  * I20: a leader whose disk hangs steps down. By its own clock, it does so after a few election timeouts if it knows of
- * a voter with a much faster disk, and otherwise after about ten.
+ * a voter with a much faster disk, and otherwise after about ten. Each recent step-down for its disk doubles the first limit.
  */
 
 import type { Message } from "../../../src/raft/index.ts";
@@ -20,9 +20,11 @@ interface Writing extends Moment {
 /**
  * In election timeouts. The leader should step down after one, or after ten if no disk is faster; the rest is slack.
  */
-const TIMEOUTS = { outpaced: 3, alone: 12, slack: 2 } as const;
+const TIMEOUTS = { alone: 12, slack: 2 } as const;
 /** The share of the time for which a voter must have been ahead of the leader's disk. */
 const AHEAD = 2 / 3;
+/** The backoff ends after this many election timeouts without a step-down. */
+const QUIET_TIMEOUTS = 100;
 
 export function stalledLeaderYields(
   { raft, tickMs }: Timing,
@@ -34,10 +36,19 @@ export function stalledLeaderYields(
   const told = new Map<SimNode, { readonly term: number; readonly match: number }>();
   /** Since when each leader knows that a voter's disk is ahead of its own. */
   const behind = new Map<SimNode, Moment>();
+  /** When each node last stepped down for its disk, and how often in a row. */
+  const yielded = new Map<SimNode, Moment & { readonly times: number }>();
 
   const momentOf = (node: SimNode): Moment => ({ atMs: now(node), pausedMs: node.pausedMs });
   const since = (node: SimNode, { atMs, pausedMs }: Moment): number =>
     now(node) - atMs - (node.pausedMs - pausedMs);
+
+  function recentYields(node: SimNode): number {
+    const last = yielded.get(node);
+    return last === undefined || since(node, last) > (QUIET_TIMEOUTS + TIMEOUTS.slack) * timeoutMs
+      ? 0
+      : last.times;
+  }
 
   function compare(node: SimNode): void {
     if ((told.get(node)?.match ?? 0) <= node.disk.synced.last.index) behind.delete(node);
@@ -59,7 +70,8 @@ export function stalledLeaderYields(
     const oldest = writing.get(node)?.[0];
     if (oldest === undefined) return;
     const waited = since(node, oldest);
-    if (waited < TIMEOUTS.outpaced * timeoutMs) return;
+    const outpaced = 2 ** Math.min(recentYields(node), 3) + TIMEOUTS.slack;
+    if (waited < outpaced * timeoutMs) return;
     const moment = behind.get(node);
     const slackMs = TIMEOUTS.slack * timeoutMs;
     // The voter has been ahead for most of the time, and the leader's disk has not answered since.
@@ -74,9 +86,11 @@ export function stalledLeaderYields(
 
   return {
     crashing(node) {
-      for (const map of [writing, told, behind]) map.delete(node);
+      for (const map of [writing, told, behind, yielded]) map.delete(node);
     },
-    drained(node, { write }) {
+    drained(node, { write, trace }) {
+      if (trace.some((event) => event.kind === "role" && event.why === "its own disk has stalled"))
+        yielded.set(node, { ...momentOf(node), times: recentYields(node) + 1 });
       const open = writing.get(node) ?? [];
       writing.set(node, open);
       if (write !== undefined) open.push({ seq: write.seq, ...momentOf(node) });

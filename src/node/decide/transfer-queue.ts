@@ -1,0 +1,178 @@
+/**
+ * Requests to transfer leadership, from their arrival to their response.
+ *
+ * The core aborts a transfer after an election timeout, but it cannot take back a `timeoutNow`: the successor may campaign
+ * whenever that arrives. So a transfer is reported as failed only if it ended before any `timeoutNow` was sent.
+ */
+
+import { type Configuration, type Message, memberOf, type NodeId, type Term } from "../../raft/index.ts";
+import type { MembershipRefusal, NodeRefusal, TransferResult } from "../../service/index.ts";
+import type { RequestId, Response } from "./events.ts";
+import { noLeader, stopping } from "./refusals.ts";
+
+/** By default any leader hands over to any other voter. */
+export interface TransferTarget {
+  readonly to?: NodeId | undefined;
+  /** The transfer counts as done if another node than this one leads. */
+  readonly from?: NodeId | undefined;
+}
+
+interface PendingTransfer extends TransferTarget {
+  readonly id: RequestId;
+  readonly arrivedMs: number;
+  /** The term in which the core began the transfer; undefined while the request waits. */
+  begunIn: Term | undefined;
+  /** Whether a `timeoutNow` has left this node since then. */
+  isSent: boolean;
+}
+
+/** The current state of the core. */
+interface Leadership {
+  readonly leader: NodeId | undefined;
+  readonly term: Term;
+  readonly transferring: boolean;
+  readonly configuration: Configuration;
+}
+
+interface TransferQueueOptions {
+  readonly self: NodeId;
+  readonly raft: Leadership;
+  readonly isReachable: (id: NodeId) => boolean;
+  /** Starts a transfer in the core. @returns whether it is under way. */
+  readonly begin: (to: NodeId | undefined) => boolean;
+}
+
+export class TransferQueue {
+  readonly #options: TransferQueueOptions;
+  #open: PendingTransfer[] = [];
+  #responses: Response[] = [];
+
+  constructor(options: TransferQueueOptions) {
+    this.#options = options;
+  }
+
+  get isEmpty(): boolean {
+    return this.#open.length === 0;
+  }
+
+  add(id: RequestId, { to, from }: TransferTarget, nowMs: number): void {
+    this.#open.push({ id, to, from, arrivedMs: nowMs, begunIn: undefined, isSent: false });
+  }
+
+  takeResponses(): readonly Response[] {
+    const responses = this.#responses;
+    this.#responses = [];
+    return responses;
+  }
+
+  /** Begins, refuses or redirects the waiting requests. */
+  advance(): void {
+    this.#answer((transfer) => (transfer.begunIn === undefined ? this.#begin(transfer) : undefined));
+  }
+
+  /** Takes note of the messages that the core sends now, and answers the transfers that have ended. */
+  sent(messages: readonly Message[]): void {
+    this.#answer((transfer) => {
+      if (transfer.begunIn === undefined) return undefined;
+      transfer.isSent ||= messages.some(({ kind }) => kind === "timeoutNow");
+      return this.#outcome(transfer);
+    });
+  }
+
+  expire(nowMs: number, { holdMs, writeMs }: { readonly holdMs: number; readonly writeMs: number }): void {
+    this.#answer(({ to, arrivedMs, begunIn }) => {
+      if (nowMs - arrivedMs < (begunIn === undefined ? holdMs : writeMs)) return undefined;
+      if (begunIn !== undefined)
+        return unknown(`${to ?? "the successor"} has not taken over within ${writeMs} ms, but still may`);
+      return this.#options.raft.transferring ? failed("Another transfer is under way.") : noLeader(holdMs);
+    });
+  }
+
+  /** Ends all requests: the node stops. */
+  abandon(): void {
+    this.#answer(({ begunIn }) => (begunIn === undefined ? stopping() : unknown("the node stopped")));
+  }
+
+  /** Answers each open request for which `judge` returns a result. */
+  #answer(judge: (transfer: PendingTransfer) => TransferResult | undefined): void {
+    if (this.#open.length === 0) return;
+    this.#open = this.#open.filter((transfer) => {
+      const result = judge(transfer);
+      if (result !== undefined) this.#responses.push({ kind: "transfer", id: transfer.id, result });
+      return result === undefined;
+    });
+  }
+
+  /** Begins a transfer if no other is under way. @returns its result if it has ended already. */
+  #begin(transfer: PendingTransfer): TransferResult | undefined {
+    const { self, raft, begin } = this.#options;
+    const { leader, term, configuration } = raft;
+    const { to, from } = transfer;
+    if (leader === undefined) return undefined;
+    const isDone = leader === to || (to === undefined && from !== undefined && leader !== from);
+    if (isDone) return this.#ledBy(leader, "transferred");
+    if (leader !== self) return this.#ledBy(leader, "redirect");
+    const problem = this.#targetProblem(to);
+    if (problem !== undefined || raft.transferring) return problem;
+    if (!begin(to)) {
+      const voters = configuration.voters.filter((id) => id !== self).join(", ");
+      return failed(`Leadership cannot be handed to any of ${voters} now. ${self} remains the leader.`);
+    }
+    transfer.begunIn = term;
+    return undefined;
+  }
+
+  #targetProblem(to: NodeId | undefined): MembershipRefusal | undefined {
+    const { self, raft, isReachable } = this.#options;
+    const { configuration } = raft;
+    const { voters, members } = configuration;
+    if (to === undefined) {
+      if (voters.some((id) => id !== self)) return undefined;
+      return invalid(`${self} is the only voter, so nobody else can lead. Promote another member first.`);
+    }
+    if (memberOf(configuration, to) === undefined) {
+      const names = members.map(({ id }) => id).join(", ");
+      const detail = `${to} is no member of this cluster; its members are ${names}.`;
+      return { kind: "failed", code: "MEMBER_NOT_FOUND", detail, retryAfterMs: undefined };
+    }
+    if (!voters.includes(to)) return invalid(`${to} has no vote, so it cannot lead. Promote it first.`);
+    if (!isReachable(to)) return failed(`${to} cannot be reached from ${self}, which remains the leader.`);
+    return undefined;
+  }
+
+  /** The result of a transfer that has begun; undefined while it may still succeed. */
+  #outcome({ to, begunIn, isSent }: PendingTransfer): TransferResult | undefined {
+    const { self, raft } = this.#options;
+    const { leader, term, transferring } = raft;
+    if (leader === undefined || transferring) return undefined;
+    if (leader !== self && (to === undefined || leader === to)) return this.#ledBy(leader, "transferred");
+    const successor = to ?? "the successor";
+    if (!isSent) return failed(`The log of ${successor} did not catch up in time. ${leader} is the leader.`);
+    if (term === begunIn) return undefined;
+    return unknown(`${successor} was told to take over, but ${leader} won a later election`);
+  }
+
+  /** Undefined while the leader's address is not known here: its entries will bring it. */
+  #ledBy(leader: NodeId, kind: "transferred" | "redirect"): TransferResult | undefined {
+    const url = memberOf(this.#options.raft.configuration, leader)?.api;
+    return url === undefined ? undefined : { kind, leader, url };
+  }
+}
+
+/** A retry would end in the same way. */
+function invalid(detail: string): MembershipRefusal {
+  return { kind: "failed", code: "INVALID_CHANGE", detail, retryAfterMs: undefined };
+}
+
+function failed(detail: string): MembershipRefusal {
+  return { kind: "failed", code: "TRANSFER_FAILED", detail, retryAfterMs: 1_000 };
+}
+
+function unknown(why: string): NodeRefusal {
+  return {
+    kind: "failed",
+    code: "OUTCOME_UNKNOWN",
+    detail: `Leadership may or may not be transferred: ${why}. "raftally member list" shows the current leader.`,
+    retryAfterMs: 500,
+  };
+}
