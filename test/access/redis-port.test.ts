@@ -42,7 +42,7 @@ describe("a transaction with WATCH", () => {
   it("is refused without a token, even if it is empty", async () => {
     const { service, connect } = await start({});
     const { applied } = service.status();
-    expect((await connect()("WATCH k", "MULTI", "EXEC")).at(-1)).toBe("-NOAUTH");
+    expect(await connect()("WATCH k", "MULTI", "EXEC")).toEqual(["-NOAUTH", "-NOAUTH", "-EXECABORT"]);
     expect(service.status().applied).toBe(applied);
   });
 
