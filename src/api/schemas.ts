@@ -292,7 +292,7 @@ const rights = {
   read: prefixes.optional(),
   count: prefixes.optional(),
   write: prefixes.optional(),
-  operate: prefixes.optional(),
+  operate: prefixes.meta({ description: 'Must be [""], because it covers the whole cluster' }).optional(),
 };
 
 const may: z.ZodType<Rights> = z.strictObject(rights).transform((given) => {

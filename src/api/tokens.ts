@@ -7,6 +7,7 @@ import {
   accessOf,
   hashOfToken,
   newToken,
+  type Rights,
   settingOfRights,
   settingOfToken,
   TOKEN_SETTING,
@@ -80,6 +81,7 @@ function createHandler(writer: WriteAccess): ApiHandler {
       throw new ProblemError("INVALID_BODY", `a token needs a body such as ${example}`);
     }
     const { name, may, expires } = check(tokenBody, parseJson(text), "token");
+    refuseLimitedOperate(may, "may");
     const token = newToken();
     const createdMs = Date.now();
     const end =
@@ -155,11 +157,19 @@ function accessHandler(writer: WriteAccess): ApiHandler {
       );
     }
     const { anyone } = check(accessBody, parseJson(text), "access");
+    if (anyone !== "everything") refuseLimitedOperate(anyone, "anyone");
     const value = anyone === "everything" ? undefined : settingOfRights(anyone);
     const operation = { kind: "setting", name: ACCESS_SETTING, value } as const;
     const done = (from: Call): Response => json(from, { anyone });
     return perform({ call, command: { operation }, answer: { positions: false, done } }, writer);
   };
+}
+
+/** @throws {ProblemError} INVALID_BODY if `operate` has a prefix, which would suggest a limit that does not exist. */
+function refuseLimitedOperate({ operate = [] }: Rights, field: string): void {
+  if (operate.every((prefix) => prefix === "")) return;
+  const detail = `${field}.operate must be [""]: it covers the whole cluster, and a prefix cannot limit it`;
+  throw new ProblemError("INVALID_BODY", detail);
 }
 
 function json(call: Call, body: object): Response {

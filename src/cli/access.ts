@@ -22,9 +22,10 @@ export async function tokenCreate(parsed: Parsed, terminal: Terminal): Promise<n
   const [name = ""] = parsed.positionals;
   const { may, prefixes, tokenExpires: expires, json } = parsed.values;
   if (may === undefined) throw new UsageError("--may is needed: what the token allows", "token create");
+  const rights = rightsOf(may, prefixes, "token create");
   return asking(parsed, terminal, `make the token ${name}`, async () => {
     const client = clientFor(parsed.values);
-    const made = await client.createToken(name, rightsOf(may, prefixes), given({ expires }));
+    const made = await client.createToken(name, rights, given({ expires }));
     terminal.out(json ? printExact(made as unknown as Json) : made.token);
     if (json) return EXIT.done;
     const ends = made.expiresAt === undefined ? "" : ` until ${minute(made.expiresAt)} UTC`;
@@ -39,11 +40,22 @@ export async function tokenCreate(parsed: Parsed, terminal: Terminal): Promise<n
 const HINT_MS = 1_000;
 const ANYTHING_GOES = "everything is allowed without a token, until raftally access require";
 
-/** @param prefixes for the rights that have none of their own. */
-function rightsOf(grants: readonly Grant[], prefixes: readonly string[] = [""]): Rights {
+/**
+ * @param prefixes for the permissions that have no prefix of their own.
+ * @throws {UsageError} if they would apply to operate.
+ */
+function rightsOf(
+  grants: readonly Grant[],
+  prefixes: readonly string[] | undefined,
+  command: "token create" | "access require",
+): Rights {
+  if (prefixes !== undefined && grants.some(({ right }) => right === "operate")) {
+    const advice = "leave out operate, or limit only the other permissions, as in operate,count=stock:";
+    throw new UsageError(`--prefix cannot limit operate, which covers the whole cluster; ${advice}`, command);
+  }
   const rights: { -readonly [Name in keyof Rights]: readonly string[] } = {};
   for (const { right, prefix } of grants) {
-    const own = prefix !== undefined ? [prefix] : right === "operate" ? [""] : prefixes;
+    const own = prefix === undefined ? (prefixes ?? [""]) : [prefix];
     rights[right] = [...new Set([...(rights[right] ?? []), ...own])];
   }
   return rights;
@@ -138,7 +150,7 @@ export function accessRequire(parsed: Parsed, terminal: Terminal): Promise<numbe
   const { anyoneMay = [], prefixes } = parsed.values;
   if (anyoneMay.length === 0 && prefixes !== undefined)
     throw new UsageError("--prefix needs --anyone-may, the right", "access require");
-  return setAccess(parsed, terminal, rightsOf(anyoneMay, prefixes));
+  return setAccess(parsed, terminal, rightsOf(anyoneMay, prefixes, "access require"));
 }
 
 export function accessOpen(parsed: Parsed, terminal: Terminal): Promise<number> {
@@ -165,7 +177,10 @@ function anyoneText(anyone: Anyone): string {
 function rightsText(rights: Rights): string {
   const parts = Object.entries(rights).flatMap(([right, prefixes]) => {
     if (prefixes.length === 0) return [];
-    return prefixes.includes("") ? [right] : [[right, ...prefixes.map((prefix) => `${prefix}*`)].join(" ")];
+    // Older tokens may have a prefix for operate, which never limited it.
+    return right === "operate" || prefixes.includes("")
+      ? [right]
+      : [[right, ...prefixes.map((prefix) => `${prefix}*`)].join(" ")];
   });
   return parts.join(", ");
 }

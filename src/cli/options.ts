@@ -572,7 +572,7 @@ export const OPTIONS: OptionTable = {
   }),
   prefixes: optional("prefix", {
     placeholder: "TEXT[,TEXT]",
-    help: "The rights without a PREFIX are only for keys that begin with TEXT; for all keys if not given.",
+    help: "The rights without a PREFIX are only for keys that begin with TEXT; for all keys if not given. Not allowed with operate.",
     read: prefixes,
     isList: true,
   }),

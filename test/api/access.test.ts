@@ -285,6 +285,34 @@ describe("tokens are made by operators", () => {
     );
   });
 
+  it.each([[["a:"]], [["", "a:"]]])(
+    "cannot limit operate to %j, nor can anonymous permissions",
+    async (operate) => {
+      const bench = makeBench();
+      const headers = { ...bearer(OPERATOR), "Content-Type": "application/json" };
+      const before = bench.service.digest;
+      const body = JSON.stringify({ name: "ops", may: { operate } });
+      await expectRefusal(
+        await post(bench, "/v1/tokens", { headers, body }),
+        "INVALID_BODY",
+        /^may.operate .*whole cluster/,
+      );
+      const access = { method: "PUT", headers, body: JSON.stringify({ anyone: { operate } }) };
+      await expectRefusal(
+        await bench.api.request("/v1/access", access),
+        "INVALID_BODY",
+        /^anyone.operate .*whole cluster/,
+      );
+      expect(bench.service.digest).toBe(before);
+    },
+  );
+
+  it("keep working if they were stored with a prefix for operate", async () => {
+    const bench = await closedBench();
+    await setting(bench, "token:old", { hash: hashOfToken("old"), may: { operate: ["a:"] } });
+    expect((await get(bench, "/v1/tokens", bearer("old"))).status).toBe(200);
+  });
+
   it("are revoked by their name, if there is one", async () => {
     const bench = makeBench();
     const headers = bearer(OPERATOR);

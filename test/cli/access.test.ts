@@ -63,7 +63,7 @@ describe("raftally token create", () => {
     ["--may read --may count=stock:", { read: [""], count: ["stock:"] }],
     ["--may read,count=stock: --prefix a:,b:", { read: ["a:", "b:"], count: ["stock:"] }],
     ["--may count=a:,count=b:,count=a:", { count: ["a:", "b:"] }],
-    ["--may operate,count --prefix a:", { operate: [""], count: ["a:"] }],
+    ["--may operate,count=a:", { operate: [""], count: ["a:"] }],
     ["read count=stock:", { read: [""], count: ["stock:"] }],
   ])("reads %s", async (words, may) => {
     const node = await fakeNode(made({ may }));
@@ -76,6 +76,8 @@ describe("raftally token create", () => {
     [["--may", "count", "--prefix", "a b, c"], "--prefix must be what keys begin with"],
     [["--may", "count="], "--may must be read, count, write or operate"],
     [["--may", "operate=a:"], "--may must be read, count, write or operate"],
+    [["--may", "operate", "--prefix", "a:"], "--prefix cannot limit operate"],
+    [["--may", "operate,count", "--prefix", "a:"], "--prefix cannot limit operate"],
     [["--may", "counts"], "did you mean count?"],
     [[], "--may is needed"],
   ])("refuses %j, which could allow more than was meant", async (words, sentence) => {
@@ -262,5 +264,31 @@ describe("a command asks", () => {
       expect(between, line).toBeGreaterThan(before);
       expect([...new Set(sent.map(({ headers }) => headers.authorization))], line).toEqual([OPERATOR]);
     }
+  });
+});
+
+describe("operate with a prefix", () => {
+  it("is refused for anonymous clients too", async () => {
+    const node = await fakeNode(json(200, '{"anyone":{}}'));
+    const ran = await raftally([
+      ..."access require --anyone-may operate --prefix a: --url".split(" "),
+      node.url,
+    ]);
+    expect([ran.exitCode, ran.error, node.asked]).toEqual([
+      2,
+      expect.stringContaining("cannot limit operate"),
+      [],
+    ]);
+  });
+
+  it("is listed without the prefix in a stored token, because it covers the whole cluster", async () => {
+    const old = { name: "old", may: { operate: ["a:"] }, created: "2026-01-01T00:00:00Z" };
+    const node = await fakeNode(
+      routes({
+        "GET /v1/tokens": listing([old]),
+        "GET /v1/cluster/members": json(200, '{"members":[],"seenBy":"n1"}'),
+      }),
+    );
+    expect((await raftally(["token", "list", "--url", node.url])).out).toMatch(/^old +operate +2026/m);
   });
 });
