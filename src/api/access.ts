@@ -167,7 +167,7 @@ export class AccessGate {
       context.set("caller", caller);
     const outgoing = context.env?.outgoing;
     if (outgoing !== undefined && STREAMS.has(context.req.routePath))
-      this.#follow(outgoing, { token, caller });
+      this.#follow(outgoing, { context, token, caller });
     return handler(context);
   }
 
@@ -207,21 +207,25 @@ export class AccessGate {
       clearInterval(this.#timer);
       this.#timer = undefined;
     }
-    for (const [outgoing, { token, caller }] of this.#streams) {
+    for (const [outgoing, { context, token, caller }] of this.#streams) {
       const now = await this.#desk.identify(token, "latest");
       // The node cannot say.
       if (now !== "unknown" && "kind" in now) continue;
       // It began before the node had a state.
-      if ("kind" in caller && now !== "unknown" && mayAskNodes(now))
-        this.#streams.set(outgoing, { token, caller: now });
-      // Whoever may still read it connects again.
-      else if (now === "unknown" || "kind" in caller || !areEqual(now, caller)) endStreamOf(outgoing);
+      if ("kind" in caller && now !== "unknown" && mayAskNodes(now)) {
+        context.set("caller", now);
+        this.#streams.set(outgoing, { context, token, caller: now });
+      } else if (now === "unknown" || "kind" in caller || !areEqual(now, caller)) {
+        // A client that may still read the stream reconnects.
+        endStreamOf(outgoing);
+      }
     }
   }
 }
 
 /** Of a stream. */
 interface Reader {
+  readonly context: ApiContext;
   readonly token: string | undefined;
   readonly caller: Exclude<Identified, "unknown">;
 }
@@ -303,6 +307,10 @@ export function refuseStrangers({ caller }: Call): void {
   );
 }
 
+/**
+ * Whether the caller may read every counter. Only such callers may see a state digest: it is a sum of row hashes, so
+ * the difference between two digests reveals the value of a counter that changed in between.
+ */
 export function mayReadAll({ caller }: Call): boolean {
   if (caller === undefined) return true;
   return !("kind" in caller) && unmet(caller.rights, [{ right: "read", start: "" }]) === undefined;

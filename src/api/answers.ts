@@ -150,8 +150,8 @@ export function sessionText(session: number, at: Position): string {
 }
 
 /** Of GET /v1/cluster. Unknown fields are left out. */
-export function statusText(status: NodeStatus, accessRequired: boolean): string {
-  return JSON.stringify({ ...status, accessRequired });
+export function statusText(status: NodeStatus, accessRequired: boolean, withDigest: boolean): string {
+  return JSON.stringify({ ...status, digest: withDigest ? status.digest : undefined, accessRequired });
 }
 
 function ageText(ageMs: number | undefined): string {

@@ -1,6 +1,7 @@
 /** `GET /v1/cluster/events`: the events of this node as they happen, and its full state at intervals. */
 
 import type { LiveNews, LiveSource, NodeLimits, NodeService } from "../service/index.ts";
+import { mayReadAll } from "./access.ts";
 import { type ApiHandler, Call, type Route } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 import { eventText, refuseHead, SseStream } from "./sse.ts";
@@ -47,21 +48,26 @@ function eventsHandler(
     const stream = new SseStream(context, { ...(heartbeatMs === undefined ? {} : { heartbeatMs }), onEnd });
     if (stream.isOver) return stream.response;
     const lastId = call.header("last-event-id") ?? after;
-    stop = live.follow({ lastId, picturesMs }, (news) => void stream.send(textOf(news)));
+    // Checked for each message, because a starting node identifies the caller only after the stream has begun.
+    const send = (news: LiveNews): void => void stream.send(textOf(news, mayReadAll(new Call(context))));
+    stop = live.follow({ lastId, picturesMs }, send);
     // Cut off by its first events.
     if (stream.isOver) stop();
     return stream.response;
   };
 }
 
-function textOf(news: LiveNews): string {
+function textOf(news: LiveNews, withDigests: boolean): string {
   switch (news.kind) {
     case "event":
       return eventText({ event: "event", id: news.id, data: JSON.stringify(news.event) });
     case "resync":
       return eventText({ event: "resync", id: news.id, data: JSON.stringify({ reason: news.reason }) });
-    case "picture":
-      return eventText({ event: "picture", data: JSON.stringify(news.picture) });
+    case "picture": {
+      const { picture } = news;
+      const hidden = withDigests ? {} : { status: { ...picture.status, digest: undefined }, digests: [] };
+      return eventText({ event: "picture", data: JSON.stringify({ ...picture, ...hidden }) });
+    }
   }
 }
 

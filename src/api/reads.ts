@@ -4,7 +4,7 @@ import { type AccessDesk, needsOfQuery } from "../access/index.ts";
 import { assert, compileGlob } from "../base/index.ts";
 import { INT64_MAX, INT64_MIN, keyProblem } from "../counter/index.ts";
 import type { Consistency, NodeService, ReadResult } from "../service/index.ts";
-import { permit } from "./access.ts";
+import { mayReadAll, permit } from "./access.ts";
 import { counterText, type Position, pageText, selectionText, statusText, sumText } from "./answers.ts";
 import { type ApiHandler, Call, type Route } from "./call.ts";
 import { noneMatch, prefersText } from "./headers.ts";
@@ -132,7 +132,7 @@ function clusterHandler(service: NodeService, access: Pick<AccessDesk, "isOpen">
   return async function readCluster(context): Promise<Response> {
     const call = new Call(context);
     refuseParameters(call.target);
-    return json(call, undefined, statusText(await service.status(), !access.isOpen));
+    return json(call, undefined, statusText(await service.status(), !access.isOpen, mayReadAll(call)));
   };
 }
 

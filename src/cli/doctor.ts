@@ -38,8 +38,12 @@ function examineCluster(looks: readonly NodeLook[], urls: readonly string[]): Ex
     const asked = urls.length === 1 ? "The node that was named does not answer" : "No node answers";
     return { ...NOTHING, blind: [`${asked} (${reasons}). With --data its directory can be looked at.`] };
   }
-  return { findings: judgeCluster(looks, urls), seen: [summary(looks)], blind: [] };
+  const isHidden = looks.some(({ status }) => status?.state === "running" && status.digest === undefined);
+  const seen = isHidden ? [summary(looks), DIGESTS_HIDDEN] : [summary(looks)];
+  return { findings: judgeCluster(looks, urls), seen, blind: [] };
 }
+
+const DIGESTS_HIDDEN = "The state digests were not compared: that needs a token that may read every counter.";
 
 function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
   for (const line of seen) for (const part of wrap(printable(line), 0)) terminal.out(part);

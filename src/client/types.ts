@@ -611,8 +611,8 @@ export interface PictureStatus {
   readonly snapshot: number;
   readonly revision: number;
   readonly counters: number;
-  /** Of the state after `applied`: equal on all nodes that have applied as much. */
-  readonly digest: number;
+  /** The state digest at `applied`, equal on all nodes at that index. Absent unless the token may read every counter. */
+  readonly digest?: number;
   readonly configuration: PictureConfiguration;
   readonly peers: readonly PicturePeer[];
   /** Set when digests of replicas differ. */
@@ -677,7 +677,7 @@ export interface NodePicture {
   readonly apply?: PictureSpread;
   readonly eventLoopDelay?: PictureSpread;
   readonly messages: readonly PictureMessages[];
-  /** Digests of the state at the last indexes that are compared, newest last. */
+  /** Digests of the state at the last indexes that are compared, newest last. Empty if `status.digest` is absent. */
   readonly digests: readonly { readonly index: number; readonly digest: number }[];
   readonly tally: PictureTally;
   readonly memoryBytes: number;

@@ -121,6 +121,14 @@ const HEADINGS: readonly string[] = [...OPERATIONS.matchAll(/^## (.*)$/gm)].map(
 type Row = readonly [string, readonly Planned[], Extra, string];
 
 describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
+  it("says that it has not compared the states if the token may not see their digests", async () => {
+    const report = await doctor(
+      await cluster(WELL.map((node) => ({ ...node, status: { digest: undefined } }))),
+    );
+    expect([report.exitCode, report.codes]).toEqual([0, []]);
+    expect(report.text).toContain("needs a token that may read every counter");
+  });
+
   it("says that nothing is wrong where nothing is, on loopback too", async () => {
     const report = await doctor((await cluster(WELL)).slice(0, 1));
     expect(report).toMatchObject({ exitCode: 0, codes: [] });

@@ -38,6 +38,14 @@ describe("the model of the page", () => {
     expect(model.view(START + 1_000).commit).toBe(3);
   });
 
+  it("has no digest to compare for a node that hides it", () => {
+    const model = new ClusterModel(urlOf("n1"), START);
+    const picture = pictureOf("n1", THREE, LEADS);
+    const { digest: _, ...status } = picture.status;
+    model.heard(urlOf("n1"), { ...picture, status, digests: [] }, START);
+    expect(model.view(START).nodes.flatMap(({ digests }) => digests)).toEqual([]);
+  });
+
   it("keeps so many events and no more, each once, in order of their time", () => {
     const model = new ClusterModel(urlOf("n1"), START);
     for (let seq = 1; seq <= 600; seq++) {

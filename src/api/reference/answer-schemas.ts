@@ -181,7 +181,11 @@ const status = z.object({
   ends: count("Ends of counters and of holds that are to come"),
   digest: z
     .number()
-    .meta({ description: "The digest of the whole state; equal on all nodes with the same `applied`" }),
+    .meta({
+      description:
+        "The digest of the whole state; equal on all nodes with the same `applied`. Only for callers who may read every counter",
+    })
+    .optional(),
   rememberedKeys: count("The number of remembered idempotency keys"),
   idempotencyWindowMs: count("How long a key is remembered, in ms of log time"),
   settingsChanged: count("How often a setting of the cluster has changed"),

@@ -179,7 +179,8 @@ export class ClusterModel {
       ageMs: known === undefined ? undefined : Math.max(0, nowMs - known.heardAtMs),
       fresh,
       report: fresh ? status : undefined,
-      digests: status === undefined ? [] : [...digests, { index: status.applied, digest: status.digest }],
+      digests:
+        status?.digest === undefined ? [] : [...digests, { index: status.applied, digest: status.digest }],
       reachedBy: others.filter((other) => sees(other) === true).map((other) => other.id),
       missedBy: others.filter((other) => sees(other) === false).map((other) => other.id),
       leads: false,

@@ -88,7 +88,11 @@ function showSame(tile: Tile, { nodes }: ClusterView): void {
   }
   if (index === undefined) {
     const words = nodes.length < 2 ? "There is only one replica" : "Nothing to compare yet";
-    return tile.show("none", { figure: "–", words, evidence: "" });
+    const isHidden = nodes.some(
+      ({ picture }) => picture?.status.state === "running" && picture.status.digest === undefined,
+    );
+    const evidence = isHidden ? "Comparing replicas needs a token that may read every counter" : "";
+    return tile.show("none", { figure: "–", words, evidence });
   }
   tile.show("good", {
     figure: `index ${whole(index)}`,
