@@ -6,6 +6,7 @@ import {
   type MembershipChange,
   type MemberView,
   type NewMember,
+  OutcomeUnknown,
   printExact,
   RaftallyClient,
   RaftallyError,
@@ -267,6 +268,8 @@ export class MemberChange {
   readonly #say: (line: string) => void;
   readonly #pollMs: number;
   #last = "";
+  /** Whether this command has changed the membership. From then on no error may say that nothing has changed. */
+  #hasChanged = false;
 
   constructor({ calls, timeoutMs, say, pollMs = POLL_MS }: ChangeOptions) {
     this.#calls = calls;
@@ -283,9 +286,23 @@ export class MemberChange {
   /**
    * Sends a single request. A node that accepts the connection and is silent is busy: it gets all the time that is
    * left.
-   * @throws {RaftallyError} there is no answer, or a refusal.
+   * @throws {RaftallyError} there is no answer, or a refusal; {GaveUp} instead after a change was carried out.
    */
   async contact<T>(ask: (wait: CallOptions) => Promise<T>): Promise<T> {
+    try {
+      return await this.#askPatiently(ask);
+    } catch (error) {
+      if (!this.#hasChanged || !(error instanceof RaftallyError)) throw error;
+      throw new GaveUp({
+        what: "The membership was changed, but a later request of this command failed.",
+        why: error.message,
+        try: "raftally member list shows who belongs to the cluster",
+        exitCode: EXIT.failed,
+      });
+    }
+  }
+
+  async #askPatiently<T>(ask: (wait: CallOptions) => Promise<T>): Promise<T> {
     try {
       return await ask({ timeoutMs: CONTACT_MS });
     } catch (error) {
@@ -299,11 +316,22 @@ export class MemberChange {
    * Asks for a change until it is in force, or refused for good. An answer may be lost, so whether it is `done` is
    * looked at before it is asked for again.
    * @throws {RaftallyError} the refusal, or what kept it from happening until the time was over.
+   *   `OutcomeUnknown` if any attempt may still take effect.
    */
   async carryOut(
     request: MembershipChange,
     done: (members: readonly MemberView[]) => boolean,
   ): Promise<readonly MemberView[]> {
+    const members = await this.#retry(request, done);
+    this.#hasChanged = true;
+    return members;
+  }
+
+  async #retry(
+    request: MembershipChange,
+    done: (members: readonly MemberView[]) => boolean,
+  ): Promise<readonly MemberView[]> {
+    let isUnknown = false;
     for (;;) {
       try {
         await this.#calls.change(request, { timeoutMs: Math.min(ATTEMPT_MS, this.#leftMs) });
@@ -314,7 +342,9 @@ export class MemberChange {
         if (members !== undefined && done(members)) return members;
         // If nothing listens there, the URL was probably mistyped: do not retry for minutes.
         const isNobodyThere = members === undefined && !isSilence(error);
-        if (error instanceof Refused || isNobodyThere || this.#isLate()) throw error;
+        isUnknown ||= error instanceof OutcomeUnknown;
+        if (error instanceof Refused || isNobodyThere || this.#isLate())
+          throw isUnknown ? asUnknown(error) : error;
         this.#tell(reasonToWait(error, members ?? [], request));
       }
       await this.#pause();
@@ -419,6 +449,12 @@ export class MemberChange {
   #pause(): Promise<void> {
     return new Promise((resolve) => setTimeout(resolve, Math.min(this.#pollMs, this.#leftMs)));
   }
+}
+
+function asUnknown(error: RaftallyError): OutcomeUnknown {
+  if (error instanceof OutcomeUnknown) return error;
+  const detail = `an earlier attempt may still take effect, and the last one failed: ${error.message}`;
+  return new OutcomeUnknown(undefined, detail, error.attempts, error);
 }
 
 /** Why a change has to wait. */

@@ -88,6 +88,27 @@ describe("a change of the membership", () => {
     expect(script.changes).toBe(1);
   });
 
+  it.each([
+    new Unavailable("UNREACHABLE", "nothing listens there", []),
+    new Unavailable("ALREADY_CHANGING", "a change is under way", []),
+    new Refused("WOULD_LOSE_QUORUM", "only 1 of 2 voters can be reached", []),
+  ])("has an unknown outcome if an attempt without an answer is followed by $code", async (later) => {
+    const lost = new OutcomeUnknown(undefined, "no answer", []);
+    const script = new Script([learner(), new Unavailable("UNREACHABLE", "gone", [])], [lost, later]);
+    await expect(play(script).change.carryOut(PROMOTE, votes)).rejects.toMatchObject({
+      outcome: "unknown",
+      message: expect.stringContaining(later.message),
+    });
+  });
+
+  it("is reported as made if a later request of the command fails", async () => {
+    const down = new Unavailable("UNREACHABLE", "nothing listens there", []);
+    const script = new Script([[...VOTERS, member("n4")], down]);
+    const { change } = play(script);
+    await change.carryOut(PROMOTE, votes);
+    await expect(change.contact(() => script.members())).rejects.toThrow("The membership was changed");
+  });
+
   it("ends at a refusal for good", async () => {
     const no = new Refused("WOULD_LOSE_QUORUM", "only 1 of 2 voters can be reached", []);
     const script = new Script([learner()], [no]);
