@@ -2,6 +2,7 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { isIP } from "node:net";
 import tls, { createSecureContext } from "node:tls";
 import type { Certificate } from "../service/index.ts";
 import { StartRefusal, systemReason } from "./output.ts";
@@ -39,6 +40,20 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
     (why) => `the certificate in ${files.cert} cannot be used: ${why}`,
   );
   return { cert, key, endsMs };
+}
+
+/** Returns a warning if a client that connects to `url` would reject the certificate because of its names. */
+export function checkCertificateName({ cert }: Pick<Certificate, "cert">, url: string): string | undefined {
+  // A URL that is derived from --listen may be invalid, for example with the zone of an IPv6 address.
+  if (!URL.canParse(url)) return undefined;
+  // A URL has brackets around an IPv6 address, and clients ignore the final dot of a host name.
+  const host = new URL(url).hostname.replace(/^\[|[\].]$/g, "");
+  const x509 = new X509Certificate(cert);
+  if ((isIP(host) === 0 ? x509.checkHost(host) : x509.checkIP(host)) !== undefined) return undefined;
+  return (
+    `the certificate does not cover ${host}, the host of this node's URL, so clients and other nodes reject https ` +
+    `connections to it; the certificate is for ${x509.subjectAltName ?? x509.subject}`
+  );
 }
 
 /** The certificates of the authorities to trust. @throws {StartRefusal} (rejects) */

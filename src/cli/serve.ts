@@ -19,6 +19,7 @@ import {
 import type { Certificate } from "../service/index.ts";
 import {
   type CertificateFiles,
+  checkCertificateName,
   momentOf,
   readAuthorities,
   readCertificate,
@@ -230,12 +231,19 @@ class Server {
   /** Takes a new certificate over while the node runs. */
   #renewing(files: CertificateFiles, current: Certificate, door: Door): void {
     const log = this.#log;
+    const url = this.#ownUrl();
+    const warnIfMisnamed = (certificate: Certificate): void => {
+      const warning = checkCertificateName(certificate, url);
+      if (warning !== undefined) log.warn({ url }, warning);
+    };
+    warnIfMisnamed(current);
     watchCertificate(files, {
       current,
       everyMs: CERTIFICATE_MS,
       onChange: (certificate) => {
         door.renew(certificate);
         log.info({ ends: momentOf(certificate.endsMs) }, "uses the new certificate");
+        warnIfMisnamed(certificate);
       },
       onProblem: (reason) =>
         log.error({ reason }, "the new certificate cannot be used; the old one stays in use"),

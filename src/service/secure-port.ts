@@ -80,7 +80,9 @@ export class SecurePort {
       secureContext: this.#context,
       ALPNProtocols: ["http/1.1"],
     });
-    // What goes wrong ends the connection, and is the client's to tell.
+    // A TLSSocket without a tls.Server reports errors after the handshake, such as a damaged record or too many
+    // renegotiations, only with this event, and stays open (https://github.com/nodejs/node/issues/8803).
+    secure.on("_tlsError", () => secure.destroy());
     secure.on("error", ignore);
     const end = (): void => void socket.destroy();
     secure.once("end", end);

@@ -5,7 +5,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { readAuthorities, readCertificate, watchCertificate } from "../../src/cli/certificate.ts";
+import {
+  checkCertificateName,
+  readAuthorities,
+  readCertificate,
+  watchCertificate,
+} from "../../src/cli/certificate.ts";
 import type { Certificate } from "../../src/service/index.ts";
 import { Authority, type Pair } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
@@ -93,4 +98,28 @@ it("takes changed files over, and keeps the old certificate while they do not fi
   await until(() => used.length > 1, "the third one is used");
   expect(used.map(({ cert }) => cert)).toEqual([second.cert, third.cert]);
   expect(new Set(problems).size).toBe(problems.length);
+});
+
+describe("the names of a certificate", () => {
+  const certificate = AUTHORITY.issue({ names: ["n1.example", "*.nodes.example", "10.0.0.1"] });
+
+  it.each([
+    "https://n1.example:4000",
+    "https://N1.example./a",
+    "https://n2.nodes.example",
+    "http://10.0.0.1:4000",
+  ])("cover %s", (url) => {
+    expect(checkCertificateName(certificate, url)).toBeUndefined();
+  });
+
+  it.each([
+    ["https://n2.example", "n2.example"],
+    ["https://a.b.nodes.example", "a.b.nodes.example"],
+    ["https://10.0.0.2", "10.0.0.2"],
+    ["https://[::1]:4000", "::1"],
+  ])("do not cover %s", (url, host) => {
+    const warning = checkCertificateName(certificate, url);
+    expect(warning).toContain(`does not cover ${host},`);
+    expect(warning).toContain("is for DNS:n1.example, DNS:*.nodes.example, IP Address:10.0.0.1");
+  });
 });

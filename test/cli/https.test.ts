@@ -111,3 +111,35 @@ it("refuses to start with a certificate that does not fit its key", async () => 
   ]);
   expect([ended.exitCode, ended.error]).toEqual([2, expect.stringContaining("does not belong to")]);
 });
+
+it("warns when a renewed certificate does not cover the advertised name, and at the next start", {
+  timeout: 120_000,
+}, async () => {
+  const [cert, key] = [join(directory, "renewed.pem"), join(directory, "renewed.key")];
+  const install = (names: readonly string[]): void => {
+    const pair = AUTHORITY.issue({ names });
+    writeFileSync(cert, pair.cert);
+    writeFileSync(key, pair.key);
+  };
+  const own = await freePortRange(1);
+  const flags = [
+    ...["serve", "--id", "n1", "--cluster-id", "c", "--data", join(directory, "renewing")],
+    ...["--listen", `127.0.0.1:${own}`, "--listen-peer", `127.0.0.1:${own + 100}`],
+    ...["--members", `n1=127.0.0.1:${own + 100}@https://localhost:${own}`],
+    ...["--tls-cert", cert, "--tls-key", key],
+  ];
+  const warning = /"level":"warn".*does not cover localhost.*DNS:other\.example/;
+  install(["localhost"]);
+  const node = start([...flags, "--new-cluster"]);
+  await node.until(/"msg":"ready"/);
+  expect(node.text()).not.toContain("does not cover");
+  install(["other.example"]);
+  await node.until(/uses the new certificate/);
+  node.child.kill("SIGTERM");
+  await node.ended;
+  expect(node.text()).toMatch(warning);
+
+  const restarted = start(flags);
+  await restarted.until(/"msg":"ready"/);
+  expect(restarted.text()).toMatch(warning);
+});
