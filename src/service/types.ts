@@ -218,6 +218,8 @@ export interface NodeStatus {
   readonly clockAheadMs: number | undefined;
   /** This node has every write that was acknowledged that long ago; undefined before it has heard from a leader. */
   readonly ageMs: number | undefined;
+  /** The value of `--election-timeout`; absent until the node runs. */
+  readonly electionTimeoutMs?: number;
   readonly uptimeMs: number;
 }
 

@@ -366,6 +366,36 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(report.text).toContain("n1 and n2 run on one machine, 10.0.0.1");
   });
 
+  /** n3 is `roundTripMs` away from the others. With `backMs`, its own pings take that long instead. */
+  function distant(electionTimeoutMs: number, roundTripMs: number, backMs = roundTripMs): readonly Planned[] {
+    return WELL.map(({ id }) => {
+      const peers = WELL.filter((other) => other.id !== id).map((other) => ({
+        id: other.id,
+        reachable: true,
+        roundTripMs: id === "n3" ? backMs : other.id === "n3" ? roundTripMs : 1,
+      }));
+      return { id, status: { electionTimeoutMs, peers } };
+    });
+  }
+
+  it.each([
+    [101, "--election-timeout 400ms --heartbeat-interval 50ms"],
+    [253, "--election-timeout 1000ms --heartbeat-interval 100ms"],
+  ])("recommends timeouts for a round trip of %s ms", async (roundTripMs, options) => {
+    const report = await doctor(await cluster(distant(300, roundTripMs)));
+    expect(report.codes).toEqual(["short-timeout"]);
+    expect(report.text).toContain(`A round trip between n1 and n3 takes ${roundTripMs} ms`);
+    expect(report.text).toContain(options);
+  });
+
+  it.each([
+    ["the nodes have the recommended ones", distant(1_000, 253), {}],
+    ["only some pings were slow", distant(300, 253, 2), {}],
+    ["the distant node has no vote", distant(300, 253), { voters: ["n1", "n2"], learners: ["n3"] }],
+  ])("recommends no timeouts if %s", async (_why, plan, configuration) => {
+    expect((await doctor(await cluster(plan, configuration))).codes).not.toContain("short-timeout");
+  });
+
   it("says nothing that the runbook does not list, and the runbook nothing that it never says", () => {
     const folder = new URL("../../src/cli/doctor/", import.meta.url);
     const sources = readdirSync(folder).map((name) => readFileSync(new URL(name, folder), "utf8"));

@@ -198,6 +198,7 @@ const status = z.object({
     .optional(),
   peers: z.array(peer),
   alarm: z.string().meta({ description: "Present when the digests of the nodes differ" }).optional(),
+  electionTimeoutMs: count("The value of `--election-timeout`, ms").optional(),
   clockAheadMs: z
     .int()
     .meta({ description: "How far this node's clock is ahead of the time by which counters end, ms" })

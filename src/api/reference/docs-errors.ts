@@ -197,8 +197,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "the digest at entry 2048 differs from that of n1 and n3",
   ),
   OUTCOME_UNKNOWN: explain(
-    "The write was proposed, but not confirmed in time: the leader changed, or the majority was lost.",
-    "Retry with the same idempotency key: the write counts once. Without a key, read the counter before you retry.",
+    "The write was proposed, but not confirmed in time: the leader changed, or the majority was lost. The same code reports a membership change or a leadership transfer that may still take effect.",
+    "Retry with the same idempotency key: the write counts once. Without a key, read the counter, or list the members, before you retry.",
     "the write was not confirmed by a majority within 5 s",
   ),
   MEMBER_NOT_FOUND: explain(
@@ -232,9 +232,9 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "n1 is a voter already",
   ),
   TRANSFER_FAILED: explain(
-    "The new leader did not take over within an election timeout. The old leader continues.",
+    "The successor is unreachable, or its log did not catch up within an election timeout. It was not told to take over.",
     "Check that the node is reachable and has caught up, then retry.",
-    "n2 did not take over in time; n1 leads on",
+    "The log of n2 did not catch up in time. n1 is the leader.",
   ),
   INTERNAL: explain(
     "An unexpected error. The node's log has the details under the request id in `instance`.",

@@ -227,7 +227,8 @@ const transfer: RouteOperation = {
   summary: "Transfer leadership",
   description:
     "`to` names the new leader; by default it is the voter whose log reaches furthest. With `from` nothing happens unless " +
-    "that node leads, so that a retry is safe. The answer comes when the new leader leads.",
+    "that node leads, so that a retry is safe. The answer comes when the new leader leads. If the successor was told to " +
+    "take over and has not done so within the write timeout, the answer is `OUTCOME_UNKNOWN`: it may still take over.",
   parameters: [],
   body: {
     schema: "TransferBody",

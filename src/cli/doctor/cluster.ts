@@ -5,6 +5,7 @@ import { isLoopback } from "../values.ts";
 import { type Finding, listed, roomFinding, syncFinding } from "./finding.ts";
 import { bestInformed, type NodeLook, observe, type StatusLook } from "./look.ts";
 import { absent, links, quorum, shape, silent } from "./members.ts";
+import { roundTrips } from "./round-trips.ts";
 
 /** A node that answered. */
 interface Answering extends NodeLook {
@@ -34,6 +35,7 @@ export function judgeCluster(looks: readonly NodeLook[], urls: readonly string[]
     ...behind(own),
     ...own.flatMap((node) => readiness(node, guide?.voters ?? [])),
     ...clocks(nodes),
+    ...roundTrips(own, guide?.voters ?? []),
     ...own.flatMap(disks),
     ...own.flatMap(certificates),
     ...open(own),

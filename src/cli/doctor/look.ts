@@ -40,7 +40,13 @@ export interface StatusLook extends ConfigurationFields {
   readonly accessRequired: boolean | undefined;
   /** Members that keep the cluster from what its newer nodes add. */
   readonly upgradeAwaits: readonly string[];
-  readonly peers: readonly { readonly id: string; readonly reachable: boolean }[];
+  /** Undefined from nodes of older releases. */
+  readonly electionTimeoutMs: number | undefined;
+  readonly peers: readonly {
+    readonly id: string;
+    readonly reachable: boolean;
+    readonly roundTripMs: number | undefined;
+  }[];
 }
 
 export interface NodeLook {
@@ -310,9 +316,11 @@ function statusOf(text: string): StatusLook | undefined {
     upgradeAwaits: textsIn(json, "upgradeAwaits"),
     ...configuration,
     members: configuration.members.map((member) => ({ ...member, api: member.api.replace(/\/+$/, "") })),
+    electionTimeoutMs: numberIn(json, "electionTimeoutMs"),
     peers: objectsIn(json, "peers").map((peer) => ({
       id: textIn(peer, "id"),
       reachable: peer["reachable"] === true,
+      roundTripMs: numberIn(peer, "roundTripMs"),
     })),
   };
 }

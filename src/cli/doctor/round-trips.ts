@@ -1,0 +1,67 @@
+/** Compares the round trips between the voters with their election timeouts, and recommends timeouts that fit. Pure. */
+
+import { RAFT_SETTINGS, TICK_MS } from "../../node/index.ts";
+import { type Finding, listed } from "./finding.ts";
+import type { StatusLook } from "./look.ts";
+
+/** An election takes two round trips and two syncs, so a shorter election timeout than this many round trips is at risk. */
+const ROUND_TRIPS_MIN = 3;
+const ROUND_TRIPS_RECOMMENDED = 4;
+const HEARTBEATS_PER_TIMEOUT = 10;
+const STEP_MS = 100;
+
+/** A node's current status, and the one from a moment before. */
+interface Sampled {
+  readonly status: StatusLook;
+  readonly before: StatusLook | undefined;
+}
+
+interface Link {
+  readonly ends: readonly string[];
+  readonly roundTripMs: number;
+}
+
+export function roundTrips(nodes: readonly Sampled[], voters: readonly string[]): readonly Finding[] {
+  const link = slowestLink(nodes, voters);
+  if (link === undefined) return [];
+  const tooShort = nodes.flatMap(({ status: { id, electionTimeoutMs: ms } }) =>
+    voters.includes(id) && ms !== undefined && ms < ROUND_TRIPS_MIN * link.roundTripMs ? { id, ms } : [],
+  );
+  if (tooShort.length === 0) return [];
+  const shortestMs = Math.min(...tooShort.map(({ ms }) => ms));
+  return [
+    {
+      code: "short-timeout",
+      severity: "warning",
+      about: "the cluster",
+      what:
+        `A round trip between ${listed(link.ends)} takes ${Math.round(link.roundTripMs)} ms, which is too long for an ` +
+        `election timeout of ${shortestMs} ms (${listed(tooShort.map(({ id }) => id).toSorted())}). Healthy leaders may ` +
+        "be replaced, and leadership transfers may time out.",
+      todo: `Restart the nodes one at a time with ${recommendedOptions(link.roundTripMs)}.`,
+      section: "Ask the doctor",
+    },
+  ];
+}
+
+function recommendedOptions(roundTripMs: number): string {
+  const roundedMs = Math.round((ROUND_TRIPS_RECOMMENDED * roundTripMs) / STEP_MS) * STEP_MS;
+  const electionMs = Math.max(roundedMs, RAFT_SETTINGS.electionTicks * TICK_MS);
+  const heartbeatMs = Math.max(electionMs / HEARTBEATS_PER_TIMEOUT, RAFT_SETTINGS.heartbeatTicks * TICK_MS);
+  return `--election-timeout ${electionMs}ms --heartbeat-interval ${heartbeatMs}ms`;
+}
+
+/** Each link counts with its fastest ping in either direction, so that one delayed ping is not taken for distance. */
+function slowestLink(nodes: readonly Sampled[], voters: readonly string[]): Link | undefined {
+  const links = new Map<string, Link>();
+  for (const { status, before } of nodes) {
+    for (const { id, roundTripMs } of [...status.peers, ...(before?.peers ?? [])]) {
+      const ends = [status.id, id].toSorted();
+      if (roundTripMs === undefined || !ends.every((end) => voters.includes(end))) continue;
+      const known = links.get(ends.join());
+      if (known === undefined || roundTripMs < known.roundTripMs)
+        links.set(ends.join(), { ends, roundTripMs });
+    }
+  }
+  return [...links.values()].toSorted((a, b) => b.roundTripMs - a.roundTripMs)[0];
+}
