@@ -411,8 +411,8 @@ export const OPTIONS: OptionTable = {
     env: "RAFTALLY_RATE_LIMIT",
     placeholder: "N/TIME",
     help:
-      "Refuse requests of one client, an address or a bearer token, beyond N in TIME: 100/10s, 5000/m. " +
-      "Behind a proxy all clients have its address. Health checks, metrics and requests that members " +
+      "Refuse requests of one client beyond N in TIME: 100/10s, 5000/m. A client is a valid token, or else " +
+      "an address, so clients without a token share one limit behind a proxy. Health checks, metrics and requests that members " +
       "forward do not count.",
     read: rate,
   }),
