@@ -396,8 +396,9 @@ function written<T>(read: (text: string) => T | undefined, wanted: string): z.Zo
   return z.string().transform((text, context): T => {
     const found = read(text);
     if (found !== undefined) return found;
-    const message = `must be ${wanted}; got ${describeJson(text)}`;
-    context.issues.push({ code: "custom", input: text, message });
+    // A URL with credentials is not repeated: clients log this message.
+    const got = /@|password=/.test(text) ? "" : `; got ${describeJson(text)}`;
+    context.issues.push({ code: "custom", input: text, message: `must be ${wanted}${got}` });
     return z.NEVER;
   });
 }

@@ -8,6 +8,7 @@ import { commandHelp, generalHelp, groupHelp } from "./help.ts";
 import { OPTIONS } from "./options.ts";
 import { StartRefusal, shellWord, type Terminal } from "./output.ts";
 import { type Environment, lineMeant, type Parsed, parseCommandLine, UsageError } from "./parse.ts";
+import { redact, redactErrors } from "./redact.ts";
 import { suggest } from "./suggest.ts";
 import { bare } from "./values.ts";
 import { version } from "./version.ts";
@@ -85,9 +86,13 @@ const LASTING: ReadonlySet<CommandName> = new Set(["cluster", "serve"]);
 export async function runCommandLine(
   argv: readonly string[],
   environment: Environment,
-  terminal: Terminal,
+  output: Terminal,
   adapt?: Adapt,
 ): Promise<number> {
+  const variables = Object.entries(environment).flatMap(([name, text = ""]) =>
+    name.startsWith("RAFTALLY_") ? [[name, text] as const] : [],
+  );
+  const terminal = redactErrors(output, [...argv, ...variables.map(([, text]) => text)]);
   try {
     const request = parseCommandLine(argv, environment);
     if (request.kind === "run") return await runCommand(request.parsed, environment, { terminal, adapt });
@@ -99,11 +104,24 @@ export async function runCommandLine(
       return EXIT.refused;
     }
     if (!(error instanceof UsageError)) throw error;
-    terminal.error(`raftally: ${error.message}`);
-    const help = error.command === undefined ? ["--help"] : [error.command, "--help"];
-    const line = lineMeant(error, environment)?.map(shellWord) ?? help;
+    // Messages and suggestions cut and quote the arguments, so they are built again from arguments without credentials.
+    const redacted = Object.fromEntries(variables.map(([name, text]) => [name, redact(text)]));
+    const shown = findUsageError(argv.map(redact), { ...environment, ...redacted }) ?? error;
+    terminal.error(`raftally: ${shown.message}`);
+    const help = shown.command === undefined ? ["--help"] : [shown.command, "--help"];
+    const line = lineMeant(shown, environment)?.map(shellWord) ?? help;
     terminal.error(`  try: raftally ${line.join(" ")}`);
     return EXIT.refused;
+  }
+}
+
+function findUsageError(argv: readonly string[], environment: Environment): UsageError | undefined {
+  try {
+    parseCommandLine(argv, environment);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+    return error;
   }
 }
 

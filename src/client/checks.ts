@@ -120,9 +120,13 @@ export function whenText(when: string | Date | undefined): string | undefined {
 export function baseUrl(url: string): string {
   const base = baseUrlOf(url);
   if (base !== undefined) return base;
-  if (!URL.canParse(url)) throw new RangeError(`not a URL: ${url}`);
-  // Not shown, for it may hold a password.
-  const { protocol, host } = new URL(url);
+  // Credentials and the query are removed as text: an unescaped sign in a password would mislead the URL parser.
+  const redacted = String(url)
+    .replace(/[?&]password=.*/s, "")
+    .replace(/^(\w+:\/\/)?.*@/s, "$1")
+    .replace(/\?.*/s, "");
+  if (!URL.canParse(redacted)) throw new RangeError(`not a URL: ${redacted}`);
+  const { protocol, host } = new URL(redacted);
   const shown = `${protocol}//${host}`;
   throw new RangeError(
     `a node's URL begins with http:// or https:// and has no query, user or password: ${shown}…`,

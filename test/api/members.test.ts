@@ -147,7 +147,7 @@ describe("a change of the membership is refused", () => {
     ["POST", MEMBERS, ADD({ peer: `${"a".repeat(300)}:1` }), "INVALID_BODY", /^peer must be host:port/],
     ["POST", MEMBERS, ADD({ api: "10.0.0.4:4000" }), "INVALID_BODY", /^api must be a URL such as/],
     ["POST", MEMBERS, ADD({ api: "ftp://a" }), "INVALID_BODY", /^api must be a URL/],
-    ["POST", MEMBERS, ADD({ api: "http://me:pw@a:1" }), "INVALID_BODY", /^api must be a URL/],
+    ["POST", MEMBERS, ADD({ api: "http://me:pw@a:1" }), "INVALID_BODY", /^api must be a URL[^@]*$/],
     ["POST", MEMBERS, ADD({ api: "http://a:1/?x=1" }), "INVALID_BODY", /^api must be a URL/],
     ["POST", MEMBERS, ADD({ api: "http://a:1/#x" }), "INVALID_BODY", /^api must be a URL/],
     ["POST", MEMBERS, ADD({ api: null }), "INVALID_BODY", "api must be a string; got null"],

@@ -34,12 +34,37 @@ export interface Copying {
   readonly timeoutMs: number;
 }
 
+/**
+ * The host and password of a Redis URL, as ioredis reads them. Its own errors for a malformed URL contain the password.
+ * @throws {GaveUp} if the URL is malformed.
+ */
+function parseRedisUrl(text: string): { readonly host: string; readonly password: string } {
+  try {
+    // `redis:6379` names a host called redis.
+    const url = new URL(/^rediss?:\/\//.test(text) ? text : `redis://${text}`);
+    const query = url.search.replace(/[?&](?:username|password)=[^&]*/g, "");
+    // An @ after the host means that a sign in the password has ended the host too early.
+    if (!`${url.pathname}${query}${url.hash}`.includes("@")) {
+      const [, password] = [url.username, url.password].map(decodeURIComponent);
+      return { host: url.host, password: password || (url.searchParams.get("password") ?? "") };
+    }
+  } catch {
+    // Reported below, without the URL.
+  }
+  throw failed(
+    "The Redis URL is not valid.",
+    "It must have the form redis://user:password@host:port, with the user and password percent-encoded.",
+    "%23 for #, %2F for /, %3F for ? and %25 for % in the password",
+  );
+}
+
 /** A connection to one Redis, for as long as `use` takes. @throws {GaveUp} if there is none. */
 export async function withRedis<T>(
   url: string,
   timeoutMs: number,
   use: (redis: Redis) => Promise<T>,
 ): Promise<T> {
+  const { host, password } = parseRedisUrl(url);
   const redis = new Redis(url, {
     lazyConnect: true,
     connectTimeout: timeoutMs,
@@ -55,11 +80,13 @@ export async function withRedis<T>(
     return await use(redis);
   } catch (error) {
     if (!(error instanceof Error) || !isOfRedis(error)) throw error;
-    // Without the password that the URL may hold.
-    const { host } = new URL(url);
+    const { message } = why ?? error;
     throw failed(
       `Redis at ${host} cannot be read.`,
-      (why ?? error).message,
+      // A server that does not know AUTH or HELLO quotes their arguments.
+      password === ""
+        ? message
+        : message.replaceAll(`'${password}'`, "'***'").replaceAll(`\`${password}\``, "`***`"),
       "another URL, such as redis://user:password@host",
     );
   } finally {

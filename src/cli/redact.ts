@@ -1,0 +1,61 @@
+/**
+ * Keeps the credentials of URLs out of error messages. A password with an unescaped `#`, `/` or `@` makes its URL invalid or
+ * changes its meaning, so the URL parser is of no use here: everything between `://` and the last `@` counts as secret.
+ */
+
+import { visible } from "../base/index.ts";
+import type { Terminal } from "./output.ts";
+
+/** The comma before the next URL or member (`n2=host:4100@…`) of a list. */
+const LIST_SEPARATOR = /,(?=\s*(?:[\w+]+:\/\/|[\w.-]+=[^,@]*:\d+@))/;
+
+/** Each finds a secret with its delimiter, and has the text that replaces both. */
+const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
+  [/(?<=[?&])password=[^&]+/, "password=***"],
+  // An @ before a scheme belongs to a member, and one in a path without a colon before it is part of that path.
+  [/(?<=:\/\/)(?:[^/]*:.*|[^/]+)@(?![\w+]+:\/\/)/s, "***@"],
+  // user:password@host:port
+  [/(?<=^(?:--[a-z-]+=)?)[^:=]*:(?!\/\/).+@(?=[^@/]+:\d+$)/s, "***@"],
+];
+
+type Secret = readonly [text: string, replacement: string];
+
+function findSecrets(argument: string): readonly Secret[] {
+  const secrets: Secret[] = [];
+  for (const part of argument.split(LIST_SEPARATOR))
+    for (const [pattern, replacement] of SECRETS) {
+      const [text] = pattern.exec(replaceSecrets(part, secrets)) ?? [];
+      if (text !== undefined) secrets.push([text, replacement]);
+    }
+  return secrets;
+}
+
+/** The forms in which a message can contain a secret: escaped, normalised as part of a URL, or as typed. */
+function spellings(text: string): readonly string[] {
+  const normalised = URL.parse(`http://${text}x`)?.href.slice("http://".length, -1);
+  const asPath = text.endsWith("@") && normalised?.endsWith("@") === true ? [normalised] : [];
+  return [JSON.stringify(text).slice(1, -1), visible(text), ...asPath, text];
+}
+
+function replaceSecrets(text: string, secrets: readonly Secret[]): string {
+  return secrets.reduce((rest, [secret, replacement]) => rest.replaceAll(secret, replacement), text);
+}
+
+/** An argument or the value of a variable, without the credentials of its URLs. */
+export function redact(argument: string): string {
+  return replaceSecrets(argument, findSecrets(argument));
+}
+
+/** A terminal whose error output hides the credentials in `given`. */
+export function redactErrors(terminal: Terminal, given: readonly string[]): Terminal {
+  const secrets = given
+    .flatMap(findSecrets)
+    .flatMap(([text, replacement]) => spellings(text).map((form): Secret => [form, replacement]));
+  if (secrets.length === 0) return terminal;
+  const { lasting } = terminal;
+  return {
+    ...terminal,
+    error: (line) => terminal.error(replaceSecrets(line, secrets)),
+    ...(lasting === undefined ? {} : { lasting: () => redactErrors(lasting(), given) }),
+  };
+}
