@@ -6,7 +6,14 @@
 
 import { FIRST_VERSION } from "../base/index.ts";
 import type { Totals } from "../counter/index.ts";
-import { index, type Member, type NodeId, type SnapshotMeta } from "../raft/index.ts";
+import {
+  type EntriesToLoad,
+  index,
+  type LogRetention,
+  type Member,
+  type NodeId,
+  type SnapshotMeta,
+} from "../raft/index.ts";
 import type { BackupResult } from "../service/index.ts";
 import {
   type Applied,
@@ -21,6 +28,7 @@ import type { Effects, NodeEvent, NodeTrace, Response } from "./decide/events.ts
 import type { NodeReducer } from "./decide/reducer.ts";
 import { diverged, NOTHING_YET, noRoom, STOPPED } from "./decide/refusals.ts";
 import { asError, RemovedFromCluster, removedSentence } from "./errors.ts";
+import { LagTrend } from "./lag-trend.ts";
 import type { Live } from "./live.ts";
 import { Peers } from "./peers.ts";
 import { SnapshotKeeper, SnapshotTransfers } from "./snapshots.ts";
@@ -57,7 +65,7 @@ const ANNOUNCE_MS = 1_000;
 const CLOCK_MS = 1_000;
 /** How often an unreachable peer is tried at another address, ms. */
 const SEEK_MS = 2_000;
-/** How often the progress of learners is measured, ms. */
+/** How often the progress of learners and this node's own lag are measured, ms. */
 const SAMPLE_MS = 250;
 /** How often it is looked for a write to the log that hangs, ms. */
 const LOOK_MS = 100;
@@ -80,11 +88,14 @@ export class NodeDriver {
   readonly #keeper: SnapshotKeeper;
   readonly #peers: Peers;
   readonly #catchUp = new CatchUp();
+  readonly #lagTrend = new LagTrend();
   readonly #periodic: readonly ((nowMs: number) => void)[];
   /** The version that is spoken with each peer whose link is up. */
   readonly #reachable: Map<NodeId, number> = new Map();
   /** Peers that have told their clock since their link is up. */
   readonly #greeted: Set<NodeId> = new Set();
+  /** What the store was last told to retain. */
+  #retention: LogRetention | undefined;
   #totals: Totals;
   /** The latest digest of this node's own state. */
   #latestDigest: StateDigest | undefined;
@@ -148,6 +159,7 @@ export class NodeDriver {
       every(CLOCK_MS, () => this.#tellClock()),
       every(SEEK_MS, () => this.#peers.seek(this.#reachable)),
       every(SAMPLE_MS, (nowMs) => this.#catchUp.sample(learnersBehind(reducer.status(), sendingTo), nowMs)),
+      every(SAMPLE_MS, (nowMs) => this.#sampleLag(nowMs)),
     ];
   }
 
@@ -228,6 +240,7 @@ export class NodeDriver {
 
   #carryOut(effects: Effects): void {
     const { write, restore, apply } = effects;
+    this.#retain();
     if (write !== undefined) {
       const { seq, install } = write;
       if (install !== undefined) this.#keeper.holdUntilRestored(install);
@@ -251,10 +264,34 @@ export class NodeDriver {
     for (const digest of effects.digests) this.#tellDigest(digest);
     if (effects.takeSnapshot) this.#await(this.#keeper.takeWithRoom(), () => undefined);
     for (const { to, snapshot } of effects.sendSnapshot) this.#transfers.send(to, snapshot);
+    for (const load of effects.loadEntries) this.#load(load);
     for (const trace of effects.trace) {
       if (trace.kind === "role" && trace.role !== "leader") this.#transfers.endSending();
       this.#options.onTrace(trace);
     }
+  }
+
+  /** Tells the store which compacted entries to keep. They never take more space than is still free on the disk. */
+  #retain(): void {
+    const wanted = this.#reducer.retention;
+    const freeBytes = this.#live.diskSpace?.freeBytes ?? Number.POSITIVE_INFINITY;
+    const retention = wanted && { from: wanted.from, bytesMax: Math.min(wanted.bytesMax, freeBytes) };
+    if (retention?.from === this.#retention?.from && retention?.bytesMax === this.#retention?.bytesMax)
+      return;
+    this.#retention = retention;
+    this.#store.retainLog(retention);
+  }
+
+  #load({ to, from, through }: EntriesToLoad): void {
+    this.#await(this.#store.loadEntries(from, through), (entries) => {
+      if (entries.length === 0 && this.#retention !== undefined) {
+        const text =
+          `${to} needs a snapshot, because the log from entry ${from} on is no longer on this leader's disk. ` +
+          `If this repeats, raise --catch-up-log-mb, free disk space here, or give ${to} a faster link.`;
+        this.#options.onTrace({ kind: "alarm", text });
+      }
+      this.feed({ kind: "entriesLoaded", to, from, entries });
+    });
   }
 
   #apply({ entries, wantOutcomes }: NonNullable<Effects["apply"]>): void {
@@ -268,6 +305,7 @@ export class NodeDriver {
   #restore(meta: SnapshotMeta): void {
     this.#await(this.#store.restore(meta), (applied) => {
       this.#keeper.restored(meta);
+      this.#lagTrend.restored();
       this.#live.restored(meta, applied);
       this.#applied(applied);
     });
@@ -413,6 +451,17 @@ export class NodeDriver {
   /** Of the state as of the last apply. */
   get totals(): Totals {
     return this.#totals;
+  }
+
+  #sampleLag(nowMs: number): void {
+    const { term, first, applied } = this.#reducer.status();
+    const isLoading = this.#transfers.isFetching || applied < first - 1;
+    this.#lagTrend.sample({ ...this.#reducer.lag(nowMs), term, isLoading }, nowMs);
+  }
+
+  /** Why this node cannot catch up with its leader, as a clause; undefined if nothing suggests that. */
+  get catchUpProblem(): string | undefined {
+    return this.#lagTrend.problem;
   }
 
   /** The progress of a learner that has not caught up; known on the leader only. */

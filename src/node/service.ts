@@ -28,7 +28,7 @@ import { Bundler } from "../service/index.ts";
 import type { Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
 import type { NodeEvent, RequestId, Response } from "./decide/events.ts";
-import type { NodeReducer } from "./decide/reducer.ts";
+import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
 import { Live, type LiveParts, type NodeView } from "./live.ts";
@@ -53,8 +53,6 @@ interface Running extends LiveParts {
   readonly own: Member;
 }
 
-/** A node that lags behind the commit index by more entries than this is not ready. */
-const LAG_ENTRIES_MAX = 1_000;
 /** How often a backup waits for what was answered, each time for as long as a read. */
 const BACKUP_READS = 10;
 
@@ -275,20 +273,16 @@ export class LocalService implements NodeService, NodeView {
 
   checks(): readonly Check[] {
     if (this.#running === undefined) return [{ name: "started", ok: false, detail: this.#notYet().detail }];
-    const { reducer } = this.#running;
-    const { leader, term, committed, applied } = reducer.status();
-    const lag = committed - applied;
-    // A node that is only being sent what the others hold knows of nothing that it lacks.
-    const hasCaughtUp = reducer.ageMs(performance.now()) !== undefined;
+    const { reducer, driver } = this.#running;
+    const { leader, term } = reducer.status();
     return [
       {
         name: "leader",
         ok: leader !== undefined,
         detail: leader === undefined ? `no leader is known in term ${term}` : `${leader} leads term ${term}`,
       },
-      hasCaughtUp
-        ? { name: "applied", ok: lag <= LAG_ENTRIES_MAX, detail: `${lag} committed entries are not applied` }
-        : { name: "applied", ok: false, detail: "has not caught up with the cluster since it started" },
+      appliedCheck(reducer.lag(performance.now())),
+      catchUpCheck(driver.catchUpProblem),
       diskCheck(this.live),
       {
         name: "state",
@@ -359,6 +353,20 @@ function microseconds(ms: number | undefined): number | undefined {
 
 function wholeMs(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.ceil(ms);
+}
+
+/** Compares with the leader's commit index: a follower's own one does not cover the entries that it lacks. */
+function appliedCheck({ entries, ageMs, isBehind }: Lag): Check {
+  const name = "applied";
+  if (ageMs === undefined)
+    return { name, ok: false, detail: "has not caught up with the cluster since it started" };
+  const age = isBehind ? `, and the state is up to ${Math.ceil(ageMs / 1_000)} s old` : "";
+  return { name, ok: !isBehind, detail: `${entries} committed entries are not applied${age}` };
+}
+
+function catchUpCheck(problem: string | undefined): Check {
+  const detail = problem === undefined ? "" : `this node cannot catch up: ${problem}`;
+  return { name: "catchup", ok: problem === undefined, detail };
 }
 
 /** A node whose oldest write to the log has waited for the disk for longer is not ready, ms. */

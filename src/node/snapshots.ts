@@ -139,6 +139,11 @@ export class SnapshotTransfers {
     return { index: meta.index, share: Math.min(1, this.#options.transport.sentBytes(token) / bytes) };
   }
 
+  /** Whether this node is receiving a snapshot. */
+  get isFetching(): boolean {
+    return this.#fetching !== undefined;
+  }
+
   /** This node lost its leadership: the next leader sends its own snapshot. */
   endSending(): void {
     for (const to of [...this.#sending.keys()]) this.#end(to);

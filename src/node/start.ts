@@ -40,13 +40,14 @@ export const RAFT_SETTINGS: RaftSettings = {
   electionTicks: 30,
   heartbeatTicks: 5,
   commitNewsTicks: 1,
-  messageBytesMax: 4_194_304,
+  // Small enough that a follower behind a link of 1 MB/s gets a message within each election timeout.
+  messageBytesMax: 262_144,
   inflightMessagesMax: 256,
   inflightBytesMax: 16_777_216,
   uncommittedBytesMax: 67_108_864,
   trailingEntriesMax: 10_000,
   trailingBytesMax: 8_388_608,
-  retainedBytesMax: 67_108_864,
+  retainedBytesMax: 1_073_741_824,
   snapshotTicks: 6_000,
 };
 

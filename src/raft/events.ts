@@ -49,6 +49,13 @@ export type Event =
   | { readonly kind: "snapshotProgress"; readonly to: NodeId }
   /** A transfer from `sendSnapshot` has ended. `ok` if the peer has the whole file. */
   | { readonly kind: "snapshotSent"; readonly to: NodeId; readonly ok: boolean }
+  /** The result of `loadEntries`: at least the entry `from`, or none if that is no longer on disk. */
+  | {
+      readonly kind: "entriesLoaded";
+      readonly to: NodeId;
+      readonly from: Index;
+      readonly entries: readonly Entry[];
+    }
   /** The link to a peer broke. */
   | { readonly kind: "unreachable"; readonly peer: NodeId }
   /** A link to a peer was established. A node without a leader then campaigns sooner. */
@@ -78,7 +85,24 @@ export interface Ready {
   readonly outcomes: readonly ProposalOutcome[];
   /** These peers need a snapshot. Report the end with `snapshotSent`. */
   readonly sendSnapshot: readonly { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
+  /** Read these compacted entries from the log on disk. Report each result with `entriesLoaded`. */
+  readonly loadEntries: readonly EntriesToLoad[];
   readonly trace: readonly TraceEvent[];
+}
+
+/** Compacted entries that a peer lacks. The driver may load fewer than these, to limit its memory. */
+export interface EntriesToLoad {
+  readonly to: NodeId;
+  readonly from: Index;
+  readonly through: Index;
+}
+
+/** The compacted entries that a leader keeps on disk for followers that are behind. */
+export interface LogRetention {
+  /** The first entry that a follower still needs. */
+  readonly from: Index;
+  /** The limit for the retained log. Beyond it, the oldest part is deleted. */
+  readonly bytesMax: number;
 }
 
 /** One atomic write to the log on disk. */
@@ -172,8 +196,8 @@ export interface RaftSettings {
   readonly trailingEntriesMax: number;
   /** Bytes of these entries. */
   readonly trailingBytesMax: number;
-  /** Bytes of entries that a leader keeps for live peers that lack them (P11). */
+  /** Bytes of compacted log that a leader keeps on disk for peers that lack it (P14); 0 turns this off. */
   readonly retainedBytesMax: number;
-  /** Ticks without progress after which a snapshot transfer is aborted. */
+  /** Ticks without progress after which a snapshot transfer is aborted, and a silent peer loses its backlog. */
   readonly snapshotTicks: number;
 }

@@ -13,7 +13,9 @@
  *   4. Answer `reads` once the state machine has applied their index. Retry `readsFailed` with fresh ids. Settle the
  *      `outcomes`: a committed proposal is answered when its result is known.
  *   5. Transfer `sendSnapshot`, and report `snapshotSent` at the end of each transfer.
- *   6. Pass `trace` on to observers.
+ *   6. Read `loadEntries` from the log on disk, and report `entriesLoaded`. For this, the store has to keep compacted
+ *      entries from `raft.retention` on: pass that on before step 1.
+ *   7. Pass `trace` on to observers.
  *
  * | file | contents |
  * |---|---|
@@ -22,6 +24,7 @@
  * | state.ts | the state of a node, and its roles |
  * | election.ts | pre-votes and votes |
  * | leader.ts | replication and commit, reads, leadership transfer, membership changes |
+ * | backlog.ts | compacted entries that a leader sends from its disk |
  * | follower.ts | appends, heartbeats and snapshots from the leader |
  * | log.ts, ledger.ts | the log in memory; how much of it is on disk, and which messages wait for that |
  * | configuration.ts | quorums, and how one configuration becomes the next |
@@ -49,7 +52,9 @@ export {
   versionOf,
 } from "./configuration.ts";
 export type {
+  EntriesToLoad,
   Event,
+  LogRetention,
   LogWrite,
   ProposalOutcome,
   RaftOptions,

@@ -4,6 +4,7 @@
  */
 
 import { assert, defined } from "../base/index.ts";
+import { type Backlog, loadMore, retainAfter, tickBacklogs } from "./backlog.ts";
 import {
   changeProblem,
   configurationAfter,
@@ -13,9 +14,11 @@ import {
   peersOf,
   quorumIndex,
 } from "./configuration.ts";
-import type { ChangeRefusal } from "./events.ts";
+import type { ChangeRefusal, Event } from "./events.ts";
+import type { RaftLog } from "./log.ts";
 import {
   accepted,
+  inflightBytes,
   initialProgress,
   isPaused,
   type Progress,
@@ -66,6 +69,7 @@ export function becomeLeader(state: State): void {
   state.role = {
     kind: "leader",
     progress,
+    backlogs: new Map(),
     reads: new ReadRounds(),
     opened: opening.index,
     heartbeatTicks: 0,
@@ -90,6 +94,7 @@ export function sendFirstEntry(state: State): void {
 export function tickLeader(state: State): void {
   const role = leaderRole(state);
   if (isOutpaced(state) || hasStalled(state)) return abandonStalledDisk(state);
+  tickBacklogs(state, role);
   role.quorumTicks++;
   if (role.quorumTicks >= state.settings.electionTicks && !checkQuorum(state)) return;
   tickTransfer(state);
@@ -147,10 +152,12 @@ function checkQuorum(state: State): boolean {
 
 /**
  * Messages in flight to a silent peer are probably lost: probe it before sending more. This also stops a silent learner
- * from counting as caught up, whatever it once held (R7).
+ * from counting as caught up, whatever it once held (R7). A peer with much data in flight may only have a slow link,
+ * which sending that data again would slow down further.
  */
 function afterCheck(progress: Progress): Progress {
-  if (!progress.active && progress.state === "replicate") return toProbe(progress);
+  const isSilent = !progress.active && progress.state === "replicate";
+  if (isSilent && inflightBytes(progress.inflight) <= PROBE_BYTES_MAX) return toProbe(progress);
   return withActive(progress, false);
 }
 
@@ -200,17 +207,16 @@ export function handleHeartbeatResponse(state: State, message: MessageOf<"heartb
   const progress = role.progress.get(message.from);
   if (progress === undefined) return;
   role.reads.answered(message.from, message.round);
-  role.progress.set(message.from, roomForOne(withActive(progress, true)));
+  role.progress.set(message.from, resumeProbe(withActive(progress, true)));
   // The peer is alive. If it lacks entries, the last append or its answer was lost (T23, T27).
   if (progress.match < state.log.last.index || progress.state === "probe")
     replicate(state, message.from, true);
   maybeConfirmReads(state);
 }
 
-/** Makes room for one more append: lost answers must not keep the window closed. */
-function roomForOne(progress: ReturnType<typeof withActive>): ReturnType<typeof withActive> {
+/** Allows the next probe: a lost response must not pause the peer permanently. */
+function resumeProbe(progress: Progress): Progress {
   if (progress.state === "probe") return { ...progress, paused: false };
-  if (progress.state === "replicate") return { ...progress, inflight: progress.inflight.slice(1) };
   return progress;
 }
 
@@ -242,24 +248,36 @@ function replicateToAll(state: State): void {
 
 /**
  * Sends a peer the entries that it lacks, as far as its window allows. With `evenIfEmpty` an empty append is sent if it
- * lacks none: the answer says where the peer's log is.
+ * lacks none or its window is full: the response says where the peer's log is, even if earlier ones were lost (T23).
  */
 function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
   const max = { messages: state.settings.inflightMessagesMax, bytes: state.settings.inflightBytesMax };
+  const backlog = leaderRole(state).backlogs.get(to);
+  backlog?.dropThrough(progressOf(state, to).match);
   let force = evenIfEmpty;
   for (;;) {
     const progress = progressOf(state, to);
-    if (isPaused(progress, max)) return;
-    if (state.log.termAt(before(progress.next)) === undefined) return startSnapshot(state, to, progress);
-    const lacks = progress.next <= state.log.last.index;
+    const isFull = isPaused(progress, max);
+    if (isFull && !(force && progress.state === "replicate")) return;
+    const source = sourceAfter(state, to, before(progress.next));
+    if (source === undefined) return startSnapshot(state, to, progress);
+    if (source === backlog && progress.next > backlog.last.index) return loadMore(state, to, backlog);
+    const lacks = !isFull && progress.next <= state.log.last.index;
     const told = progress.sentCommit >= state.log.committed;
     // A new commit index alone is worth a message only if no answer is pending that would trigger the next append.
     const tell = !told && state.settings.commitNewsTicks === 0 && isIdle(progress);
     if (!lacks && !tell && !force) return;
     force = false;
-    sendAppend(state, to, progress);
+    sendAppend(state, to, source, lacks);
     if (!lacks) return;
   }
+}
+
+/** Where the entries after `previous` come from: the log in memory, or the peer's backlog. Undefined if they are gone. */
+function sourceAfter(state: State, to: NodeId, previous: Index): RaftLog | Backlog | undefined {
+  if (previous >= state.log.base.index) return state.log;
+  const backlog = leaderRole(state).backlogs.get(to);
+  return backlog !== undefined && previous >= backlog.base.index ? backlog : undefined;
 }
 
 /** Whether no answer is pending that would trigger the next append. */
@@ -282,21 +300,22 @@ function sendCommit(state: State): void {
 /** What a peer gets to show where its log agrees. Until it has answered, it gets the same again and again. */
 const PROBE_BYTES_MAX = 65_536;
 
-function sendAppend(state: State, to: NodeId, progress: Progress): void {
+function sendAppend(state: State, to: NodeId, source: RaftLog | Backlog, withEntries: boolean): void {
   const { log, settings } = state;
+  const progress = progressOf(state, to);
   const previous = before(progress.next);
   const bytesMax =
     progress.state === "probe"
       ? Math.min(PROBE_BYTES_MAX, settings.messageBytesMax)
       : settings.messageBytesMax;
-  const entries = progress.next <= log.last.index ? log.slice(progress.next, bytesMax) : [];
+  const entries = withEntries ? source.slice(progress.next, bytesMax) : [];
   send(state, to, {
     kind: "append",
     previous: {
       index: previous,
-      term: defined(log.termAt(previous), "replication: the log reaches back so far"),
+      term: defined(source.termAt(previous), "replication: the log reaches back so far"),
     },
-    previousChain: defined(log.chainAt(previous), "replication: the log reaches back so far"),
+    previousChain: defined(source.chainAt(previous), "replication: the log reaches back so far"),
     entries,
     commit: log.committed,
   });
@@ -319,7 +338,22 @@ function startSnapshot(state: State, to: NodeId, progress: Progress): void {
   const snapshot = defined(state.snapshot, "replication: a compacted log has a durable snapshot (P11)");
   assert(snapshot.index >= state.log.base.index, "replication: the snapshot covers what was compacted (P11)");
   setProgress(state, to, toSnapshot(progress, snapshot.index));
+  retainAfter(state, leaderRole(state), to, snapshot);
   state.sendSnapshot.push({ to, snapshot });
+}
+
+/** Continues with entries from the disk. If they are gone, the peer loses its backlog and gets a snapshot. */
+export function handleEntriesLoaded(state: State, event: Event & { kind: "entriesLoaded" }): void {
+  const { role } = state;
+  const { to, from, entries } = event;
+  if (role.kind !== "leader" || !role.progress.has(to)) return;
+  const backlog = role.backlogs.get(to);
+  // The request may have been made for an earlier backlog.
+  if (backlog === undefined || from !== next(backlog.last.index)) return;
+  backlog.isLoading = false;
+  if (entries.length === 0) role.backlogs.delete(to);
+  else backlog.append(entries);
+  replicate(state, to, false);
 }
 
 export function handleAppendResponse(state: State, message: MessageOf<"appendResponse">): void {
@@ -339,7 +373,7 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
   // again and cause as many late answers: a message storm.
   const answersProbe = after !== undefined || known.next > state.log.last.index;
   if (known.state === "probe") setProgress(state, from, answersProbe ? toReplicate(known) : known);
-  else if (known.state === "snapshot" && next(known.match) > state.log.base.index) {
+  else if (known.state === "snapshot" && sourceAfter(state, from, known.match) !== undefined) {
     // Any answer from which this log can continue ends the wait, whichever snapshot brought the peer there (T50).
     setProgress(state, from, toReplicate(known));
   } else setProgress(state, from, known);

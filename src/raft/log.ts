@@ -162,14 +162,7 @@ export class RaftLog {
   /** As many entries from `from` on as fit into `bytesMax`, and at least one. */
   slice(from: Index, bytesMax: number): readonly Entry[] {
     assert(from > this.#base.index, "log: entries asked for are not compacted away");
-    const start = from - this.#base.index - 1;
-    let end = start;
-    let bytes = 0;
-    for (; end < this.#entries.length; end++) {
-      bytes += entryBytes(this.#entries[end] as Entry);
-      if (bytes > bytesMax && end > start) break;
-    }
-    return this.#entries.slice(start, end);
+    return sliceByBytes(this.#entries, from - this.#base.index - 1, bytesMax);
   }
 
   /** The chain hash of each entry is recomputed and must match. */
@@ -300,6 +293,17 @@ export class RaftLog {
     this.#applying = meta.index;
     this.#configurations = [{ index: meta.configurationIndex, configuration: meta.configuration }];
   }
+}
+
+/** As many entries from position `start` on as fit into `bytesMax`, and at least one. */
+export function sliceByBytes(entries: readonly Entry[], start: number, bytesMax: number): readonly Entry[] {
+  let end = start;
+  let bytes = 0;
+  for (; end < entries.length; end++) {
+    bytes += entryBytes(entries[end] as Entry);
+    if (bytes > bytesMax && end > start) break;
+  }
+  return entries.slice(start, end);
 }
 
 /** The position before the first entry of a new cluster. */

@@ -3,7 +3,7 @@
  *
  *   probe      The match is unknown: one append at a time, until one is accepted.
  *   replicate  The match is known: appends are pipelined, up to the limits in flight.
- *   snapshot   The peer needs entries that were compacted away: nothing is sent until it has the snapshot.
+ *   snapshot   The peer needs entries that are gone even from the disk: nothing is sent until it has the snapshot.
  */
 
 import { assert } from "../base/index.ts";

@@ -4,6 +4,7 @@
  */
 
 import { assert, hash52, Prng } from "../base/index.ts";
+import { firstRetained, retainForPeers } from "./backlog.ts";
 import { Backoff } from "./backoff.ts";
 import { isNoConfiguration, isVoter } from "./configuration.ts";
 import {
@@ -19,7 +20,15 @@ import {
   preCampaign,
   retryCampaign,
 } from "./election.ts";
-import type { Event, ProposalOutcome, RaftOptions, RaftSettings, Ready, RoleKind } from "./events.ts";
+import type {
+  Event,
+  LogRetention,
+  ProposalOutcome,
+  RaftOptions,
+  RaftSettings,
+  Ready,
+  RoleKind,
+} from "./events.ts";
 import {
   forwardRead,
   handleAppend,
@@ -32,6 +41,7 @@ import {
   addRead,
   continueMembershipChange,
   handleAppendResponse,
+  handleEntriesLoaded,
   handleHeartbeatResponse,
   handleOwnProgress,
   handleSnapshotProgress,
@@ -122,6 +132,7 @@ export class Raft {
       reads: [],
       readsFailed: [],
       sendSnapshot: [],
+      loadEntries: [],
       trace: [],
     };
     this.#configuration = log.configuration;
@@ -181,6 +192,9 @@ export class Raft {
       case "snapshotSent":
         handleSnapshotSent(state, event.to, event.ok);
         break;
+      case "entriesLoaded":
+        handleEntriesLoaded(state, event);
+        break;
       case "unreachable":
         this.#unreachable(event.peer);
         break;
@@ -219,6 +233,7 @@ export class Raft {
       readsFailed: state.readsFailed.splice(0),
       outcomes,
       sendSnapshot: state.sendSnapshot.splice(0),
+      loadEntries: state.loadEntries.splice(0),
       trace: state.trace.splice(0),
     };
   }
@@ -270,6 +285,13 @@ export class Raft {
 
   get committedConfiguration(): Configuration {
     return this.#state.log.committedConfiguration;
+  }
+
+  /** The compacted entries that the store has to keep; undefined for none. */
+  get retention(): LogRetention | undefined {
+    const { role, settings } = this.#state;
+    const from = role.kind === "leader" ? firstRetained(role) : undefined;
+    return from === undefined ? undefined : { from, bytesMax: settings.retainedBytesMax };
   }
 
   /** False on a joining node that has not received a configuration yet: a snapshot must contain one. */
@@ -491,7 +513,7 @@ function isWaiting({ log, self }: State, role: State["role"]): role is Exclude<S
 
 /** Drops the log before a durable snapshot, except for a tail that helps slow followers (§7, P11). */
 function compact(state: State, snapshot: SnapshotMeta): void {
-  const { log } = state;
+  const { log, role, settings } = state;
   if (state.snapshot !== undefined && snapshot.index <= state.snapshot.index) return;
   assert(snapshot.index <= log.applied, "raft: a snapshot holds applied entries only");
   state.snapshot = snapshot;
@@ -501,38 +523,18 @@ function compact(state: State, snapshot: SnapshotMeta): void {
     log.metaAt(snapshot.index).configurationIndex === snapshot.configurationIndex,
     "raft: a snapshot holds the configuration in force at its index, committed with it (R8)",
   );
-  const at = compactionPoint(state, minIndex(snapshot.index, log.applied));
+  const at = log.compactionPoint(minIndex(snapshot.index, log.applied), {
+    entries: settings.trailingEntriesMax,
+    bytes: settings.trailingBytesMax,
+  });
   if (at <= log.base.index) return;
   // The log of a node that joined begins without a configuration. Keep its first one in the log, or the node would not
   // know any after a restart.
   if (isNoConfiguration(log.metaAt(at).configuration)) return;
+  if (role.kind === "leader") retainForPeers(state, role, at);
   log.compactTo(at);
   state.ledger.compacted(log.base);
   state.trace.push({ kind: "compact", index: at });
-}
-
-/**
- * Returns where to cut the log, at most at `limit`. Every node keeps a short tail. A leader also keeps, within
- * `retainedBytesMax`, the entries that its live peers lack, and those after a snapshot that is being transferred.
- * Otherwise the receiver would need another snapshot as soon as it has installed this one.
- */
-function compactionPoint({ log, role, settings }: State, limit: Index): Index {
-  const trailing = log.compactionPoint(limit, {
-    entries: settings.trailingEntriesMax,
-    bytes: settings.trailingBytesMax,
-  });
-  if (role.kind !== "leader") return trailing;
-  let needed = trailing;
-  for (const progress of role.progress.values()) {
-    if (progress.state === "snapshot") needed = minIndex(needed, progress.pending);
-    else if (progress.active) needed = minIndex(needed, progress.match);
-  }
-  if (needed === trailing) return trailing;
-  const most = log.compactionPoint(limit, {
-    entries: Number.POSITIVE_INFINITY,
-    bytes: settings.retainedBytesMax,
-  });
-  return minIndex(trailing, needed > most ? needed : most);
 }
 
 /**
@@ -563,7 +565,8 @@ function checkInvariants({ log, ledger, role, term, vote, self, snapshot }: Stat
 /** @throws {RangeError} naming the first setting that cannot work. */
 function validateSettings(settings: RaftSettings): void {
   for (const [name, value] of Object.entries(settings)) {
-    const mayBeZero = name.startsWith("trailing") || name === "commitNewsTicks";
+    const mayBeZero =
+      name.startsWith("trailing") || name === "commitNewsTicks" || name === "retainedBytesMax";
     const positive = mayBeZero ? value >= 0 : value >= 1;
     if (!Number.isFinite(value) || !positive) throw new RangeError(`${name} must be a number of at least 1`);
   }

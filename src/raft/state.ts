@@ -1,9 +1,10 @@
 /** The state of a node (figure 2 of the paper), its roles, and the transitions that several rules share. */
 
 import { assert, type Prng } from "../base/index.ts";
+import type { Backlog } from "./backlog.ts";
 import type { Backoff } from "./backoff.ts";
 import { isVoter } from "./configuration.ts";
-import type { ConfirmedRead, RaftSettings, RoleKind, TraceEvent } from "./events.ts";
+import type { ConfirmedRead, EntriesToLoad, RaftSettings, RoleKind, TraceEvent } from "./events.ts";
 import type { Ledger, Outbox } from "./ledger.ts";
 import type { RaftLog } from "./log.ts";
 import type { Progress } from "./progress.ts";
@@ -41,6 +42,7 @@ export interface State {
   readonly reads: ConfirmedRead[];
   readonly readsFailed: ReadId[];
   readonly sendSnapshot: { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
+  readonly loadEntries: EntriesToLoad[];
   readonly trace: TraceEvent[];
 }
 
@@ -80,6 +82,8 @@ interface Candidate {
 export interface Leader {
   readonly kind: "leader";
   readonly progress: Map<NodeId, Progress>;
+  /** For the peers that lack compacted entries, or will after the snapshot that they are receiving. */
+  readonly backlogs: Map<NodeId, Backlog>;
   readonly reads: ReadRounds;
   /** The first entry of the term. No read is answered before it is committed (§8). */
   readonly opened: Index;

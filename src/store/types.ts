@@ -5,6 +5,7 @@ import type {
   Entry,
   HardState,
   Index,
+  LogRetention,
   LogWrite,
   NodeId,
   RemovedMember,
@@ -238,14 +239,6 @@ export interface IncomingSnapshot {
   finish(): Promise<boolean>;
   /** Closes the file without finishing. What has arrived stays. */
   abandon(): Promise<void>;
-}
-
-/** The compacted entries that a leader keeps on disk for followers that are behind. */
-export interface LogRetention {
-  /** The first entry that a follower still needs. */
-  readonly from: Index;
-  /** The limit for the retained segments. Beyond it, the oldest ones are deleted. */
-  readonly bytesMax: number;
 }
 
 /** What went to the log of this directory since it was opened. */

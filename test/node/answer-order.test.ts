@@ -21,11 +21,20 @@ it("answers a write before it hands out the entry in the same turn", async () =>
       responses.push({ kind: "write", id: event.id, commands: 1, result });
     },
     drain: (): Partial<Effects> => ({
-      ...{ send: [], queries: [], digests: [], sendSnapshot: [], trace: [], takeSnapshot: false },
+      ...{
+        send: [],
+        queries: [],
+        digests: [],
+        sendSnapshot: [],
+        loadEntries: [],
+        trace: [],
+        takeSnapshot: false,
+      },
       responses: responses.splice(0),
       apply: { entries: [], wantOutcomes: false },
     }),
     abandon: () => [],
+    lag: () => ({ entries: 0, ageMs: 0, isBehind: false }),
     configuration,
     committedConfiguration: configuration,
     self,

@@ -59,7 +59,7 @@ export const RAFT: RaftSettings = {
   uncommittedBytesMax: 1_048_576,
   trailingEntriesMax: 0,
   trailingBytesMax: 0,
-  retainedBytesMax: 1,
+  retainedBytesMax: 0,
   snapshotTicks: 100,
 };
 

@@ -24,6 +24,7 @@ const NONE: Effects = {
   digests: [],
   takeSnapshot: false,
   sendSnapshot: [],
+  loadEntries: [],
   trace: [],
 };
 
@@ -62,6 +63,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     step: onStep,
     drain: () => ({ ...NONE, ...left.shift() }),
     abandon: () => [],
+    lag: () => ({ entries: 0, ageMs: 0, isBehind: false }),
     configuration: CONFIGURATION,
     committedConfiguration: CONFIGURATION,
     self: ONE,

@@ -58,7 +58,7 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
 
   it("catches up by snapshot, and the leader knows how far it is", async () => {
     const node: Partial<NodeSettings> = { snapshotEntries: 8 };
-    const settings = { node, raft: { trailingEntriesMax: 2, retainedBytesMax: 1 } };
+    const settings = { node, raft: { trailingEntriesMax: 2, retainedBytesMax: 0 } };
     cluster = await Cluster.plan({ settings, initial: 1, spare: 1 });
     const behind = await freePortRange(1);
     const brake = await Brake.open(Number(cluster.site("n1").member.peer.split(":")[1]), behind);

@@ -14,7 +14,7 @@ beforeEach((context) => requires(context, "patience"));
 /** A snapshot every few entries, and hardly any log kept behind it. */
 const SNAPSHOT_ENTRIES = 8;
 const EAGER: Partial<NodeSettings> = { snapshotEntries: SNAPSHOT_ENTRIES };
-const SHORT_LOG = { trailingEntriesMax: 2, retainedBytesMax: 1 };
+const SHORT_LOG = { trailingEntriesMax: 2, retainedBytesMax: 0 };
 
 let cluster: Cluster;
 let brakes = new Map<string, Brake>();

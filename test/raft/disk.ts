@@ -33,6 +33,8 @@ export class Disk {
   hardState: HardState;
   base: SnapshotMeta;
   entries: Entry[];
+  /** All entries that were ever compacted. */
+  readonly compacted: Entry[] = [];
   machine: Machine;
   /** Snapshot files by index. One of them covers the beginning of the log. */
   readonly files: Map<number, SnapshotFile> = new Map<number, SnapshotFile>();
@@ -104,7 +106,7 @@ export class Disk {
       known.configurationIndex === to.configurationIndex,
       "disk: the configuration in force where the log is cut is kept (R8)",
     );
-    this.entries = this.entries.slice(to.index - this.base.index);
+    this.compacted.push(...this.entries.splice(0, to.index - this.base.index));
     this.base = to;
   }
 

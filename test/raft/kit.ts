@@ -9,6 +9,7 @@
 import { crc32c, defined } from "../../src/base/index.ts";
 import {
   type Configuration,
+  type EntriesToLoad,
   type Entry,
   type Event,
   type LogWrite,
@@ -39,7 +40,7 @@ export const SETTINGS: RaftSettings = {
   uncommittedBytesMax: 65_536,
   trailingEntriesMax: 0,
   trailingBytesMax: 65_536,
-  retainedBytesMax: 1,
+  retainedBytesMax: 0,
   snapshotTicks: 20,
 };
 
@@ -50,6 +51,8 @@ export class Cluster {
   readonly checks: Checks;
   wire: Packet[] = [];
   transfers: Transfer[] = [];
+  /** Open requests of leaders for compacted entries. */
+  loads: (EntriesToLoad & { readonly leader: NodeId })[] = [];
   /** Called with each Ready. */
   observer: ((node: Node, ready: Ready) => void) | undefined;
   readonly #seed: number;
@@ -165,6 +168,7 @@ export class Cluster {
     node.outcomes.push(...ready.outcomes);
     node.trace.push(...ready.trace);
     for (const { to, snapshot } of ready.sendSnapshot) this.transfers.push({ from: node.id, to, snapshot });
+    for (const load of ready.loadEntries) this.loads.push({ ...load, leader: node.id });
     this.observer?.(node, ready);
   }
 
@@ -218,6 +222,14 @@ export class Cluster {
     const done = ok && file !== undefined && this.isUp(one.to);
     if (done) this.receiveSnapshot(one.to, file);
     if (this.isUp(one.from)) this.step(one.from, { kind: "snapshotSent", to: one.to, ok: done });
+  }
+
+  /** Answers the first request for compacted entries with at most `count` of them. */
+  load(count: number = Number.POSITIVE_INFINITY): void {
+    const { leader, to, from, through } = defined(this.loads.shift(), "kit: entries were requested");
+    const wanted = this.node(leader).disk.compacted.filter(({ index }) => index >= from && index <= through);
+    if (this.isUp(leader))
+      this.step(leader, { kind: "entriesLoaded", to, from, entries: wanted.slice(0, count) });
   }
 
   receiveSnapshot(to: string, file: { meta: SnapshotMeta; machine: Disk["machine"] }): void {
@@ -297,6 +309,8 @@ export class Cluster {
         busy = true;
         this.transfer(true, to);
       }
+      busy ||= this.loads.length > 0;
+      if (this.loads.length > 0) this.load();
       if (!busy) return;
     }
     throw new Error("kit: the cluster does not come to rest");

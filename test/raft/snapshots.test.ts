@@ -38,25 +38,94 @@ function secondSnapshot(retainedBytesMax: number): Cluster {
   return cluster;
 }
 
-describe("compaction on a leader", () => {
-  it("keeps the entries after a snapshot that is being transferred, so that one snapshot is enough", () => {
-    expect(secondSnapshot(1_000_000).status("a")).toMatchObject({ first: 6, last: 9, snapshot: 9 });
+/** The number of snapshots that a has begun to send. */
+function snapshotsSent(cluster: Cluster): number {
+  return cluster.node("a").trace.filter((one) => one.kind === "progress" && one.state === "snapshot").length;
+}
+
+/** Heartbeats and everything that follows from them, until c has had time to catch up. */
+function converge(cluster: Cluster): void {
+  cluster.settle();
+  for (let round = 0; round < 3; round++) cluster.heartbeat("a");
+  expect(cluster.node("c").disk.machine).toEqual(cluster.node("a").disk.machine);
+}
+
+/** c has received the snapshot at 5, and a has asked its disk for the entries after it. */
+function loading(): Cluster {
+  const cluster = secondSnapshot(1_000_000);
+  cluster.transfer(true);
+  cluster.until(() => cluster.loads.length > 0);
+  return cluster;
+}
+
+describe("compaction on a leader (P14)", () => {
+  it("retains the entries after a snapshot that is being transferred, so that one snapshot is enough", () => {
+    const cluster = secondSnapshot(1_000_000);
+    expect(cluster.status("a")).toMatchObject({ first: 10, last: 9, snapshot: 9 });
+    expect(cluster.raft("a").retention).toEqual({ from: 6, bytesMax: 1_000_000 });
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(1);
+    expect(cluster.raft("a").retention).toBeUndefined();
   });
 
-  it("keeps no more than its limit for slow peers", () => {
-    expect(secondSnapshot(1).status("a")).toMatchObject({ first: 10, last: 9, snapshot: 9 });
+  it("retains nothing if its limit is 0", () => {
+    const cluster = secondSnapshot(0);
+    expect(cluster.raft("a").retention).toBeUndefined();
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(2);
   });
 
-  it("keeps entries that a live peer has not acknowledged", () => {
-    const cluster = new Cluster({
-      ...THREE,
-      settings: { ...SETTINGS, trailingEntriesMax: 0, trailingBytesMax: 0, retainedBytesMax: 1_000_000 },
-    });
+  it("retains entries that a live peer has not acknowledged", () => {
+    const cluster = new Cluster({ ...THREE, settings: { retainedBytesMax: 1_000_000 } });
     cluster.elect("a");
     for (let at = 0; at < 4; at++) cluster.propose("a", `x${at}`);
     cluster.settle(["c"]);
     cluster.snapshot("a");
-    expect(cluster.status("a")).toMatchObject({ first: 2, last: 5, snapshot: 5 });
+    expect(cluster.status("a")).toMatchObject({ first: 6, last: 5, snapshot: 5 });
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(0);
+  });
+
+  it("loads one piece at a time, and lets the store delete what was loaded", () => {
+    const cluster = loading();
+    for (let tick = 0; tick < 4; tick++) talk(cluster);
+    expect(cluster.loads).toMatchObject([{ to: "c", from: 6, through: 9 }]);
+    cluster.load(1);
+    expect(cluster.loads).toMatchObject([{ from: 7 }]);
+    expect(cluster.raft("a").retention?.from).toBe(7);
+  });
+
+  it("sends loaded entries again after the link broke", () => {
+    const cluster = loading();
+    cluster.load(2);
+    cluster.drop({ to: "c" });
+    cluster.step("a", { kind: "unreachable", peer: nodeId("c") });
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(1);
+  });
+
+  it("sends another snapshot if the entries are no longer on disk", () => {
+    const cluster = loading();
+    cluster.load(0);
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(2);
+  });
+
+  it("ignores loaded entries that do not continue the backlog", () => {
+    const cluster = loading();
+    cluster.loads.push(...cluster.loads);
+    cluster.load(1);
+    cluster.load(1);
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(1);
+  });
+
+  it("stops retaining entries for a peer that stays silent", () => {
+    const cluster = secondSnapshot(1_000_000);
+    const ticks = SETTINGS.electionTicks + SETTINGS.snapshotTicks;
+    for (let tick = 0; tick < ticks; tick += SETTINGS.heartbeatTicks) cluster.heartbeat("a", ["c"]);
+    expect(cluster.status("a").role).toBe("leader");
+    expect(cluster.raft("a").retention).toBeUndefined();
   });
 });
 

@@ -59,6 +59,8 @@ export const COUNTED = [
   "truncations",
   "truncations of several entries",
   "compactions",
+  "compacted entries loaded for a follower",
+  "loads of entries that were no longer retained",
   "snapshot transfers lost",
   "snapshot transfers failed",
   "snapshots received",
@@ -171,6 +173,10 @@ export function counting(coverage: Coverage, standing: Standing): Partial<Observ
       if (conflicting === undefined || conflicting.chain === write.install.chain) return;
       coverage.count("installs over a conflicting suffix");
       if (synced.last.index > write.install.index) coverage.count("installs over a longer log");
+    },
+    loaded(_node, entries) {
+      coverage.count("compacted entries loaded for a follower", entries.length);
+      if (entries.length === 0) coverage.count("loads of entries that were no longer retained");
     },
     applied({ disk }) {
       if (disk.state.table instanceof SqliteState) coverage.count("entries applied in SQLite");

@@ -60,7 +60,7 @@ export function effects(some: Partial<Effects>): Effects {
     queries: [],
     responses: [],
   };
-  return { ...none, digests: [], takeSnapshot: false, sendSnapshot: [], trace: [], ...some };
+  return { ...none, digests: [], takeSnapshot: false, sendSnapshot: [], loadEntries: [], trace: [], ...some };
 }
 
 /** The entry that follows `previous`, or the first. */

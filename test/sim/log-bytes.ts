@@ -4,10 +4,18 @@
  */
 
 import { InvariantViolation, type Prng } from "../../src/base/index.ts";
-import type { LogWrite, SnapshotMeta } from "../../src/raft/index.ts";
+import {
+  type Entry,
+  type Index,
+  type LogRetention,
+  type LogWrite,
+  minIndex,
+  type SnapshotMeta,
+} from "../../src/raft/index.ts";
 import { encodeAppend, encodeSegment, recordsOf } from "../../src/store/log/wal.ts";
 import type { WalOwner } from "../../src/store/log/wal-format.ts";
 import { type LogOnDisk, LogReader } from "../../src/store/log/wal-read.ts";
+import { RetainedSegments, readEntries } from "../../src/store/log/wal-retained.ts";
 import { LogShape } from "../../src/store/log/wal-shape.ts";
 
 /** The size of a sector, which a disk writes as a whole, bytes. */
@@ -40,6 +48,9 @@ export class LogBytes {
   /** The segment deleted last. Its folder may not have been synced since. */
   #deleted: SegmentFile | undefined;
   #shape: LogShape;
+  #retained: RetainedSegments;
+  /** The files of the retained segments, oldest first. A start removes them. */
+  #retainedFiles: SegmentFile[] = [];
   #nextAppend = 1;
   #seed = 0;
   /** The size of the last segment's header and opening append; 0 if the segment existed when the log was opened. */
@@ -54,6 +65,7 @@ export class LogBytes {
   constructor(options: LogBytesOptions) {
     this.#options = options;
     this.#shape = new LogShape(options.base);
+    this.#retained = new RetainedSegments(this.#shape);
     this.#beginSegment(1, 0);
     this.#isFresh = false;
   }
@@ -131,7 +143,40 @@ export class LogBytes {
     const { segment } = this.#last;
     const needed = Math.min(this.#shape.firstSegment() ?? segment, segment);
     this.#deleted = undefined;
-    while ((this.#files[0]?.segment ?? needed) < needed) this.#deleted = this.#files.shift();
+    for (let file = this.#files[0]; file !== undefined && file.segment < needed; file = this.#files[0]) {
+      this.#deleted = this.#files.shift();
+      this.#retained.add({ segment: file.segment, bytes: file.length });
+      this.#retainedFiles.push(file);
+    }
+    this.#deleteSurplus();
+  }
+
+  #deleteSurplus(): void {
+    for (let segment = this.#retained.surplus; segment !== undefined; segment = this.#retained.surplus) {
+      this.#retainedFiles.shift();
+      this.#retained.deleted(segment);
+    }
+  }
+
+  retain(retention: LogRetention | undefined): void {
+    this.#retained.retention = retention;
+    this.#deleteSurplus();
+  }
+
+  /** Reads entries back from the durable bytes, as `Wal.read` does. */
+  load(from: Index, through: Index): readonly Entry[] {
+    const found = this.#shape.locate(from);
+    const file = [...this.#retainedFiles, ...this.#files].find(({ segment }) => segment === found?.segment);
+    if (found === undefined || file === undefined) return [];
+    const end = file === this.#last ? (this.#unsyncedFrom ?? file.length) : file.length;
+    const reading = readEntries(file.bytes.subarray(0, end), {
+      from,
+      through: minIndex(through, found.through),
+    });
+    for (;;) {
+      const step = reading.next();
+      if (step.done === true) return step.value;
+    }
   }
 
   /**
@@ -208,6 +253,8 @@ export class LogBytes {
     nextAppend,
   }: Pick<LogOnDisk, "shape" | "segments" | "seed" | "nextAppend">): void {
     this.#shape = shape;
+    this.#retained = new RetainedSegments(shape);
+    this.#retainedFiles = [];
     this.#seed = seed;
     this.#nextAppend = nextAppend;
     this.#openingBytes = 0;

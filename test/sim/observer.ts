@@ -45,6 +45,8 @@ export interface Observer {
   received(node: SimNode, message: Message): void;
   /** A flush has ended. */
   synced(node: SimNode): void;
+  /** A leader has read compacted entries from its disk. The list is empty if they were gone. */
+  loaded(node: SimNode, entries: readonly Entry[]): void;
   /** An entry was applied. */
   applied(node: SimNode, entry: Entry, digest: number): void;
   /** A process has received a request. */
@@ -94,6 +96,7 @@ export function all(observers: readonly Partial<Observer>[]): Observer {
     sent: each("sent"),
     received: each("received"),
     synced: each("synced"),
+    loaded: each("loaded"),
     applied: each("applied"),
     asked: each("asked"),
     answered: each("answered"),

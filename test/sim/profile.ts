@@ -294,7 +294,7 @@ function withLongSuffixes(profile: Profile): Profile {
     thinkMs: 30,
     churnEveryMs: 250,
     snapshotMs: 2,
-    raft: { ...raft, trailingEntriesMax: 0, retainedBytesMax: 1, uncommittedBytesMax: 1_048_576 },
+    raft: { ...raft, trailingEntriesMax: 0, retainedBytesMax: 0, uncommittedBytesMax: 1_048_576 },
     node: { ...node, entryBytesMax: 1, snapshotEntries: 3, pendingBytesMax: 1_048_576 },
   };
 }
@@ -329,7 +329,7 @@ function drawRaft(prng: Prng, isCalm: boolean, tickMs: number): RaftSettings {
     uncommittedBytesMax: prng.pick([200, 10_000, 1_048_576, 1_048_576]),
     trailingEntriesMax: prng.pick([0, 3, 50]),
     trailingBytesMax: prng.pick([0, 1_000, 1_048_576]),
-    retainedBytesMax: prng.pick([1, 1_000, 1_048_576]),
+    retainedBytesMax: prng.pick([0, 1_000, 1_048_576]),
     snapshotTicks: (prng.pick([20, 100]) * USUAL_TICK_MS) / tickMs,
   };
 }

@@ -32,7 +32,7 @@ function bundled(released: typeof NodeReducer): typeof NodeReducer {
 
     override drain(nowMs: number): Effects {
       const effects = super.drain(nowMs);
-      return { ...effects, responses: effects.responses.map(bundledResponse) };
+      return { ...effects, loadEntries: [], responses: effects.responses.map(bundledResponse) };
     }
 
     override abandon(): readonly Response[] {

@@ -7,7 +7,7 @@
  */
 
 import { assert, defined, type Prng } from "../../src/base/index.ts";
-import type { Index, LogWrite, SnapshotMeta } from "../../src/raft/index.ts";
+import type { Entry, Index, LogRetention, LogWrite, SnapshotMeta } from "../../src/raft/index.ts";
 import {
   planRepair,
   repairedLog,
@@ -179,6 +179,14 @@ export class SimDisk {
   write(write: LogWrite): void {
     this.#pending.push(write);
     this.latest.apply(write);
+  }
+
+  retain(retention: LogRetention | undefined): void {
+    this.#bytes?.retain(retention);
+  }
+
+  load(from: Index, through: Index): readonly Entry[] {
+    return this.#log.load(from, through);
   }
 
   /** Whether a new batch can begin. */

@@ -12,7 +12,7 @@ import {
   type NodeSettings,
   type Response,
 } from "../../src/node/index.ts";
-import type { Message, NodeId, RaftSettings, SnapshotMeta } from "../../src/raft/index.ts";
+import type { EntriesToLoad, Message, NodeId, RaftSettings, SnapshotMeta } from "../../src/raft/index.ts";
 import { type PeriodAt, periodAt, resultOf } from "../../src/service/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import type { StateDigest } from "../../src/store/index.ts";
@@ -383,6 +383,7 @@ export class SimNode {
     const { observer, perils } = this.#options;
     actBy(this.clock);
     const effects = defined(this.reducer, "sim: only a living process acts").drain(this.clock.ms);
+    this.disk.retain(this.reducer?.retention);
     const count = countOf(effects);
     if (count === 0 && effects.write === undefined && effects.trace.length === 0) observer.idled(this);
     else {
@@ -413,6 +414,15 @@ export class SimNode {
     each(effects.digests, (digest) => this.#options.sendDigest(this, digest));
     if (effects.takeSnapshot && left-- > 0) machine.takeSnapshot();
     each(effects.sendSnapshot, ({ to }) => this.#sendSnapshot(to));
+    each(effects.loadEntries, (load) => this.#load(load));
+  }
+
+  /** The result may arrive after the node has lost its leadership, or has given up the backlog. */
+  #load({ to, from, through }: EntriesToLoad): void {
+    const { prng, diskMs, observer } = this.#options;
+    const entries = this.disk.load(from, through);
+    observer.loaded(this, entries);
+    this.#later(prng.real() * diskMs, () => this.#step({ kind: "entriesLoaded", to, from, entries }));
   }
 
   #respond(responses: readonly Response[]): void {
@@ -481,9 +491,16 @@ function countOf({
   digests,
   takeSnapshot,
   sendSnapshot,
+  loadEntries,
 }: Effects): number {
   const lists = send.length + queries.length + responses.length + digests.length + sendSnapshot.length;
-  return lists + Number(restore !== undefined) + Number(apply !== undefined) + Number(takeSnapshot);
+  return (
+    lists +
+    loadEntries.length +
+    Number(restore !== undefined) +
+    Number(apply !== undefined) +
+    Number(takeSnapshot)
+  );
 }
 
 /** The nemesis, as a process sees it: it decides when the process dies and how slow its disk is. */

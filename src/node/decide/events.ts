@@ -1,7 +1,17 @@
 /** The contract of the reducer: what it is told (`NodeEvent`), what it wants done (`Effects`), and its settings. */
 
 import type { Bundle } from "../../counter/index.ts";
-import type { Entry, LogWrite, Member, Message, NodeId, SnapshotMeta, TraceEvent } from "../../raft/index.ts";
+import type {
+  EntriesToLoad,
+  Entry,
+  Event,
+  LogWrite,
+  Member,
+  Message,
+  NodeId,
+  SnapshotMeta,
+  TraceEvent,
+} from "../../raft/index.ts";
 import type {
   BundleResult,
   Consistency,
@@ -44,6 +54,7 @@ export type NodeEvent =
   | { readonly kind: "snapshotReceived"; readonly snapshot: SnapshotMeta }
   | { readonly kind: "snapshotProgress"; readonly to: NodeId }
   | { readonly kind: "snapshotSent"; readonly to: NodeId; readonly ok: boolean }
+  | Extract<Event, { readonly kind: "entriesLoaded" }>
   | { readonly kind: "unreachable"; readonly peer: NodeId }
   /** `version` of the protocol on the link. */
   | { readonly kind: "linked"; readonly peer: NodeId; readonly version: number }
@@ -107,6 +118,8 @@ export interface Effects {
   readonly takeSnapshot: boolean;
   /** Offer the latest snapshot to these peers; report `snapshotSent`. */
   readonly sendSnapshot: readonly { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
+  /** Read these entries from the log on disk; report `entriesLoaded`. */
+  readonly loadEntries: readonly EntriesToLoad[];
   readonly trace: readonly NodeTrace[];
 }
 

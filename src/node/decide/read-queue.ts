@@ -299,6 +299,12 @@ export class Contact {
   #awaited: { readonly commit: number; readonly atMs: number }[] = [];
   /** Everything that was committed at this moment is applied here. */
   #freshMs: number | undefined;
+  #leaderCommit = 0;
+
+  /** The highest commit index that a leader has reported. */
+  get leaderCommit(): number {
+    return this.#leaderCommit;
+  }
 
   heard(peer: NodeId, nowMs: number): void {
     this.#heardMs.set(peer, nowMs);
@@ -306,6 +312,7 @@ export class Contact {
 
   /** The leader has committed up to `commit`; this node has applied up to `applied`. */
   leaderCommitted(commit: number, nowMs: number, applied: number): void {
+    this.#leaderCommit = Math.max(this.#leaderCommit, commit);
     if (commit <= applied) {
       this.#freshMs = nowMs;
       this.#awaited = [];

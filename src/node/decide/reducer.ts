@@ -10,6 +10,7 @@ import {
   type Configuration,
   type Entry,
   entryBytes,
+  type LogRetention,
   type Message,
   type NodeId,
   Raft,
@@ -36,6 +37,18 @@ import { WriteQueue } from "./write-queue.ts";
 
 /** How long a leader may rest, however rare its heartbeats are: counters end by themselves, and silent members are counted out. */
 const LEADER_REST_TICKS = 5;
+
+/** A node that has not applied more committed entries than this is behind, however recent they are. */
+const LAG_ENTRIES_MAX = 1_000;
+
+export interface Lag {
+  /** Entries that the leader has committed and this node has not applied. */
+  readonly entries: number;
+  /** See {@link NodeReducer.ageMs}. */
+  readonly ageMs: number | undefined;
+  /** Whether the lag is so large that linearizable reads are slow or time out. */
+  readonly isBehind: boolean;
+}
 
 export interface ReducerOptions {
   readonly raft: RaftOptions;
@@ -131,6 +144,7 @@ export class NodeReducer {
       case "snapshotReceived":
       case "snapshotProgress":
       case "snapshotSent":
+      case "entriesLoaded":
         return this.#raft.step(event);
       case "unreachable":
         this.#clusterChanges.unlinked(event.peer);
@@ -189,6 +203,7 @@ export class NodeReducer {
       digests: this.#soundness.takeDigests(),
       takeSnapshot: this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied),
       sendSnapshot: this.#soundSnapshots(ready.sendSnapshot),
+      loadEntries: ready.loadEntries,
       trace,
     };
   }
@@ -214,6 +229,11 @@ export class NodeReducer {
 
   get configuration(): Configuration {
     return this.#raft.configuration;
+  }
+
+  /** The compacted entries that the store has to keep. The driver passes this on before each write. */
+  get retention(): LogRetention | undefined {
+    return this.#raft.retention;
   }
 
   /** The latest configuration that cannot be undone. */
@@ -277,6 +297,15 @@ export class NodeReducer {
       self: this.#self,
       configuration: this.configuration,
     });
+  }
+
+  /** How far this node's state is behind the leader's commit index. */
+  lag(nowMs: number): Lag {
+    const { applied, committed, isLeader } = this.#raft;
+    const entries = Math.max(committed, this.#contact.leaderCommit) - applied;
+    const ageMs = this.ageMs(nowMs);
+    const isStale = ageMs === undefined || (!isLeader && entries > 0 && ageMs > this.#settings.readMs);
+    return { entries, ageMs, isBehind: isStale || entries > LAG_ENTRIES_MAX };
   }
 
   /** Ends every request: the process is about to exit. */

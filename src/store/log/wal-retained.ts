@@ -3,8 +3,7 @@
  * and how to read entries back from a segment. Does no I/O.
  */
 
-import type { Entry, Index } from "../../raft/index.ts";
-import type { LogRetention } from "../types.ts";
+import type { Entry, Index, LogRetention } from "../../raft/index.ts";
 import { appendSeed, decodeRecords, readAppend, SEGMENT_HEADER_BYTES } from "./wal-format.ts";
 import type { SegmentOnDisk } from "./wal-read.ts";
 import type { LogShape } from "./wal-shape.ts";

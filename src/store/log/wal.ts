@@ -10,13 +10,14 @@ import {
   type Entry,
   type HardState,
   type Index,
+  type LogRetention,
   type LogWrite,
   minIndex,
   type SnapshotMeta,
 } from "../../raft/index.ts";
 import { type Disk, type DiskFile, replaceFile } from "../disk.ts";
 import { CorruptionError, StorageFailure } from "../errors.ts";
-import type { LogRetention, LogWritten } from "../types.ts";
+import type { LogWritten } from "../types.ts";
 import {
   APPEND_HEADER_BYTES,
   appendSeed,

@@ -1,0 +1,54 @@
+/** Detects that this follower cannot catch up with its leader, so that waiting will not help. */
+
+import type { Lag } from "./decide/reducer.ts";
+
+export interface LagSample extends Pick<Lag, "entries" | "isBehind"> {
+  readonly term: number;
+  /** Whether a snapshot is being received or restored. The lag always grows meanwhile. */
+  readonly isLoading: boolean;
+}
+
+/** A lag that has grown over this time is a trend, and not a burst of writes. */
+export const TREND_MS = 30_000;
+
+export class LagTrend {
+  #term = 0;
+  /** Snapshots that this node has begun to load in this term since it fell behind, not counting resumed ones. */
+  #snapshots = 0;
+  #restored = 0;
+  /** Since the last snapshot, oldest first. The oldest is the last one that is at least {@link TREND_MS} old. */
+  #points: { readonly atMs: number; readonly entries: number }[] = [];
+
+  /** The state was restored from a leader's snapshot. */
+  restored(): void {
+    this.#restored++;
+  }
+
+  sample({ entries, isBehind, term, isLoading }: LagSample, nowMs: number): void {
+    // A new leader has retained no log for this node, so another snapshot is expected.
+    if (!isBehind || term !== this.#term) {
+      this.#term = term;
+      this.#snapshots = 0;
+      this.#restored = 0;
+      this.#points = [];
+    }
+    if (isLoading) {
+      this.#snapshots = this.#restored + 1;
+      this.#points = [];
+    } else if (isBehind) this.#points.push({ atMs: nowMs, entries });
+    while (nowMs - (this.#points[1]?.atMs ?? nowMs) >= TREND_MS) this.#points.shift();
+  }
+
+  /** Why this node cannot catch up, as a clause; undefined if nothing suggests that. */
+  get problem(): string | undefined {
+    const oldest = this.#points[0];
+    const newest = this.#points.at(-1);
+    if (oldest !== undefined && newest !== undefined && newest.atMs - oldest.atMs >= TREND_MS) {
+      if (newest.entries <= oldest.entries) return undefined;
+      const growth = `its lag grew from ${oldest.entries} to ${newest.entries} entries in ${TREND_MS / 1_000} s`;
+      return `${growth}, so its link or disk is slower than the writes`;
+    }
+    if (this.#snapshots < 2) return undefined;
+    return `it needed ${this.#snapshots} snapshots in a row, because the leader could not retain enough log for it`;
+  }
+}
