@@ -124,6 +124,10 @@ leader's URL, which \`curl -L\` follows. With \`--writes forward\` they forward 
 same \`Idempotency-Key\`: it counts once. A retry gets the first attempt's answer, except for \`index\` and \`term\`, which
 are those of the retry's own log entry.
 
+**Pipelining.** The requests of one connection run in order: each starts when the previous response has been sent. Pipelined
+writes therefore do not share a disk sync; for throughput, use a batch or several connections. A client that closes its sending
+side (a half-close) still gets the responses to its complete requests, but an event stream ends.
+
 **Integers** are plain JSON integers, exact over the signed 64-bit range; sums may be longer. Parsers that read them as
 doubles round beyond 2^53. The TypeScript client does not.
 
