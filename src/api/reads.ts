@@ -1,7 +1,7 @@
 /** Routes that read counters. */
 
 import { type AccessDesk, needsOfQuery } from "../access/index.ts";
-import { assert, compileGlob } from "../base/index.ts";
+import { assert, compileGlob, GLOB_BYTES_MAX } from "../base/index.ts";
 import { INT64_MAX, INT64_MIN, keyProblem } from "../counter/index.ts";
 import type { Consistency, NodeService, ReadResult } from "../service/index.ts";
 import { mayReadAll, permit } from "./access.ts";
@@ -26,8 +26,6 @@ export const PAGE_MAX = 1_000;
 const PAGE_DEFAULT = 100;
 /** The length of the longest key. */
 const PREFIX_BYTES_MAX = 512;
-/** A glob may escape or list what one byte of a key may be. */
-const MATCH_BYTES_MAX = 1_024;
 /** Segments below a prefix by which a sum can be grouped. */
 const DEPTH_MAX = 8;
 /** Groups of one sum. */
@@ -162,8 +160,8 @@ export function prefixOf(text: string | undefined): string {
 
 function matchOf(text: string | undefined): string | undefined {
   if (text === "") throw new ProblemError("INVALID_QUERY", "match must not be empty: no key is");
-  if (text === undefined || Buffer.byteLength(text) <= MATCH_BYTES_MAX) return text;
-  throw new ProblemError("INVALID_QUERY", `match must take at most ${MATCH_BYTES_MAX} bytes of UTF-8`);
+  if (text === undefined || Buffer.byteLength(text) <= GLOB_BYTES_MAX) return text;
+  throw new ProblemError("INVALID_QUERY", `match must take at most ${GLOB_BYTES_MAX} bytes of UTF-8`);
 }
 
 function orderOf(text: string | undefined): ListOrder {
@@ -276,8 +274,6 @@ export function wholeOf(
 
 /** Names in one expression. */
 const NAMES_MAX = 100;
-/** A glob may escape or list what one byte of a key may be. */
-const GLOB_BYTES_MAX = 1_024;
 
 interface Names {
   readonly keys: readonly string[];

@@ -5,6 +5,9 @@
  * Backtracking only returns to the latest `*`, so a match takes at most (length of key) × (length of pattern) steps.
  */
 
+/** The longest pattern that a node accepts, on any port. It leaves room to escape every byte of the longest key. */
+export const GLOB_BYTES_MAX = 1_024;
+
 export interface Glob {
   /** All matching keys begin with this. */
   readonly prefix: string;
