@@ -17,6 +17,7 @@ import {
 } from "../../raft/index.ts";
 import { type Disk, realDisk } from "../disk.ts";
 import { CorruptionError, NoRoom, StorageFailure } from "../errors.ts";
+import { closeToOthers } from "../file-modes.ts";
 import { Wal } from "../log/wal.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
 import { chainAt } from "../log/wal-shape.ts";
@@ -68,6 +69,7 @@ interface StoreParts {
 export async function openStore(options: OpenStoreOptions): Promise<NodeStore> {
   const lock = options.lock ?? lockDirectory(options.directory);
   try {
+    closeToOthers(options.directory);
     return await OpenStore.open(options, lock);
   } catch (error) {
     lock.release();

@@ -1,0 +1,37 @@
+/** Keeps other users of the machine out of a data directory. */
+
+import { chmodSync, lstatSync, readdirSync, realpathSync } from "node:fs";
+import { join } from "node:path";
+
+/** The mode bits of users who are neither the owner nor in the group. */
+const OTHERS = 0o007;
+
+/**
+ * Removes the permissions of other users from a directory and everything in it. New files get none because of the
+ * process's umask, but older releases left state.db and snapshots world-readable, and so can a copy made by hand.
+ * Links inside the directory are not followed.
+ */
+export function closeToOthers(directory: string): void {
+  restrict(realpathSync(directory));
+}
+
+function restrict(path: string): void {
+  const stats = unlessRefused(() => lstatSync(path));
+  if (stats === undefined || stats.isSymbolicLink()) return;
+  if ((stats.mode & OTHERS) !== 0) unlessRefused(() => chmodSync(path, stats.mode & 0o7777 & ~OTHERS));
+  if (!stats.isDirectory()) return;
+  for (const name of unlessRefused(() => readdirSync(path)) ?? []) restrict(join(path, name));
+}
+
+/**
+ * A node must still start where it cannot change a mode: the root of a mounted volume and its lost+found often belong
+ * to root, and some file systems have no modes.
+ */
+function unlessRefused<T>(call: () => T): T | undefined {
+  try {
+    return call();
+  } catch (error) {
+    if (error instanceof Error && "syscall" in error) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,90 @@
+/** Other users of the machine cannot read counters or secrets, whatever the umask of the process. */
+
+import { chmodSync, lstatSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { freePortRange, type StartOptions } from "../../chaos/index.ts";
+import { run, start } from "../cli/processes.ts";
+
+const underUmask = (mask: string): StartOptions => ({
+  under: ["sh", "-c", `umask ${mask}; exec "$@"`, "sh"],
+});
+
+function makeFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), "raftally-modes-"));
+  onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
+  return folder;
+}
+
+/** Everything below `folder` that has one of the mode bits in `mask`, except symbolic links. */
+function namesWith(folder: string, mask: number): readonly string[] {
+  return readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => {
+    const stats = lstatSync(join(folder, name), { throwIfNoEntry: false });
+    return stats !== undefined && !stats.isSymbolicLink() && (stats.mode & mask) !== 0;
+  });
+}
+
+/** Starts a node, increments a counter, and takes a backup, which leaves a snapshot. */
+async function serve(
+  folder: string,
+  { flags = [], backup, options }: { flags?: readonly string[]; backup: string; options: StartOptions },
+): Promise<{ readonly url: string; kill(): Promise<unknown> }> {
+  const port = await freePortRange(2);
+  const url = `http://127.0.0.1:${port}`;
+  const listen = ["--listen", `127.0.0.1:${port}`, "--listen-peer", `127.0.0.1:${port + 100}`];
+  const own = ["--id", "n1", "--cluster-id", "c", "--data", join(folder, "n1")];
+  const node = start(["serve", ...own, ...listen, ...flags], options);
+  await node.until(/"msg":"ready"/);
+  expect((await run(["incr", "k", "--url", url])).exitCode).toBe(0);
+  expect((await run(["backup", join(folder, backup), "--url", url], options)).exitCode).toBe(0);
+  const kill = (): Promise<unknown> => {
+    node.child.kill("SIGKILL");
+    return node.ended;
+  };
+  return { url, kill };
+}
+
+describe("other users have no access", { timeout: 180_000 }, () => {
+  it("to a new data directory, a backup, an export, or a restored or recovered directory", async () => {
+    const folder = makeFolder();
+    const options = underUmask("000");
+    const node = await serve(folder, { flags: ["--new-cluster"], backup: "backup", options });
+    const succeeds = async (...argv: string[]): Promise<void> => {
+      const { exitCode, error } = await run(argv, options);
+      expect(exitCode, error).toBe(0);
+      expect(namesWith(folder, 0o007), argv[0]).toEqual([]);
+    };
+    expect(namesWith(folder, 0o400)).toEqual(expect.arrayContaining(["n1/state.db-wal", "n1/state.db-shm"]));
+    await succeeds("export", join(folder, "counters.csv"), "--url", node.url);
+    await node.kill();
+    const restored = ["--data", join(folder, "restored"), "--id", "n1", "--cluster-id", "d"];
+    const addresses = ["--advertise", "http://127.0.0.1:1", "--advertise-peer", "127.0.0.1:2"];
+    await succeeds("restore", join(folder, "backup"), ...restored, ...addresses);
+    await succeeds("recover", "--data", join(folder, "n1"), "--cluster-id", "e", "--yes-lose-data");
+  });
+
+  it("to an existing data directory once its node has started, and links in it are not followed", async () => {
+    const [folder, outside] = [makeFolder(), join(makeFolder(), "public")];
+    const options = underUmask("022");
+    await (await serve(folder, { flags: ["--new-cluster"], backup: "first", options })).kill();
+    const exposed = namesWith(folder, 0o400).filter((name) => name.startsWith("n1"));
+    expect(exposed).toContainEqual(expect.stringMatching(/^n1\/snapshots\/.*\.db$/));
+    for (const name of exposed) chmodSync(join(folder, name), 0o755);
+    writeFileSync(outside, "");
+    chmodSync(outside, 0o644);
+    symlinkSync(outside, join(folder, "n1", "link"));
+    await (await serve(folder, { backup: "second", options })).kill();
+    expect(namesWith(folder, 0o007)).toEqual([]);
+    expect(lstatSync(join(folder, "n1", "state.db")).mode & 0o777).toBe(0o750);
+    expect(lstatSync(outside).mode & 0o777).toBe(0o644);
+  });
+
+  it("and a stricter umask stays in force", async () => {
+    const folder = makeFolder();
+    await (
+      await serve(folder, { flags: ["--new-cluster"], backup: "backup", options: underUmask("077") })
+    ).kill();
+    expect(namesWith(folder, 0o077)).toEqual([]);
+  });
+});
