@@ -206,6 +206,7 @@ export class LocalService implements NodeService, NodeView {
       alarm: reducer.alarm,
       clockAheadMs: reducer.clockAheadMs(performance.now()),
       ageMs: wholeMs(reducer.ageMs(performance.now())),
+      electionTimeoutMs: reducer.electionTicks * this.#running.tickMs,
       uptimeMs,
     };
   }

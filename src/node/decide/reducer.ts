@@ -58,10 +58,10 @@ export interface ReducerOptions {
 }
 
 export class NodeReducer {
+  readonly electionTicks: number;
   readonly #raft: Raft;
   readonly #settings: NodeSettings;
   readonly #self: NodeId;
-  readonly #catchUpTicks: number;
   readonly #writes: WriteQueue;
   readonly #reads: ReadQueue;
   readonly #contact = new Contact();
@@ -87,7 +87,7 @@ export class NodeReducer {
     this.#raft = new Raft(options.raft);
     this.#settings = options.settings;
     this.#self = options.raft.self;
-    this.#catchUpTicks = Math.ceil(options.raft.settings.electionTicks / 2);
+    this.electionTicks = options.raft.settings.electionTicks;
     this.#versions = new Versions(options.raft.self);
     this.#clusterChanges = new ClusterChanges({
       raft: this.#raft,
@@ -214,7 +214,7 @@ export class NodeReducer {
 
   /** Ticks that may be fed at once: too few for an election, or for a leader to lose its quorum. */
   get catchUpTicks(): number {
-    return this.#catchUpTicks;
+    return Math.ceil(this.electionTicks / 2);
   }
 
   /** The next tick at which something has to be done, counted from now, if nothing but heartbeats arrives before. */
