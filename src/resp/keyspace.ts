@@ -1,6 +1,6 @@
-/** The commands that look for keys. */
+/** The commands that search for keys. Patterns are matched by the scan worker, never in the thread that serves clients. */
 
-import { compileGlob, hash52 } from "../base/index.ts";
+import { compileGlob, GLOB_BYTES_MAX, hash52 } from "../base/index.ts";
 import type { NodeService } from "../service/index.ts";
 import { type Asked, type Asking, CommandError, SYNTAX } from "./plan.ts";
 import { array, bulk, bytesOf, integer } from "./replies.ts";
@@ -16,6 +16,15 @@ const CURSORS_MAX = 10_000;
 /** Reads as the client may. */
 type Reader = Pick<Runner, "read">;
 
+interface Pattern {
+  /** Every matching key starts with this. */
+  readonly prefix: string;
+  /** Undefined if every key with the prefix matches, so that the index of keys is enough. */
+  readonly match: string | undefined;
+}
+
+const ALL_KEYS: Pattern = { prefix: "", match: undefined };
+
 export class Keyspace {
   readonly #service: Pick<NodeService, "status">;
   /** The key that each cursor stands for. */
@@ -30,20 +39,19 @@ export class Keyspace {
       kind: "ask",
       ask: async () => {
         // A node that has answered has applied every acknowledged write.
-        await page(runner, "", undefined, 1);
+        await readPage(runner, ALL_KEYS, undefined, 1);
         return integer((await this.#service.status()).counters);
       },
     };
   }
 
   keys({ args }: Asked, runner: Reader): Asking {
-    const glob = globOf(args[0]);
+    const pattern = parsePattern(args[0] ?? "");
     return {
       kind: "ask",
       ask: async () => {
         const found: string[] = [];
-        for await (const key of all(runner, glob.prefix)) {
-          if (!glob.matches(key)) continue;
+        for await (const key of readAll(runner, pattern)) {
           if (found.length === KEYS_MAX)
             throw new CommandError(`ERR more than ${KEYS_MAX} keys match; use SCAN`);
           found.push(bulk(bytesOf(key)));
@@ -60,11 +68,11 @@ export class Keyspace {
   scan({ args }: Asked, runner: Reader): Asking {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
     if (!Number.isSafeInteger(cursor)) throw new CommandError("ERR invalid cursor");
-    let [glob, count, isOurs] = [globOf("*"), PAGE_DEFAULT, true];
+    let [pattern, count, isOurs] = [ALL_KEYS, PAGE_DEFAULT, true];
     for (let at = 1; at < args.length; at += 2) {
       const [word, value] = [(args[at] ?? "").toUpperCase(), args[at + 1]];
       if (value === undefined) throw new CommandError(SYNTAX);
-      if (word === "MATCH") glob = globOf(value);
+      if (word === "MATCH") pattern = parsePattern(value);
       else if (word === "TYPE") isOurs = value.toLowerCase() === "string";
       else if (word === "COUNT" && /^[1-9][0-9]{0,9}$/.test(value)) count = Math.min(Number(value), PAGE_MAX);
       else throw new CommandError(SYNTAX);
@@ -72,12 +80,10 @@ export class Keyspace {
     return {
       kind: "ask",
       ask: async () => {
-        const after = cursor === 0 ? undefined : await this.#keyAt(cursor, runner, glob.prefix);
-        const { rows, more } = await page(runner, glob.prefix, after, count);
-        const keys = isOurs ? rows.filter(({ key }) => glob.matches(key)) : [];
-        const last = rows.at(-1)?.key;
-        const next = more && last !== undefined ? this.#remember(last) : 0;
-        return array([bulk(`${next}`), array(keys.map(({ key }) => bulk(bytesOf(key))))]);
+        const after = cursor === 0 ? undefined : await this.#keyAt(cursor, runner, pattern.prefix);
+        const { keys, last } = await readPage(runner, pattern, after, count);
+        const next = last === undefined ? 0 : this.#remember(last);
+        return array([bulk(`${next}`), array(isOurs ? keys.map((key) => bulk(bytesOf(key))) : [])]);
       },
     };
   }
@@ -95,30 +101,49 @@ export class Keyspace {
   async #keyAt(cursor: number, runner: Reader, prefix: string): Promise<string | undefined> {
     const known = this.#cursors.get(cursor);
     if (known !== undefined) return known;
-    for await (const key of all(runner, prefix)) if (cursorOf(key) === cursor) return key;
+    for await (const key of readAll(runner, { prefix, match: undefined }))
+      if (cursorOf(key) === cursor) return key;
     return undefined;
   }
 }
 
-async function* all(runner: Reader, prefix: string): AsyncGenerator<string, void, void> {
+async function* readAll(runner: Reader, pattern: Pattern): AsyncGenerator<string, void, void> {
   let after: string | undefined;
-  for (;;) {
-    const { rows, more } = await page(runner, prefix, after, PAGE_MAX);
-    for (const { key } of rows) yield key;
-    after = rows.at(-1)?.key;
-    if (!more) return;
-  }
+  do {
+    const { keys, last } = await readPage(runner, pattern, after, PAGE_MAX);
+    yield* keys;
+    after = last;
+  } while (after !== undefined);
 }
 
-async function page(
+interface Page {
+  readonly keys: readonly string[];
+  /** The last key that was examined; undefined on the final page. */
+  readonly last: string | undefined;
+}
+
+/** The matches among the next `limit` keys, so the cost of a page does not depend on how rare matches are. */
+async function readPage(
   runner: Reader,
-  prefix: string,
+  { prefix, match }: Pattern,
   after: string | undefined,
   limit: number,
-): Promise<{ readonly rows: readonly { readonly key: string }[]; readonly more: boolean }> {
-  const answer = await runner.read({ kind: "list", prefix, after, limit });
-  if (answer.kind !== "list") throw new CommandError("ERR the node gave another answer");
-  return answer;
+): Promise<Page> {
+  const position = after === undefined ? undefined : { key: after, value: 0n };
+  const answer = await runner.read(
+    match === undefined
+      ? { kind: "list", prefix, after, limit }
+      : { kind: "scan", prefix, match, order: "key", after: position, limit, limitsExamined: true },
+  );
+  if (answer.kind === "tooMuch")
+    throw new CommandError(
+      "ERR matching the pattern took too long; use a simpler one, or SCAN with a small COUNT",
+    );
+  if (answer.kind !== "list" && answer.kind !== "scan")
+    throw new CommandError("ERR the node gave another answer");
+  const keys = answer.rows.map(({ key }) => key);
+  if (answer.kind === "scan") return { keys, last: answer.last };
+  return { keys, last: answer.more ? keys.at(-1) : undefined };
 }
 
 /** From 1, and exact in JavaScript. */
@@ -126,12 +151,11 @@ function cursorOf(key: string): number {
   return hash52([key]) + 1;
 }
 
-interface KeyGlob {
-  readonly prefix: string;
-  readonly matches: (key: string) => boolean;
-}
-
-function globOf(argument = ""): KeyGlob {
-  const { prefix, matches } = compileGlob(Buffer.from(argument, "latin1").toString("utf8"));
-  return { prefix, matches };
+/** @throws {CommandError} if it is too long. */
+function parsePattern(argument: string): Pattern {
+  if (argument.length > GLOB_BYTES_MAX)
+    throw new CommandError(`ERR a pattern has at most ${GLOB_BYTES_MAX} bytes`);
+  const match = Buffer.from(argument, "latin1").toString("utf8");
+  const { prefix } = compileGlob(match);
+  return { prefix, match: match === `${prefix}*` ? undefined : match };
 }

@@ -325,7 +325,14 @@ export class Runner {
   }
 
   async #answerOf(query: Query): Promise<QueryAnswer> {
-    return (await this.#held(() => this.#service.read(query, "linearizable"))).answer;
+    const { answer } = await this.#held(async (): Promise<ReadResult> => {
+      const result = await this.#service.read(query, "linearizable");
+      // The queue of the scan worker is full.
+      if (result.kind === "answer" && result.answer.kind === "tooMuch" && result.answer.busy === true)
+        return { kind: "failed", code: "OVERLOADED", detail: result.answer.detail, retryAfterMs: FULL_MS };
+      return result;
+    });
+    return answer;
   }
 
   /** Tries again while no leader is known or the node is full, as long as the client is there. @throws {CommandError} */

@@ -103,6 +103,11 @@ export type ScanQuery =
       /** Only counters that come later in this order. */
       readonly after: { readonly key: string; readonly value: bigint } | undefined;
       readonly limit: number;
+      /**
+       * Makes `limit` count the counters below `prefix` that are examined instead of those that match, like COUNT in a
+       * Redis SCAN. Only in key order.
+       */
+      readonly limitsExamined?: true;
     }
   /** Sum and number of the counters below `prefix`, grouped by the next `depth` `:` segments; 0: only the total. */
   | { readonly kind: "sum"; readonly prefix: string; readonly depth: number; readonly limit: number }
@@ -134,7 +139,13 @@ export type QueryAnswer =
     }
   /** `more`: further counters follow the last one given. */
   | { readonly kind: "list"; readonly rows: readonly CounterRow[]; readonly more: boolean }
-  | { readonly kind: "scan"; readonly rows: readonly CounterRow[]; readonly more: boolean }
+  /** `last`: the key after which to continue, with `limitsExamined` and `more`. */
+  | {
+      readonly kind: "scan";
+      readonly rows: readonly CounterRow[];
+      readonly more: boolean;
+      readonly last?: string;
+    }
   | {
       readonly kind: "sum";
       readonly total: GroupSum;

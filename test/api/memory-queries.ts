@@ -20,8 +20,12 @@ export function answerMany(counters: Iterable<CounterRow>, query: ListQuery | Sc
         ),
       };
     }
-    case "scan":
-      return { kind: "scan", ...page(scanned(rows, query), query.limit) };
+    case "scan": {
+      if (query.limitsExamined !== true) return { kind: "scan", ...page(scanned(rows, query), query.limit) };
+      const examined = page(scanned(rows, { ...query, match: undefined }), query.limit);
+      const last = examined.more ? { last: examined.rows.at(-1)?.key ?? "" } : {};
+      return { kind: "scan", rows: scanned(examined.rows, query), more: examined.more, ...last };
+    }
     case "sum":
       return sumOf(
         rows.filter(({ key }) => key.startsWith(query.prefix)),

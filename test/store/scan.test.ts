@@ -75,6 +75,32 @@ describe("a scan", () => {
     );
   });
 
+  it("examines only `limit` counters for a page if it is asked to, and finds every match", () => {
+    fc.assert(
+      fc.property(
+        anyRows,
+        anyPrefix,
+        anyGlob,
+        fc.integer({ min: 1, max: 7 }),
+        (rows, prefix, match, limit) => {
+          const all = rows.filter(({ key }) => key.startsWith(prefix)).sort((a, b) => byBytes(a.key, b.key));
+          const query = { kind: "scan", prefix, match, order: "key", limit, limitsExamined: true } as const;
+          for (let from = 0; from === 0 || from < all.length; from += limit) {
+            const examined = all.slice(from, from + limit);
+            const more = from + limit < all.length;
+            expect(scan(rows, { ...query, after: all[from - 1] })).toEqual({
+              kind: "scan",
+              rows: examined.filter(({ key }) => compileGlob(match ?? "*").matches(key)),
+              more,
+              last: more ? examined.at(-1)?.key : undefined,
+            });
+          }
+        },
+      ),
+      { numRuns: cases(500) },
+    );
+  });
+
   it("goes on in an order by value from a place whose counter has changed or gone", () => {
     const rows = [row("a", 1n), row("b", 2n), row("c", 2n), row("d", 3n)];
     const query = { kind: "scan", prefix: "", match: undefined, limit: 9 } as const;
@@ -88,6 +114,20 @@ describe("a scan", () => {
       "c",
       "a",
     ]);
+  });
+
+  it("checks its time within a few dozen rows, because a pattern can take milliseconds for each", () => {
+    const rows = Array.from({ length: 50 }, (_, at) => row(`k${at}`, 1n));
+    const query = {
+      kind: "scan",
+      prefix: "",
+      match: "*x",
+      order: "key",
+      after: undefined,
+      limit: 1_000,
+    } as const;
+    for (const one of [query, { ...query, limitsExamined: true } as const])
+      expect(answerScan(one, memorySource(rows), () => true)).toMatchObject({ kind: "tooMuch" });
   });
 
   it("stops when its time is over, and says that it is too much", () => {

@@ -16,8 +16,8 @@ export interface RowSource {
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
 }
 
-/** Rows between two checks of the time. */
-const ROWS_PER_CHECK = 512;
+/** Rows between two checks of the time. Matching one long key against the longest pattern can take several ms. */
+const ROWS_PER_CHECK = 32;
 
 /** The time for a scan is over. */
 class OutOfTime extends Error {}
@@ -57,6 +57,7 @@ function untilOver(source: RowSource, isOver: () => boolean): RowSource["rows"] 
 function answer(query: ScanQuery, source: RowSource): QueryAnswer {
   switch (query.kind) {
     case "scan":
+      if (query.limitsExamined === true) return scanPage(query, source);
       return query.order === "key" ? scanByKey(query, source) : scanByValue(query, source);
     case "sum":
       return sum(query, source);
@@ -72,6 +73,21 @@ type ScanByOrder = Extract<ScanQuery, { readonly kind: "scan" }>;
 function scanByKey({ prefix, match, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
   const rows = firstOf(matching(source, { prefix, match, after: after?.key }), limit + 1);
   return { kind: "scan", rows: rows.slice(0, limit), more: rows.length > limit };
+}
+
+/** The matches among the next `limit` counters. */
+function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
+  assert(order === "key", "scan: pages of examined counters are in key order");
+  const glob = compileGlob(match);
+  const rows: CounterRow[] = [];
+  let [examined, last] = [0, ""];
+  // Matching happens while the rows are read, because reading is what checks the time.
+  for (const row of source.rows(prefix, after?.key)) {
+    if (examined++ === limit) return { kind: "scan", rows, more: true, last };
+    if (glob.matches(row.key)) rows.push(row);
+    last = row.key;
+  }
+  return { kind: "scan", rows, more: false };
 }
 
 function scanByValue({ prefix, match, order, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
