@@ -113,7 +113,7 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       "watch",
       -2,
       [["fast"], ALL_KEYS, "read"],
-      "`EXEC` does nothing if one of them changes",
+      "`EXEC` does nothing if one of them [has changed](#transactions)",
       (asked, session) => session.watch(asked),
     ),
     row("unwatch", 1, free, "watches no more", (_, session) => session.unwatch()),

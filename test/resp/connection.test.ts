@@ -145,6 +145,18 @@ it.concurrent("carries out no transaction if a watched counter has changed", asy
     expect(await client.reply()).toBe(`${reply}\r\n`);
 });
 
+it.concurrent.each([
+  ["runs", "created and deleted", ["SET absent 1", "DEL absent"]],
+  ["runs", "set to the same value", ["SET a 1", "INCRBY a 0"]],
+  ["aborts", "changed and changed back", ["INCR a", "DECR a"]],
+  ["aborts", "deleted and created again", ["DEL a", "SET a 1"]],
+])("%s a transaction if a watched key was %s, as documented", async (result, _, writes) => {
+  const { client } = await start();
+  for (const line of ["SET a 1", "WATCH a absent", ...writes, "MULTI", "INCR b"])
+    await client.ask(...line.split(" "));
+  expect(await client.ask("EXEC")).toBe(result === "runs" ? "*1\r\n:1\r\n" : "*-1\r\n");
+});
+
 it.concurrent("answers what it has begun when the server stops, and then ends", async () => {
   const { service, server, client } = await start();
   service.refusal = NO_LEADER;
