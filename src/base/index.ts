@@ -24,6 +24,7 @@ export { parseLongIntegers } from "./long-integers.ts";
 export { type ConfigurationFields, type MemberFields, readConfiguration, readMember } from "./membership.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { Prng } from "./prng.ts";
+export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
 export { FIRST_VERSION, NEWEST_VERSION } from "./versions.ts";

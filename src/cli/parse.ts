@@ -1,12 +1,11 @@
 /** From argv and the environment to values: flags over environment over defaults. */
 
 import { parseArgs } from "node:util";
-import { visible } from "../base/index.ts";
+import { suggest, visible } from "../base/index.ts";
 import type { Command, CommandGroup } from "./commands.ts";
 import { COMMANDS, GROUPS } from "./commands.ts";
 import { FORMAT_FLAGS, habitualFlag, habitualLine, lineWithUrl, withoutCommand } from "./habits.ts";
 import { OPTIONS, type Option, type OptionName, type OptionValues } from "./options.ts";
-import { suggest } from "./suggest.ts";
 import { bare, misreadSentence, readValue } from "./values.ts";
 
 /** The command line or the environment is not right. The message is a sentence without a full stop. */

@@ -1,5 +1,6 @@
 /** From the command line to an exit code. */
 
+import { suggest } from "../base/index.ts";
 import type { NodeOptions } from "../node/index.ts";
 import type { Command, CommandGroup, CommandName } from "./commands.ts";
 import { EXIT } from "./commands.ts";
@@ -9,7 +10,6 @@ import { OPTIONS } from "./options.ts";
 import { StartRefusal, shellWord, type Terminal } from "./output.ts";
 import { type Environment, lineMeant, type Parsed, parseCommandLine, UsageError } from "./parse.ts";
 import { redact, redactErrors } from "./redact.ts";
-import { suggest } from "./suggest.ts";
 import { bare } from "./values.ts";
 import { version } from "./version.ts";
 

@@ -1,11 +1,10 @@
 /** How the text of an option becomes a value: numbers, durations, addresses, URLs, members. */
 
 import { existsSync } from "node:fs";
-import { durationMs, visible } from "../base/index.ts";
+import { durationMs, suggest, visible } from "../base/index.ts";
 import type { Right } from "../client/index.ts";
 import type { MemberAddress } from "../node/index.ts";
 import type { RateLimit } from "../service/index.ts";
-import { suggest } from "./suggest.ts";
 
 /** The value that a text stands for, or why it stands for none. */
 export type ValueResult<T> = { readonly ok: true; readonly value: T } | Misread;

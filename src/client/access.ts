@@ -1,8 +1,9 @@
 /** Tokens of clients, and what those may do who show none. */
 
+import { PERMISSIONS } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
-import { refuseOthers, whenText } from "./checks.ts";
+import { whenText } from "./checks.ts";
 import { decodeAccess, decodeNewToken, decodeTokens, object } from "./decode.ts";
 import { OutcomeUnknown, Refused } from "./errors.ts";
 import { type Json, printExact } from "./json.ts";
@@ -40,7 +41,7 @@ export async function createToken(
 }
 
 export async function revokeToken(caller: Caller, name: string, limits: CallLimits): Promise<void> {
-  if (!TOKEN_NAME.test(name)) {
+  if (typeof name !== "string" || !TOKEN_NAME.test(name)) {
     throw new Refused("TOKEN_NOT_FOUND", `${JSON.stringify(name)} cannot be the name of a token`, []);
   }
   const request: HttpRequest = { method: "DELETE", path: `${TOKENS}/${name}`, headers: ACCEPT };
@@ -68,8 +69,9 @@ export function setAccess(caller: Caller, anyone: Anyone, limits: CallLimits): P
   });
 }
 
-/** @throws {Refused} INVALID_BODY for a right that does not exist: a typing error must not leave a right out. */
-function rightsBody({ read, count, write, operate, ...rest }: Rights): Json {
-  refuseOthers("the list of rights", rest);
+/** @throws {Refused} INVALID_BODY, so that a typo does not silently drop a permission. */
+function rightsBody(rights: Rights): Json {
+  PERMISSIONS.check(rights);
+  const { read, count, write, operate } = rights;
   return { read, count, write, operate };
 }

@@ -31,19 +31,18 @@ export function int64(name: string, value: Int64): bigint {
   return exact;
 }
 
-function kindOf(value: unknown): string {
-  return value === null ? "null" : Array.isArray(value) ? "an array" : typeof value;
+/** Describes the type of `value` for a message. */
+export function kindOf(value: unknown): string {
+  if (value === null) return "null";
+  if (typeof value !== "object") return typeof value;
+  if (Array.isArray(value)) return "an array";
+  const tag = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  return tag === "Object" ? "object" : tag;
 }
 
-/**
- * Refuses unknown fields, as nodes do, so that a typing error does not count as "add 1".
- * @param rest the fields that are left when those that are known have been taken.
- * @throws {Refused} INVALID_BODY.
- */
-export function refuseOthers(what: string, rest: object): void {
-  const [unknown] = Object.entries(rest).filter(([, value]) => value !== undefined);
-  if (unknown === undefined) return;
-  throw new Refused("INVALID_BODY", `${what} has no field ${JSON.stringify(unknown[0])}`, []);
+/** @throws {Refused} with `code`. */
+export function checkArray(name: string, value: unknown, code: "INVALID_BODY" | "INVALID_QUERY"): void {
+  if (!Array.isArray(value)) throw new Refused(code, `${name} must be an array, not ${kindOf(value)}`, []);
 }
 
 /** As {@link int64}; what was not given stays so. */
@@ -85,6 +84,9 @@ export function countText(name: string, value: number | undefined): string | und
  * @throws {Refused} INVALID_QUERY. @param name as the refusal calls it.
  */
 export function checkText(name: string, text: string): void {
+  if (typeof text !== "string") {
+    throw new Refused("INVALID_QUERY", `${name} must be a string, not ${kindOf(text)}`, []);
+  }
   if (HALF_SURROGATE.test(text))
     throw new Refused("INVALID_QUERY", `${name} holds half a surrogate pair`, []);
 }
@@ -103,6 +105,7 @@ export function limitsOf({ signal, timeoutMs }: CallOptions): CallLimits {
 
 /** @throws {RangeError} with a sentence. */
 export function milliseconds(name: string, value: number): number {
+  if (typeof value !== "number") throw new RangeError(`${name} must be a number of ms, not ${kindOf(value)}`);
   if (!(value > 0 && value <= TIMEOUT_MS_MAX)) {
     throw new RangeError(`${name} must be more than 0 and at most ${TIMEOUT_MS_MAX} ms`);
   }

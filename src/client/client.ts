@@ -1,20 +1,22 @@
 /** The client: one object for a cluster, one method for each thing to ask. */
 
 import { createToken, listTokens, revokeToken, setAccess } from "./access.ts";
+import { checkVariant, INCREMENT_CHANGE, NEW_ADDRESSES, OPERATIONS, OPTIONS } from "./arguments.ts";
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import { Caller, type CallerOptions } from "./call.ts";
 import {
   baseUrl,
+  checkArray,
   checkKey,
   checkText,
   counterPath,
   countText,
   int64,
+  kindOf,
   limitsOf,
   milliseconds,
   optionalInt64,
   queryText,
-  refuseOthers,
   whenText,
 } from "./checks.ts";
 import { Combining, type CombiningOptions, resultsOf, type SendBatch } from "./combine.ts";
@@ -98,6 +100,7 @@ export class RaftallyClient {
 
   /** @throws {RangeError} with a sentence that says which option is wrong. */
   constructor(options: ClientOptions) {
+    OPTIONS.client.check(options);
     if (!Array.isArray(options.urls)) throw new RangeError("urls must be a list of the nodes' URLs");
     if (options.urls.length === 0) throw new RangeError("urls must name at least one node");
     const { discoverMs = 1_000 } = options;
@@ -117,9 +120,15 @@ export class RaftallyClient {
 
   /**
    * Adds to a counter, exactly once despite retries. A counter that does not exist counts as 0.
+   * @param change the amount, or an object with `by` and other fields; 1 by default.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
-  async increment(key: string, change: Increment = {}, options: WriteOptions = {}): Promise<Incremented> {
+  async increment(
+    key: string,
+    change: Increment | Int64 = {},
+    options: WriteOptions = {},
+  ): Promise<Incremented> {
+    OPTIONS.increment.check(options);
     return this.#write(incrementRequest(key, change), options, decodeIncremented);
   }
 
@@ -128,6 +137,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async set(key: string, value: Int64, options: SetOptions = {}): Promise<Incremented> {
+    OPTIONS.set.check(options);
     return this.#write(setRequest(key, value, options), options, decodeIncremented);
   }
 
@@ -136,6 +146,7 @@ export class RaftallyClient {
    * @throws {Refused} COUNTER_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async expire(key: string, expires: string | Date, options: ExpireOptions = {}): Promise<Incremented> {
+    OPTIONS.expire.check(options);
     return this.#write(expireRequest(key, expires, options), options, decodeIncremented);
   }
 
@@ -145,6 +156,7 @@ export class RaftallyClient {
    *   signal's reason.
    */
   async confirm(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
+    OPTIONS.write.check(options);
     return this.#write(settleRequest(key, "confirm", once), options, decodeIncremented);
   }
 
@@ -154,6 +166,7 @@ export class RaftallyClient {
    *   reason.
    */
   async release(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
+    OPTIONS.write.check(options);
     return this.#write(settleRequest(key, "release", once), options, decodeIncremented);
   }
 
@@ -162,6 +175,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async delete(key: string, options: DeleteOptions = {}): Promise<Incremented> {
+    OPTIONS.delete.check(options);
     return this.#write(deleteRequest(key, options), options, decodeIncremented);
   }
 
@@ -170,6 +184,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async allocate(key: string, count: Int64, options: AllocateOptions = {}): Promise<Allocation> {
+    OPTIONS.allocate.check(options);
     return this.#write(allocateRequest(key, count, options), options, decodeAllocation);
   }
 
@@ -181,6 +196,7 @@ export class RaftallyClient {
     operations: readonly (Operation | ExpireOperation | SettleOperation)[],
     options: WriteOptions = {},
   ): Promise<BatchDone> {
+    OPTIONS.write.check(options);
     return this.#write(batchRequest(operations), options, decodeBatchDone);
   }
 
@@ -194,6 +210,7 @@ export class RaftallyClient {
    * @throws {RangeError} with a sentence that says which option is wrong.
    */
   combining(options: CombiningOptions = {}): Combining {
+    OPTIONS.combining.check(options);
     const send: SendBatch = (request, operations, limits) =>
       this.#write(request, limits, resultsOf(operations));
     return new Combining(send, options, this.#options.timeoutMs);
@@ -204,6 +221,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async get(key: string, options: GetOptions = {}): Promise<Reading | undefined> {
+    OPTIONS.get.check(options);
     const { per, zone } = options;
     const path = `${counterPath(key)}${queryText({ per, zone, ...reading(options) })}`;
     try {
@@ -219,6 +237,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async list(options: ListOptions = {}): Promise<Page> {
+    OPTIONS.list.check(options);
     const { prefix, match, order, limit, cursor } = options;
     const asked = { prefix, match, order, limit: limit?.toString(), cursor, ...reading(options) };
     return this.#read(`/v1/counters${queryText(asked)}`, options, decodePage);
@@ -240,6 +259,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async sum(options: SumOptions = {}): Promise<Sum> {
+    OPTIONS.sum.check(options);
     const depth = countText("depth", options.depth);
     const asked = { prefix: options.prefix, depth, ...reading(options) };
     return this.#read(`/v1/sum${queryText(asked)}`, options, decodeSum);
@@ -251,6 +271,8 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async query(names: readonly string[], options: ReadOptions = {}): Promise<Selection> {
+    OPTIONS.query.check(options);
+    checkArray("the names", names, "INVALID_QUERY");
     const expression = names.map(encodeName).join(",");
     const rest = queryText(reading(options)).replace("?", "&");
     return this.#read(`/v1/query?expression=${expression}${rest}`, options, decodeSelection);
@@ -268,6 +290,7 @@ export class RaftallyClient {
    * @throws {Refused} at once for what cannot be watched; the loop throws {Refused} | {Unavailable}.
    */
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
+    OPTIONS.watch.check(options);
     return watch(this.#caller, options);
   }
 
@@ -278,6 +301,7 @@ export class RaftallyClient {
   clusterEvents(
     options: ClusterEventOptions & { readonly url?: string } = {},
   ): AsyncGenerator<ClusterStreamEvent, void, void> {
+    OPTIONS.clusterEvents.check(options);
     const { url } = options;
     if (url === undefined) return clusterEvents(this.#caller, options);
     const only = new Caller({ ...this.#options, urls: [baseUrl(url)], discoverMs: 0 });
@@ -289,6 +313,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async status(options: CallOptions = {}): Promise<NodeView> {
+    OPTIONS.call.check(options);
     return this.#read("/v1/cluster", options, decodeNodeView);
   }
 
@@ -297,6 +322,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async members(options: CallOptions = {}): Promise<Membership> {
+    OPTIONS.call.check(options);
     return listMembers(this.#caller, limitsOf(options));
   }
 
@@ -306,6 +332,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async change(change: MembershipChange, options: CallOptions = {}): Promise<MembershipDone> {
+    OPTIONS.call.check(options);
     return makeChange(this.#caller, change, limitsOf(options));
   }
 
@@ -314,6 +341,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async plan(change: MembershipChange, options: CallOptions = {}): Promise<MembershipPlan> {
+    OPTIONS.call.check(options);
     return planChange(this.#caller, change, limitsOf(options));
   }
 
@@ -339,7 +367,8 @@ export class RaftallyClient {
 
   /** Changes the addresses of the member `id`; an address that is left out stays. As {@link change}. */
   async moveMember(id: string, to: NewAddresses, options: CallOptions = {}): Promise<MembershipDone> {
-    return this.change({ kind: "move", id, ...to }, options);
+    NEW_ADDRESSES.check(to);
+    return this.change({ ...to, kind: "move", id }, options);
   }
 
   /**
@@ -350,6 +379,7 @@ export class RaftallyClient {
     to?: string,
     options: CallOptions = {},
   ): Promise<{ readonly id: string; readonly url: string }> {
+    OPTIONS.call.check(options);
     return transfer(this.#caller, to, limitsOf(options));
   }
 
@@ -359,6 +389,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async backup(options: CallOptions = {}): Promise<BackupDownload> {
+    OPTIONS.call.check(options);
     return openBackup(this.#caller, limitsOf(options));
   }
 
@@ -367,6 +398,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async tokens(options: CallOptions = {}): Promise<Tokens> {
+    OPTIONS.call.check(options);
     return listTokens(this.#caller, limitsOf(options));
   }
 
@@ -377,6 +409,7 @@ export class RaftallyClient {
    *   signal's reason.
    */
   async createToken(name: string, may: Rights, options: CreateTokenOptions = {}): Promise<NewToken> {
+    OPTIONS.createToken.check(options);
     const { expires } = options;
     const token = { name, may, ...(expires === undefined ? {} : { expires }) };
     return createToken(this.#caller, token, limitsOf(options));
@@ -387,6 +420,7 @@ export class RaftallyClient {
    * @throws {Refused} TOKEN_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async revokeToken(name: string, options: CallOptions = {}): Promise<void> {
+    OPTIONS.call.check(options);
     return revokeToken(this.#caller, name, limitsOf(options));
   }
 
@@ -396,6 +430,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async setAccess(anyone: Anyone, options: CallOptions = {}): Promise<Anyone> {
+    OPTIONS.call.check(options);
     return setAccess(this.#caller, anyone, limitsOf(options));
   }
 
@@ -405,6 +440,7 @@ export class RaftallyClient {
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async passOn(operation: string, by: string, options: WriteOptions = {}): Promise<string> {
+    OPTIONS.write.check(options);
     const request: HttpRequest = {
       method: "POST",
       path: "/v1/operations",
@@ -469,8 +505,13 @@ export function escapeGlob(text: string): string {
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY. */
-function incrementRequest(key: string, change: Increment): HttpRequest {
-  const body = printExact(incrementBody(change));
+function incrementRequest(key: string, change: Increment | Int64): HttpRequest {
+  const isAmount = typeof change === "number" || typeof change === "bigint";
+  if (!isAmount && typeof change !== "object") {
+    throw new Refused("INVALID_BODY", `the amount must be a bigint or a number, not ${kindOf(change)}`, []);
+  }
+  if (!isAmount) INCREMENT_CHANGE.check(change);
+  const body = printExact(isAmount ? { by: int64("the amount", change) } : incrementBody(change));
   return { method: "POST", path: `${counterPath(key)}/increment`, headers: {}, body };
 }
 
@@ -520,54 +561,37 @@ function allocateRequest(key: string, count: Int64, { max }: AllocateOptions): H
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY. */
 function batchRequest(operations: readonly (Operation | ExpireOperation | SettleOperation)[]): HttpRequest {
+  checkArray("the operations", operations, "INVALID_BODY");
   const body = printExact({ operations: operations.map(operationBody) });
   return { method: "POST", path: "/v1/batch", headers: {}, body };
 }
 
 function incrementBody(change: Increment): { readonly [name: string]: Json | undefined } {
-  const { by, min, max, once, onLimit, expires, hold, renew, per, zone, ...rest } = change;
-  refuseOthers("an increment", rest);
+  const { by, min, max, once, onLimit, expires, hold, renew, per, zone } = change;
   const range = { min: optionalInt64("min", min), max: optionalInt64("max", max) };
   const end = { expires: whenText(expires), hold: whenText(hold), renew };
   return { by: optionalInt64("by", by), ...range, once, onLimit, ...end, per, zone };
 }
 
 function operationBody(operation: Operation | ExpireOperation | SettleOperation): Json {
-  checkKey(operation.key);
-  switch (operation.op) {
+  // A misspelt `op`, or null, must not count as an increment.
+  checkVariant(OPERATIONS, operation, "op", operation?.op === undefined ? "increment" : operation.op);
+  const { op, key } = operation;
+  checkKey(key);
+  switch (op) {
     case "set": {
-      const { op, key, value, expires, ifRevision, ...rest } = operation;
-      refuseOthers("a set", rest);
+      const { value, expires, ifRevision } = operation;
       return { op, key, value: int64("value", value), expires: whenText(expires), ifRevision };
     }
     case "confirm":
-    case "release": {
-      const { op, key, once, ...rest } = operation;
-      refuseOthers("the end of a hold", rest);
-      return { op, key, once };
-    }
-    case "expire": {
-      const { op, key, expires, ifRevision, ...rest } = operation;
-      refuseOthers("an expire", rest);
-      return { op, key, expires: whenText(expires), ifRevision };
-    }
-    case "delete": {
-      const { op, key, ifRevision, ...rest } = operation;
-      refuseOthers("a delete", rest);
-      return { op, key, ifRevision };
-    }
-    case "increment":
-    case undefined: {
-      const { op, key, ...change } = operation;
-      return { key, ...incrementBody(change) };
-    }
+    case "release":
+      return { op, key, once: operation.once };
+    case "expire":
+      return { op, key, expires: whenText(operation.expires), ifRevision: operation.ifRevision };
+    case "delete":
+      return { op, key, ifRevision: operation.ifRevision };
     default:
-      // From JavaScript: a misspelt set must not count as an increment.
-      throw new Refused(
-        "INVALID_BODY",
-        'op must be "increment", "set", "delete", "expire", "confirm" or "release"',
-        [],
-      );
+      return { key, ...incrementBody(operation) };
   }
 }
 

@@ -157,11 +157,16 @@ export class Combining {
    * Rejects with `Refused` if the counter cannot take the sum that this call is part of, all of it; `Unavailable` if
    * nothing was changed and no node could serve, or if too much is waiting already; `OutcomeUnknown` if the whole
    * request may or may not count; the signal's reason. A promise that is not awaited may reject without ending the
-   * process: `onFailure`, `flush` and `close` report the failure. Only a `by` that is no 64-bit integer is reported to
-   * the caller alone.
+   * process: `onFailure`, `flush` and `close` report the failure. An invalid `by` or third argument is reported to
+   * the caller only.
    * @param by 1 when left out; negative to count down.
+   * @param options is refused: a sum cannot honour the limits, TTL or idempotency key of one call.
    */
-  increment(key: string, by: Int64 = 1): Promise<Combined> {
+  increment(key: string, by: Int64 = 1, options?: never): Promise<Combined> {
+    if (options !== undefined) {
+      const detail = "a combined increment takes no options; use client.increment() for this call";
+      return Promise.reject(new Refused("INVALID_BODY", detail, []));
+    }
     if (typeof by === "number" && this.#pending < this.#pendingMax) {
       const sum = this.#sums.get(key);
       if (sum?.addNumber(by) === true) {

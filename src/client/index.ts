@@ -3,6 +3,7 @@
  *
  *     const client = new RaftallyClient({ urls: ["http://127.0.0.1:4000", "http://127.0.0.1:4001"] });
  *     const { value } = await client.increment("visits");            // bigint, exact
+ *     await client.increment("stock", -3);
  *     await client.increment("stock", { by: -1, min: 0 });           // throws Refused: LIMIT_REACHED
  *     const visits = await client.get("visits");                     // undefined if never written
  *     await client.set("price", 499n, { ifRevision: 12 });           // throws Refused: REVISION_MISMATCH

@@ -1,5 +1,6 @@
 /** What an operator asks of a cluster: its members, changes of them, who leads, a backup. */
 
+import { CHANGES, checkVariant } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
 import {
@@ -105,6 +106,7 @@ export function openBackup(caller: Caller, limits: CallLimits): Promise<BackupDo
 }
 
 function requestOf(change: MembershipChange, query: string): HttpRequest {
+  checkVariant(CHANGES, change, "kind", change?.kind);
   switch (change.kind) {
     case "add": {
       const { id, incarnation, peer, api } = change.member;
@@ -133,7 +135,7 @@ function memberPath(id: string): string {
 }
 
 function checkedId(id: string): string {
-  if (NODE_ID.test(id)) return id;
+  if (typeof id === "string" && NODE_ID.test(id)) return id;
   const detail = `${JSON.stringify(id)} is nobody's id: 1 to 32 of a-z, 0-9 and - (not first or last)`;
   throw new Refused("MEMBER_NOT_FOUND", detail, []);
 }

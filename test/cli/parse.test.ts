@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { editDistance, suggest } from "../../src/base/suggest.ts";
 import { COMMANDS, OPTIONS, parseCommandLine, UsageError } from "../../src/cli/index.ts";
 import { lineMeant, type Parsed } from "../../src/cli/parse.ts";
 import { emptyVariables, strayVariables } from "../../src/cli/run.ts";
-import { editDistance, suggest } from "../../src/cli/suggest.ts";
 
 function run(line: string, environment: Record<string, string> = {}): Parsed {
   const request = parseCommandLine(line.split(" "), environment);

@@ -51,6 +51,176 @@ describe("a call from JavaScript", () => {
   });
 });
 
+/** The client as a JavaScript program sees it. */
+type Untyped = Record<string, (...args: unknown[]) => unknown>;
+
+/** Returns the error of a call, whether it is thrown, rejected or raised by a generator, and checks that nothing was sent. */
+async function errorOf(method: string, ...args: unknown[]): Promise<unknown> {
+  const node = await fakeNode(json(400, "{}"));
+  const client = clientOf(node) as unknown as Untyped;
+  const call = async (): Promise<unknown> => {
+    const result = await client[method]?.(...args);
+    return (result as Partial<AsyncGenerator> | undefined)?.next?.();
+  };
+  const error = await failure(call());
+  expect(node.asked).toEqual([]);
+  return error;
+}
+
+const MEMBER = { id: "n4", incarnation: "1", peer: "127.0.0.1:1", api: "http://127.0.0.1:2" };
+
+/** The arguments that each method takes before its options. */
+const METHODS: Readonly<Record<string, readonly unknown[]>> = {
+  increment: ["k", {}],
+  set: ["k", 1],
+  expire: ["k", "1h"],
+  confirm: ["k", "id"],
+  release: ["k", "id"],
+  delete: ["k"],
+  allocate: ["k", 1],
+  batch: [[{ key: "k" }]],
+  combining: [],
+  get: ["k"],
+  list: [],
+  counters: [],
+  sum: [],
+  query: [["k"]],
+  watch: [],
+  clusterEvents: [],
+  status: [],
+  members: [],
+  change: [{ kind: "remove", id: "n1" }],
+  plan: [{ kind: "remove", id: "n1" }],
+  addMember: [MEMBER],
+  promoteMember: ["n1"],
+  removeMember: ["n1"],
+  replaceMember: ["n1", "n4"],
+  moveMember: ["n1", { peer: MEMBER.peer }],
+  transfer: ["n1"],
+  backup: [],
+  tokens: [],
+  createToken: ["shop", {}],
+  revokeToken: ["shop"],
+  setAccess: [{}],
+  passOn: ["kA==", "n1"],
+};
+
+describe("the options of every method", () => {
+  const methods = Object.getOwnPropertyNames(Client.prototype).filter((name) => name !== "constructor");
+
+  it.each(methods)("are checked by %s", async (method) => {
+    const before = METHODS[method];
+    if (before === undefined) throw new Error(`add ${method} to METHODS`);
+    const misspelt = await errorOf(method, ...before, { singal: AbortSignal.abort() });
+    expect(misspelt).toBeInstanceOf(method === "combining" ? RangeError : Refused);
+    expect(String(misspelt)).toMatch(/unknown field "singal" .*; did you mean "signal"\?$/);
+    for (const options of ["stale", 5, true, null, [], new Map(), AbortSignal.abort(), () => undefined]) {
+      expect(String(await errorOf(method, ...before, options))).toContain("must be an object, not ");
+    }
+    const controller = await errorOf(method, ...before, { signal: new AbortController() });
+    expect(String(controller)).toContain("must be an AbortSignal; got AbortController");
+  });
+});
+
+describe("the amount of an increment", () => {
+  it.each([-3, 0, 5n, -(2n ** 63n)])("may be given as %s", async (amount) => {
+    const node = await fakeNode(counted("1"));
+    await clientOf(node).increment("k", amount, { idempotencyKey: "a" });
+    expect(node.asked).toMatchObject([{ body: `{"by":${amount}}`, idempotencyKey: '"a"' }]);
+  });
+
+  it.each([["5"], [1.5], [Number.NaN], [2 ** 53], [2n ** 63n], [true], [null], [[]], [Promise.resolve(5)]])(
+    "may not be %o",
+    async (amount) => {
+      expect(await errorOf("increment", "k", amount)).toMatchObject({
+        name: "Refused",
+        code: "INVALID_BODY",
+      });
+    },
+  );
+
+  it("is not followed by options when increments are combined", async () => {
+    const node = await fakeNode(counted("1"));
+    const counting = clientOf(node).combining();
+    const refused = failure(counting.increment("k", -1, { min: 0 } as never));
+    expect(counting.pending).toBe(0);
+    expect(String(await refused)).toContain("takes no options");
+  });
+});
+
+describe("the message", () => {
+  it.each<[string, unknown[], string]>([
+    ["increment", ["k", 1, { idempotency_key: "a" }], 'did you mean "idempotencyKey"?'],
+    ["increment", ["k", { ttl: "1m" }], 'did you mean "expires"?'],
+    ["increment", ["k", { amount: 5 }], 'did you mean "by"?'],
+    ["increment", ["k", -3, { min: 0 }], 'did you mean "min" in the second argument'],
+    ["increment", ["k", {}, { ttl: "1m" }], 'did you mean "expires" in the second argument'],
+    ["increment", ["k", { idempotency_key: "a" }], '"idempotencyKey" in the options, the third argument?'],
+    ["increment", ["k", { expires: 60 }], 'must be a duration such as "60s"'],
+    ["set", ["k", 1, { TTL: "1m" }], 'did you mean "expires"?'],
+    ["set", ["k", 1, { ifAbsent: "true" }], "ifAbsent in the options of set() must be a boolean; got string"],
+    ["delete", ["k", { ifMatch: 3 }], 'did you mean "ifRevision"?'],
+    ["get", ["k", { timeout: 5 }], 'did you mean "timeoutMs"?'],
+    ["get", ["k", { timeoutMs: "5" }], "timeoutMs must be a number of ms, not string"],
+    ["get", ["k", { constructor: 1 }], "the fields are signal, timeoutMs, consistency, minIndex, per, zone"],
+    ["list", [{ prefix: null }], "must be a string; got null"],
+    ["sum", [{ match: "a*" }], 'unknown field "match" in the options of sum()'],
+    ["query", ["k"], "the names must be an array, not string"],
+    ["query", [[undefined]], "a name must be a string, not undefined"],
+    ["batch", [{ key: "k" }], "the operations must be an array, not object"],
+    ["batch", [[null]], "must be an object, not null"],
+    ["batch", [["k"]], "must be an object, not string"],
+    ["batch", [[{ key: "k", op: null }]], 'op must be one of "increment", "set"'],
+    ["batch", [[{ key: "k", delta: 2 }]], 'did you mean "by"?'],
+    ["batch", [[{ key: "k", idempotencyKey: "a" }]], "in the options of batch()?"],
+    ["batch", [[{ op: "set", key: "k", value: 1, ttl: "1m" }]], 'did you mean "expires"?'],
+    ["batch", [[{ op: "confirm", key: "k", onec: "a" }]], 'did you mean "once"?'],
+    ["change", [{ kind: "remove", id: "n1", dryRun: true }], 'unknown field "dryRun"'],
+    ["change", [{ kind: "delete", id: "n1" }], 'kind must be one of "add"'],
+    ["moveMember", ["n1", { peer: MEMBER.peer, apii: MEMBER.api }], 'did you mean "api"?'],
+    ["removeMember", [], "is nobody's id"],
+    ["revokeToken", [], "cannot be the name of a token"],
+    ["createToken", ["shop", { raed: [""] }], 'did you mean "read"?'],
+    ["createToken", ["shop", {}, { ttl: "1d" }], 'did you mean "expires"?'],
+    ["setAccess", [true], "the permissions must be an object, not boolean"],
+    ["setAccess", [[]], "the permissions must be an object, not an array"],
+  ])("of %s(%j) contains: %s", async (method, args, message) => {
+    expect(String(await errorOf(method, ...args))).toContain(message);
+  });
+
+  const urls = ["http://127.0.0.1:4000"];
+
+  it.each<[unknown, string]>([
+    [{ url: urls[0] }, 'did you mean "urls"?'],
+    [{ urls, exactly_once: "sessions" }, 'did you mean "exactlyOnce"?'],
+    [{ urls, exactlyOnce: "session" }, 'must be "keys" or "sessions"'],
+    [{ urls, token: 5 }, "must be a string or a function"],
+    [urls, "must be an object, not an array"],
+    [undefined, "must be an object, not undefined"],
+  ])("of the constructor with %j contains: %s", (options, message) => {
+    expect(() => new Client(options as never)).toThrow(RangeError);
+    expect(() => new Client(options as never)).toThrow(message);
+  });
+});
+
+describe("a program may pass", () => {
+  it.each<[string, object]>([
+    ["options that it shares with reads", { consistency: "stale", minIndex: 3, timeoutMs: 5_000 }],
+    ["an AbortController, which has a signal", new AbortController()],
+    ["null for no signal and no idempotency key", { signal: null, idempotencyKey: null }],
+    ["an object without a prototype", Object.create(null)],
+  ])("%s", async (_, options) => {
+    const node = await fakeNode(counted("1"));
+    expect(await clientOf(node).increment("k", {}, options)).toMatchObject({ value: 1n });
+  });
+
+  it("another member as the new addresses, which moves the member that it names first", async () => {
+    const node = await fakeNode(json(200, '{"index":3,"voters":[],"learners":[]}'));
+    await failure(clientOf(node).moveMember("n1", MEMBER));
+    expect(node.asked[0]).toMatchObject({ path: "/v1/cluster/members/n1" });
+  });
+});
+
 it("a client is made with a list of URLs, and one alone is no list", () => {
   expect(() => new Client({ urls: "http://127.0.0.1:4000" as never })).toThrow(RangeError);
 });

@@ -22,7 +22,7 @@ export interface Layer {
 }
 
 const BASE_WORDS: readonly string[] = [
-  ...["ERRORS", "ErrorCode", "ErrorInfo", "ErrorOutcome", "visible", "parseLongIntegers"],
+  ...["ERRORS", "ErrorCode", "ErrorInfo", "ErrorOutcome", "visible", "parseLongIntegers", "suggest"],
   ...["CertificateProblem", "certificateProblem", "certificateReason"],
   ...["ClusterHealth", "ObservedNode", "judgeHealth"],
   ...["TABLE_HEAD", "tableRow"],

@@ -1,0 +1,248 @@
+/** The fields that each method accepts in its options and its other object arguments. */
+
+import type { CombiningOptions } from "./combine.ts";
+import { Refused } from "./errors.ts";
+import { type Fields, type FieldType, Shape, type ShapeOptions } from "./shape.ts";
+import type {
+  AllocateOptions,
+  CallOptions,
+  ClientOptions,
+  ClusterEventOptions,
+  CreateTokenOptions,
+  DeleteOptions,
+  ExpireOperation,
+  ExpireOptions,
+  GetOptions,
+  Increment,
+  ListOptions,
+  MembershipChange,
+  NewAddresses,
+  Operation,
+  ReadOptions,
+  Rights,
+  SetOptions,
+  SettleOperation,
+  StreamOptions,
+  SumOptions,
+  WatchOptions,
+  WriteOptions,
+} from "./types.ts";
+
+function ofType(type: string): FieldType {
+  return { expected: `a ${type}`, accepts: (value) => typeof value === type };
+}
+
+/** For options where null selects the default, as `signal: null` does in fetch. */
+function orNull({ expected, accepts }: FieldType): FieldType {
+  return { expected, accepts: (value) => value === null || accepts(value) };
+}
+
+/** The code that uses the field, or the node, checks its type together with its range. */
+const CHECKED_LATER: FieldType = { expected: "", accepts: () => true };
+const STRING = ofType("string");
+const NUMBER = ofType("number");
+const BOOLEAN = ofType("boolean");
+const CALLBACK = orNull(ofType("function"));
+const EXPIRY: FieldType = {
+  expected: 'a duration such as "60s", a timestamp or a Date',
+  accepts: (value) => typeof value === "string" || value instanceof Date,
+};
+const SIGNAL = orNull({
+  expected: "an AbortSignal",
+  // Polyfills and other realms have their own class.
+  accepts: (value) => typeof (value as Partial<AbortSignal>).addEventListener === "function",
+});
+
+const CALL: Fields<CallOptions> = { signal: SIGNAL, timeoutMs: CHECKED_LATER };
+const WRITE: Fields<WriteOptions> = { ...CALL, idempotencyKey: orNull(STRING), place: ofType("object") };
+const READ: Fields<ReadOptions> = { ...CALL, consistency: STRING, minIndex: CHECKED_LATER };
+const STREAM: Fields<StreamOptions> = {
+  signal: SIGNAL,
+  silenceMs: NUMBER,
+  giveUpMs: orNull(NUMBER),
+  onConnection: CALLBACK,
+};
+const INCREMENT: Fields<Increment> = {
+  by: CHECKED_LATER,
+  min: CHECKED_LATER,
+  max: CHECKED_LATER,
+  once: STRING,
+  onLimit: STRING,
+  expires: EXPIRY,
+  hold: EXPIRY,
+  renew: BOOLEAN,
+  per: STRING,
+  zone: STRING,
+};
+
+/** Writes are always linearizable, and reads are always safe to repeat. */
+const READ_ONLY_OPTIONS: readonly string[] = ["consistency", "minIndex"];
+const WRITE_ONLY_OPTIONS: readonly string[] = ["idempotencyKey", "place"];
+
+const invalidBody = (message: string): Error => new Refused("INVALID_BODY", message, []);
+const invalidQuery = (message: string): Error => new Refused("INVALID_QUERY", message, []);
+const rangeError = (message: string): Error => new RangeError(message);
+
+type Extras = Pick<ShapeOptions, "ignored" | "sibling">;
+
+function body<T>(subject: string, fields: Fields<T>, extras: Extras = {}): Shape {
+  return new Shape(fields, { subject, toError: invalidBody, ...extras });
+}
+
+function writeOptions<T>(method: string, fields: Fields<T>, extras: Extras = {}): Shape {
+  return body(`the options of ${method}`, fields, { ignored: READ_ONLY_OPTIONS, ...extras });
+}
+
+function readOptions<T>(method: string, fields: Fields<T>, ignored = WRITE_ONLY_OPTIONS): Shape {
+  return new Shape(fields, { subject: `the options of ${method}`, toError: invalidQuery, ignored });
+}
+
+const CLIENT: Fields<ClientOptions> = {
+  urls: CHECKED_LATER,
+  fetch: CALLBACK,
+  ca: {
+    expected: "PEM text",
+    // Node.js also accepts the Buffer that readFileSync returns, and a list.
+    accepts: (value) => typeof value === "string" || ArrayBuffer.isView(value) || Array.isArray(value),
+  },
+  token: {
+    expected: "a string or a function",
+    accepts: (value) => typeof value === "string" || typeof value === "function",
+  },
+  timeoutMs: CHECKED_LATER,
+  attemptTimeoutMs: CHECKED_LATER,
+  backoffMsMin: CHECKED_LATER,
+  backoffMsMax: CHECKED_LATER,
+  discoverMs: CHECKED_LATER,
+  exactlyOnce: orNull({
+    expected: '"keys" or "sessions"',
+    accepts: (value) => value === "keys" || value === "sessions",
+  }),
+};
+
+const COMBINING: Fields<CombiningOptions> = {
+  ...CALL,
+  lingerMs: CHECKED_LATER,
+  maxKeys: CHECKED_LATER,
+  maxInFlight: CHECKED_LATER,
+  maxPending: CHECKED_LATER,
+  maxPendingBytes: CHECKED_LATER,
+  onFailure: CALLBACK,
+};
+
+type Method =
+  | ("client" | "combining" | "call" | "createToken")
+  | ("increment" | "set" | "expire" | "delete" | "allocate" | "write")
+  | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents");
+
+/** `write` and `call` are for the methods that have no options of their own. */
+export const OPTIONS: Readonly<Record<Method, Shape>> = {
+  client: new Shape(CLIENT, { subject: "the options of RaftallyClient", toError: rangeError }),
+  combining: new Shape(COMBINING, { subject: "the options of combining()", toError: rangeError }),
+  call: writeOptions<CallOptions>("this call", CALL),
+  createToken: writeOptions<CreateTokenOptions>("createToken()", { ...CALL, expires: EXPIRY }),
+  write: writeOptions<WriteOptions>("this write", WRITE),
+  increment: writeOptions<WriteOptions>("increment()", WRITE, {
+    sibling: { fields: INCREMENT, argument: "the second argument, as in { by: -3, min: 0 }" },
+  }),
+  set: writeOptions<SetOptions>("set()", {
+    ...WRITE,
+    expires: EXPIRY,
+    ifRevision: CHECKED_LATER,
+    ifAbsent: orNull(BOOLEAN),
+    ifExists: orNull(BOOLEAN),
+  }),
+  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER }),
+  delete: writeOptions<DeleteOptions>("delete()", {
+    ...WRITE,
+    ifRevision: CHECKED_LATER,
+    ifExists: orNull(BOOLEAN),
+  }),
+  allocate: writeOptions<AllocateOptions>("allocate()", { ...WRITE, max: CHECKED_LATER }),
+  get: readOptions<GetOptions>("get()", { ...READ, per: STRING, zone: STRING }),
+  list: readOptions<ListOptions>("list()", {
+    ...READ,
+    prefix: STRING,
+    match: STRING,
+    order: STRING,
+    limit: CHECKED_LATER,
+    cursor: STRING,
+  }),
+  sum: readOptions<SumOptions>("sum()", { ...READ, prefix: STRING, depth: CHECKED_LATER }),
+  query: readOptions<ReadOptions>("query()", READ),
+  watch: readOptions<WatchOptions>(
+    "watch()",
+    { ...STREAM, key: CHECKED_LATER, prefix: STRING, after: CHECKED_LATER, consistency: STRING },
+    ["timeoutMs"],
+  ),
+  clusterEvents: readOptions<ClusterEventOptions & { url?: string }>(
+    "clusterEvents()",
+    { ...STREAM, pictures: CHECKED_LATER, url: CHECKED_LATER },
+    ["timeoutMs"],
+  ),
+};
+
+export const INCREMENT_CHANGE: Shape = body<Increment>("the increment", INCREMENT, {
+  sibling: { fields: WRITE, argument: "the options, the third argument" },
+});
+
+type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
+const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
+const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
+const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER };
+const SETTLE: Fields<SettleOperation> = { ...OPERATION, once: STRING };
+
+/** The operations of a batch, by their `op`. */
+export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
+  ["increment", body<OperationOf<"increment">>("an increment", { ...OPERATION, ...INCREMENT }, IN_BATCH)],
+  [
+    "set",
+    body<OperationOf<"set">>("a set", { ...CONDITIONAL, value: CHECKED_LATER, expires: EXPIRY }, IN_BATCH),
+  ],
+  ["delete", body<OperationOf<"delete">>("a delete", CONDITIONAL, IN_BATCH)],
+  ["expire", body<ExpireOperation>("an expire", { ...CONDITIONAL, expires: EXPIRY }, IN_BATCH)],
+  ["confirm", body<SettleOperation>("a confirm", SETTLE, IN_BATCH)],
+  ["release", body<SettleOperation>("a release", SETTLE, IN_BATCH)],
+]);
+
+const PREFIXES: FieldType = { expected: "an array of key prefixes", accepts: Array.isArray };
+
+export const PERMISSIONS: Shape = body<Rights>("the permissions", {
+  read: PREFIXES,
+  count: PREFIXES,
+  write: PREFIXES,
+  operate: PREFIXES,
+});
+
+/** A program may pass on a member as `members()` returned it, with these fields. */
+const FROM_MEMBERS: Extras = {
+  ignored: ["id", "incarnation", "peer", "api", "role", "leads", "reachable", "match", "catchUp"],
+};
+const ADDRESSES: Fields<NewAddresses> = { peer: STRING, api: STRING };
+
+export const NEW_ADDRESSES: Shape = body<NewAddresses>("the new addresses", ADDRESSES, FROM_MEMBERS);
+
+type ChangeOf<Kind> = Extract<MembershipChange, { readonly kind: Kind }>;
+const CHANGE = "the membership change";
+const BY_ID = { kind: CHECKED_LATER, id: STRING };
+
+/** Membership changes, by their `kind`. */
+export const CHANGES: ReadonlyMap<unknown, Shape> = new Map([
+  ["add", body<ChangeOf<"add">>(CHANGE, { kind: CHECKED_LATER, member: ofType("object") })],
+  ["promote", body<ChangeOf<"promote">>(CHANGE, BY_ID, FROM_MEMBERS)],
+  ["remove", body<ChangeOf<"remove">>(CHANGE, BY_ID, FROM_MEMBERS)],
+  ["replace", body<ChangeOf<"replace">>(CHANGE, { ...BY_ID, by: STRING }, FROM_MEMBERS)],
+  ["move", body<ChangeOf<"move">>(CHANGE, { ...BY_ID, ...ADDRESSES }, FROM_MEMBERS)],
+]);
+
+/** Checks `given` against the shape that `tag`, the value of its field `tagName`, selects. @throws {Refused} */
+export function checkVariant(
+  shapes: ReadonlyMap<unknown, Shape>,
+  given: unknown,
+  tagName: string,
+  tag: unknown,
+): void {
+  const shape = shapes.get(tag);
+  if (shape !== undefined) return shape.check(given);
+  throw invalidBody(`${tagName} must be one of ${[...shapes.keys()].map((name) => `"${name}"`).join(", ")}`);
+}

@@ -1,0 +1,94 @@
+/** Checks objects against a table of their fields, because no compiler checks a caller in JavaScript. */
+
+import { suggest } from "../base/index.ts";
+import { kindOf } from "./checks.ts";
+
+export interface FieldType {
+  /** Completes the message "NAME must be …". */
+  readonly expected: string;
+  readonly accepts: (value: unknown) => boolean;
+}
+
+/** A table must list every field of `T`, so a new option does not compile until it is checked. */
+export type Fields<T> = { readonly [Name in keyof T]-?: FieldType };
+
+export interface ShapeOptions {
+  /** Names the object in messages, such as "the options of set()". */
+  readonly subject: string;
+  readonly toError: (message: string) => Error;
+  /** Options of other methods that could not change the result of this one. Programs may share one options object. */
+  readonly ignored?: readonly string[];
+  /** The fields of another argument of the same method, and that argument's description. */
+  readonly sibling?: { readonly fields: object; readonly argument: string };
+}
+
+export class Shape {
+  readonly #fields: ReadonlyMap<string, FieldType>;
+  readonly #options: ShapeOptions;
+
+  constructor(fields: Readonly<Record<string, FieldType>>, options: ShapeOptions) {
+    this.#fields = new Map(Object.entries(fields));
+    this.#options = options;
+  }
+
+  /** Throws unless `given` is an object with known fields of the right types. Undefined fields count as absent. */
+  check(given: unknown): void {
+    const { subject, toError, ignored } = this.#options;
+    if (!this.#isRecord(given)) throw toError(`${subject} must be an object, not ${kindOf(given)}`);
+    for (const name of Object.keys(given)) {
+      const value = given[name];
+      if (value === undefined) continue;
+      const type = this.#fields.get(name);
+      if (type === undefined) {
+        if (ignored?.includes(name) === true) continue;
+        throw toError(`unknown field ${JSON.stringify(name)} in ${subject}; ${this.#advise(name)}`);
+      }
+      // The value is not shown, because it may be a token.
+      if (!type.accepts(value)) {
+        throw toError(`${name} in ${subject} must be ${type.expected}; got ${kindOf(value)}`);
+      }
+    }
+  }
+
+  /** An array, a Map or an AbortSignal would pass as empty options. An AbortController is valid: it has a `signal`. */
+  #isRecord(given: unknown): given is Readonly<Record<string, unknown>> {
+    if (typeof given !== "object" || given === null) return false;
+    if (Object.prototype.toString.call(given) === "[object Object]") return true;
+    return [...this.#fields.keys()].some((name) => name in given);
+  }
+
+  #advise(name: string): string {
+    const { sibling } = this.#options;
+    const own = [...this.#fields.keys()];
+    const meant = findIntended(name, [...own, ...Object.keys(sibling?.fields ?? {})]);
+    if (meant === undefined) return `the fields are ${own.join(", ")}`;
+    return `did you mean "${meant}"${own.includes(meant) ? "" : ` in ${sibling?.argument}`}?`;
+  }
+}
+
+/** Names that other libraries use for a field, in lower case and without separators. */
+const ALIASES: Readonly<Record<string, readonly string[]>> = {
+  by: ["amount", "delta", "step", "value", "count", "increment"],
+  expires: ["ttl", "ttlms", "ex", "px", "expiry", "expiration", "expiresin", "expiresat", "expireat"],
+  min: ["minimum", "floor"],
+  max: ["maximum", "limit"],
+  per: ["period"],
+  zone: ["timezone", "tz"],
+  op: ["type", "kind", "operation"],
+  ifRevision: ["revision", "ifmatch"],
+  ifAbsent: ["nx", "ifnotexists"],
+  ifExists: ["xx"],
+  idempotencyKey: ["idempotencytoken", "requestid"],
+  match: ["pattern", "glob"],
+  after: ["since", "from"],
+  signal: ["abortsignal"],
+  urls: ["baseurl", "host", "hosts", "nodes", "endpoints"],
+  token: ["apikey", "apitoken", "password"],
+};
+
+function findIntended(name: string, known: readonly string[]): string | undefined {
+  const plain = name.toLowerCase().replace(/[-_]/g, "");
+  const lowered = known.map((field) => field.toLowerCase());
+  const exact = known.find((field, at) => lowered[at] === plain || ALIASES[field]?.includes(plain) === true);
+  return exact ?? known[lowered.indexOf(suggest(plain, lowered) ?? "")];
+}
