@@ -240,6 +240,9 @@ tests:
         alertname: RaftallyApplyLag
         exp_alerts: []
       - eval_time: 20m
+        alertname: RaftallyCannotCatchUp
+        exp_alerts: []
+      - eval_time: 20m
         alertname: RaftallySlowDisk
         exp_alerts: []
       - eval_time: 20m
@@ -480,13 +483,15 @@ tests:
             exp_annotations:
               summary: "n2 lacks 5000 entries that 127.0.0.1:4000, which leads, holds."
 
-  # RaftallyApplyLag
+  # RaftallyApplyLag: a follower that has applied all that it holds, and lacks the rest.
   - interval: 5s
     input_series:
       - series: 'raftally_raft_commit_index{job="raftally", instance="127.0.0.1:4001"}'
-        values: '100+500x240'
+        values: '100x240'
       - series: 'raftally_raft_applied_index{job="raftally", instance="127.0.0.1:4001"}'
-        values: '100+100x240'
+        values: '100x240'
+      - series: 'raftally_check_ok{job="raftally", instance="127.0.0.1:4001", check="applied"}'
+        values: '1 0x239'
     alert_rule_test:
       - eval_time: 30s
         alertname: RaftallyApplyLag
@@ -494,9 +499,25 @@ tests:
       - eval_time: 5m
         alertname: RaftallyApplyLag
         exp_alerts:
-          - exp_labels: { severity: "warning", instance: "127.0.0.1:4001", job: "raftally" }
+          - exp_labels: { severity: "warning", instance: "127.0.0.1:4001", job: "raftally", check: "applied" }
             exp_annotations:
-              summary: "127.0.0.1:4001 is 24000 entries behind with applying what is committed."
+              summary: "127.0.0.1:4001 is too far behind the leader's commit index to serve reads."
+
+  # RaftallyCannotCatchUp
+  - interval: 5s
+    input_series:
+      - series: 'raftally_check_ok{job="raftally", instance="127.0.0.1:4001", check="catchup"}'
+        values: '1x11 0x200'
+    alert_rule_test:
+      - eval_time: 90s
+        alertname: RaftallyCannotCatchUp
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: RaftallyCannotCatchUp
+        exp_alerts:
+          - exp_labels: { severity: "critical", instance: "127.0.0.1:4001", job: "raftally", check: "catchup" }
+            exp_annotations:
+              summary: "127.0.0.1:4001 cannot catch up with the leader at the current rate of writes."
 
   # RaftallySlowDisk
   - interval: 5s

@@ -82,11 +82,19 @@ groups:
           summary: "{{ $labels.peer }} lacks {{ $value }} entries that {{ $labels.instance }}, which leads, holds."
 
       - alert: RaftallyApplyLag
-        expr: raftally_raft_commit_index - raftally_raft_applied_index > 1000
+        # The check compares with the leader's commit index, by entries and by time.
+        expr: raftally_check_ok{check="applied"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} entries behind with applying what is committed."
+          summary: "{{ $labels.instance }} is too far behind the leader's commit index to serve reads."
+
+      - alert: RaftallyCannotCatchUp
+        expr: raftally_check_ok{check="catchup"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot catch up with the leader at the current rate of writes."
 
       - alert: RaftallySlowDisk
         expr: >-

@@ -180,6 +180,7 @@ export const COMMANDS: readonly Command[] = [
       "joinAs",
       "autoremoveAfter",
       "wantedVoters",
+      "catchUpLogMb",
       "writes",
       "badges",
       "allowOrigin",

@@ -70,6 +70,7 @@ export interface OptionValues {
   readonly foundingWait: number;
   readonly autoremoveAfter: number | undefined;
   readonly wantedVoters: number;
+  readonly catchUpLogMb: number;
   readonly writes: "redirect" | "forward";
   readonly badges: boolean;
   readonly rateLimit: RateLimit | undefined;
@@ -370,6 +371,15 @@ export const OPTIONS: OptionTable = {
     shown: "3",
     help: "Minimum number of voters that --autoremove-after leaves, 1 to 9.",
     read: wholeNumber(1, 9),
+  }),
+  catchUpLogMb: defaulted("catch-up-log-mb", 1_024, {
+    env: "RAFTALLY_CATCH_UP_LOG_MB",
+    placeholder: "MIB",
+    shown: "1024",
+    help:
+      "How many MiB of compacted log a leader may keep on disk for followers that are catching up; 0 for none. " +
+      "It must hold the writes that arrive while a follower loads a snapshot.",
+    read: wholeNumber(0, 16_777_216),
   }),
   writes: defaulted("writes", "redirect", {
     env: "RAFTALLY_WRITES",

@@ -353,7 +353,11 @@ class Server {
       secret: this.#secrets(door),
       version: version(),
       settings: {
-        raft: { electionTicks: ticks(electionTimeout), heartbeatTicks: ticks(heartbeatInterval) },
+        raft: {
+          electionTicks: ticks(electionTimeout),
+          heartbeatTicks: ticks(heartbeatInterval),
+          retainedBytesMax: this.#values.catchUpLogMb * 1_048_576,
+        },
         node: { writeMs: writeTimeout, readMs: readTimeout },
       },
       service,

@@ -1,6 +1,6 @@
 /**
  * How much of the log, the term and the vote is on disk, and which messages must wait for it. DESIGN.md has the rules
- * P1 to P13.
+ * P1 to P14.
  */
 
 import { assert } from "../base/index.ts";

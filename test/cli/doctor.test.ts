@@ -144,12 +144,33 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(ran.error).toContain("does not answer");
   });
 
+  const SENDING_A_SNAPSHOT = [
+    { id: "n2", reachable: true, state: "replicate" },
+    { id: "n3", reachable: true, state: "snapshot" },
+  ];
   const rows: readonly Row[] = [
     [
       "node-behind",
       with_("n3", { status: { applied: 20, commit: 20 } }),
       {},
       "n3 is 30 entries behind the others. It does not move.",
+    ],
+    [
+      "node-behind",
+      with_("n3", { status: { applied: 20, commit: 20 } }).map((node) =>
+        node.id === "n1" ? { ...node, status: { ...node.status, peers: SENDING_A_SNAPSHOT } } : node,
+      ),
+      {},
+      "n3 is 30 entries behind the others. It is loading a snapshot from the leader.",
+    ],
+    [
+      "cannot-catch-up",
+      with_("n3", {
+        status: { applied: 20, commit: 20 },
+        readyz: "[-]catchup failed: this node cannot catch up: it needed 2 snapshots in a row\n",
+      }),
+      {},
+      "It cannot catch up: it needed 2 snapshots in a row",
     ],
     [
       "clock-off",

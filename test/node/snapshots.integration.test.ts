@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
 import type { Batch } from "../../src/counter/index.ts";
-import type { NodeSettings } from "../../src/node/index.ts";
+import { type NodeSettings, REAL_PARTS } from "../../src/node/index.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { Brake } from "./brake.ts";
@@ -15,6 +15,13 @@ beforeEach((context) => requires(context, "patience"));
 const SNAPSHOT_ENTRIES = 8;
 const EAGER: Partial<NodeSettings> = { snapshotEntries: SNAPSHOT_ENTRIES };
 const SHORT_LOG = { trailingEntriesMax: 2, retainedBytesMax: 0 };
+
+/** A transfer that a test holds back does not time out. */
+const PATIENT_PARTS: typeof REAL_PARTS = {
+  ...REAL_PARTS,
+  openTransport: (options) =>
+    REAL_PARTS.openTransport({ ...options, settings: { snapshotIdleMsMax: PATIENT_MS } }),
+};
 
 let cluster: Cluster;
 let brakes = new Map<string, Brake>();
@@ -69,6 +76,11 @@ function partBytes(id: string): number {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
+function retainedSegments({ id }: Machine): number {
+  return readdirSync(join(cluster.site(id).directory, "log")).filter((name) => name.endsWith(".wal.tmp"))
+    .length;
+}
+
 async function expectEqualStates(): Promise<void> {
   const digests = await cluster.digests();
   expect(new Set(digests).size).toBe(1);
@@ -117,6 +129,39 @@ describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
       expect([replay.body.value, replay.headers.get("idempotency-replayed")]).toEqual([value, "true"]);
     }
     expect(await back.value("once")).toBe(2n);
+  });
+
+  it("needs one snapshot only, although the leader compacts its log during the transfer", async () => {
+    // A change of leader on a busy machine would end the transfer.
+    const raft = { trailingEntriesMax: 2, electionTicks: 200 };
+    cluster = await Cluster.lay({ node: EAGER, raft });
+    await brakeAll();
+    for (const { member } of cluster.sites) await cluster.start(member.id, { parts: PATIENT_PARTS });
+    // The next leader never hears from this node, and so retains no log for it before it returns.
+    const lagging = await cluster.leader();
+    const at = lagging.service.status().last;
+    await cluster.crash(lagging.id);
+    const leader = await cluster.leader();
+    await grow(24, 250);
+    await compactedBeyond(at);
+    brakeOf(leader).holdAfter = 100_000;
+    const back = await cluster.start(lagging.id, { parts: PATIENT_PARTS });
+    await until(() => brakeOf(leader).holds, "the transfer has begun");
+    const { last } = leader.service.status();
+
+    // More than a segment of the log, in a state that stays small.
+    const changes = Array.from(
+      { length: 1_000 },
+      (_, at) => ({ kind: "add", key: `${at}:`.padEnd(250, "y"), by: 1n }) as const,
+    );
+    for (let made = 0; made < 45; made++) await cluster.write({ kind: "batch", changes });
+    await compactedBeyond(last + 35);
+    await until(() => retainedSegments(leader) > 0, "the leader retains a segment");
+
+    brakeOf(leader).release();
+    await expectEqualStates();
+    expect(back.traces("install")).toHaveLength(1);
+    await until(() => retainedSegments(leader) === 0, "the leader deletes what it retained");
   });
 
   it("goes on with a transfer that broke, also after its own crash, and while newer snapshots appear", async () => {

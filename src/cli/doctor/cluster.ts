@@ -3,14 +3,10 @@
 import { compareDigests, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { isLoopback } from "../values.ts";
 import { type Finding, listed, roomFinding, syncFinding } from "./finding.ts";
-import { bestInformed, type NodeLook, observe, type StatusLook } from "./look.ts";
+import { lagFindings } from "./lag.ts";
+import { type Answering, bestInformed, type NodeLook, observe, type StatusLook } from "./look.ts";
 import { absent, links, quorum, shape, silent } from "./members.ts";
 import { roundTrips } from "./round-trips.ts";
-
-/** A node that answered. */
-interface Answering extends NodeLook {
-  readonly status: StatusLook;
-}
 
 /** Logs and certificates suffer if a clock is off by more than this, ms. Counts do not depend on one clock. */
 const CLOCK_MS_MAX = 2_000;
@@ -32,7 +28,7 @@ export function judgeCluster(looks: readonly NodeLook[], urls: readonly string[]
     ...(guide === undefined ? [] : absent(seen, looks, guide)),
     ...(guide === undefined ? [] : silent(looks, urls, guide)),
     ...(guide === undefined ? [] : links(seen, guide)),
-    ...behind(own),
+    ...own.flatMap((node) => lagFindings(node, own)),
     ...own.flatMap((node) => readiness(node, guide?.voters ?? [])),
     ...clocks(nodes),
     ...roundTrips(own, guide?.voters ?? []),
@@ -126,29 +122,6 @@ function digests(seen: readonly ObservedNode[]): readonly Finding[] {
       section: "Replace a lost disk",
     },
   ];
-}
-
-function behind(nodes: readonly Answering[]): readonly Finding[] {
-  const committedBefore = Math.max(0, ...nodes.map(({ before }) => before?.commit ?? 0));
-  return nodes.flatMap(({ status, before }): readonly Finding[] => {
-    const missing = committedBefore - status.applied;
-    if (status.state !== "running" || missing <= 0) return [];
-    const gained = before === undefined ? 0 : status.applied - before.applied;
-    const moves = gained > 0 ? `It is catching up, ${gained} entries in half a second.` : "It does not move.";
-    return [
-      {
-        code: "node-behind",
-        severity: gained > 0 ? "warning" : "fault",
-        about: status.id,
-        what: `${status.id} is ${missing.toLocaleString("en")} entries behind the others. ${moves}`,
-        todo:
-          gained > 0
-            ? "Wait, and run the doctor again. If the node never catches up, its disk or network is too slow for the load."
-            : "Check its link to the leader, its disk and its log. Restart it if nothing explains it.",
-        section: "Look first",
-      },
-    ];
-  });
 }
 
 /** @param voters of the cluster; empty if there is no cluster yet. */

@@ -8,6 +8,7 @@ type Severity = "fault" | "warning" | "note";
 /** Sections of docs/operations.md. */
 type Section =
   | "Look first"
+  | "A follower is behind"
   | "Add a node"
   | "Remove a node"
   | "Replace a lost disk"

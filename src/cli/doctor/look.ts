@@ -40,6 +40,8 @@ export interface StatusLook extends ConfigurationFields {
   readonly accessRequired: boolean | undefined;
   /** Members that keep the cluster from what its newer nodes add. */
   readonly upgradeAwaits: readonly string[];
+  /** The peers to which this node, as the leader, is sending a snapshot. */
+  readonly sendsSnapshotTo: readonly string[];
   /** Undefined from nodes of older releases. */
   readonly electionTimeoutMs: number | undefined;
   readonly peers: readonly {
@@ -64,6 +66,11 @@ export interface NodeLook {
   readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** How long its certificate for https is still valid, ms; undefined if it has none. */
   readonly certificateMs: number | undefined;
+}
+
+/** A node that answered. */
+export interface Answering extends NodeLook {
+  readonly status: StatusLook;
 }
 
 /** Between the two looks at a node. A healthy node has by then applied what was committed before, ms. */
@@ -314,6 +321,9 @@ function statusOf(text: string): StatusLook | undefined {
     idempotencyWindowMs: numberIn(json, "idempotencyWindowMs"),
     accessRequired: typeof json["accessRequired"] === "boolean" ? json["accessRequired"] : undefined,
     upgradeAwaits: textsIn(json, "upgradeAwaits"),
+    sendsSnapshotTo: objectsIn(json, "peers")
+      .filter((peer) => peer["state"] === "snapshot")
+      .map((peer) => textIn(peer, "id")),
     ...configuration,
     members: configuration.members.map((member) => ({ ...member, api: member.api.replace(/\/+$/, "") })),
     electionTimeoutMs: numberIn(json, "electionTimeoutMs"),

@@ -1,0 +1,52 @@
+/** The doctor's findings about nodes that are behind the leader's commit index. Pure. */
+
+import type { Finding } from "./finding.ts";
+import type { Answering } from "./look.ts";
+
+/** The readiness check with which a node reports that waiting will not help. */
+const CANNOT_CATCH_UP = /^catchup failed: this node cannot catch up: (.*)$/;
+
+/** @param nodes all nodes of the cluster that answered, including `node`. */
+export function lagFindings(node: Answering, nodes: readonly Answering[]): readonly Finding[] {
+  const { id, state, applied } = node.status;
+  // A healthy node has by now applied what the leader had committed at the first poll.
+  const missing = Math.max(0, ...nodes.map(({ before }) => before?.commit ?? 0)) - applied;
+  if (state !== "running" || missing <= 0) return [];
+  const { code, severity, what, todo } = diagnose(node, nodes);
+  const lag = `${id} is ${missing.toLocaleString("en")} entries behind the others.`;
+  return [{ code, severity, about: id, what: `${lag} ${what}`, todo, section: "A follower is behind" }];
+}
+
+function diagnose(node: Answering, nodes: readonly Answering[]): Omit<Finding, "about" | "section"> {
+  const { status, before, failing } = node;
+  const [problem] = failing.flatMap((check) => CANNOT_CATCH_UP.exec(check)?.[1] ?? []);
+  if (problem !== undefined) {
+    return {
+      code: "cannot-catch-up",
+      severity: "fault",
+      what: `It cannot catch up: ${problem}.`,
+      todo:
+        `Reduce the writes until ${status.id} has caught up, or give it a faster link or disk. If it loads one ` +
+        "snapshot after another, raise --catch-up-log-mb on all nodes and check the leader's free disk space. " +
+        `Restarting ${status.id} does not help.`,
+    };
+  }
+  const wait = `Wait, and run the doctor again. Do not restart ${status.id}: that may undo its progress.`;
+  const waiting = { code: "node-behind", severity: "warning", todo: wait } as const;
+  if (nodes.some((other) => other.status.sendsSnapshotTo.includes(status.id))) {
+    return { ...waiting, what: "It is loading a snapshot from the leader." };
+  }
+  const gained = status.applied - (before?.applied ?? status.applied);
+  if (gained <= 0) {
+    const todo =
+      "Run the doctor again: restoring a large snapshot takes a while. If the node still does not move, check its " +
+      "link to the leader, its disk and its log.";
+    return { ...waiting, severity: "fault", what: "It does not move.", todo };
+  }
+  const leader = nodes.find((other) => other.status.role === "leader");
+  const committed = leader?.before === undefined ? 0 : leader.status.commit - leader.before.commit;
+  if (gained > committed)
+    return { ...waiting, what: `It is catching up, ${gained} entries in half a second.` };
+  const what = `It applied ${gained} entries in half a second, while the leader committed ${committed}.`;
+  return { ...waiting, what };
+}
