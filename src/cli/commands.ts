@@ -47,7 +47,8 @@ export type CommandName =
   | "export"
   | "backup"
   | "restore"
-  | "recover";
+  | "recover"
+  | "skip-entry";
 
 export interface Example {
   readonly does: string;
@@ -819,6 +820,26 @@ export const COMMANDS: readonly Command[] = [
     positionals: [],
     options: ["data", "clusterId", "yesLoseData", "json"],
     examples: [{ does: "asks, and then does it", line: "raftally recover --data /var/lib/raftally" }],
+    exits: USUAL_EXITS,
+  },
+  {
+    name: "skip-entry",
+    summary: "get a stopped node past a log entry that crashes every node",
+    about: [
+      "Discards the commands in one committed log entry, takes a snapshot, and removes the entry from the log. " +
+        "The node's exit message names the entry, and raftally doctor --data prints the complete command. " +
+        "Stop all nodes, run the command on each of them, and start them again.",
+      "Do not skip an entry that any node has applied, or that a newer version can apply: upgrade instead. A " +
+        "node that has not received the entry needs no skip, because it gets the snapshot.",
+    ],
+    positionals: [],
+    options: ["data", "index", "chainHash", "force", "json"],
+    examples: [
+      {
+        does: "skip entry 5120",
+        line: "raftally skip-entry --data /var/lib/raftally --index 5120 --chain-hash 2740581193046712",
+      },
+    ],
     exits: USUAL_EXITS,
   },
   {

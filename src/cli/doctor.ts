@@ -47,12 +47,13 @@ const DIGESTS_HIDDEN = "The state digests were not compared: that needs a token 
 
 function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
   for (const line of seen) for (const part of wrap(printable(line), 0)) terminal.out(part);
-  for (const { severity, about, what, todo, section } of findings) {
+  for (const { severity, about, what, todo, command, section } of findings) {
     terminal.out("");
     for (const part of wrap(printable(`${severity.toUpperCase()} (${about}): ${what}`), 0))
       terminal.out(part);
     const [first = "", ...rest] = wrap(printable(`do: ${todo}`), 6);
     for (const part of [`  ${first.trim()}`, ...rest]) terminal.out(part);
+    if (command !== undefined) terminal.out(`  run: ${printable(command)}`);
     terminal.out(`  see: docs/operations.md, "${section}" (/docs/operations on any node)`);
   }
   for (const line of blind) terminal.error(`raftally: ${printable(line)}`);

@@ -15,6 +15,7 @@
  *     doctor.ts     what is wrong with a cluster or a data directory
  *     serve.ts      one node; its configuration (serve-config.ts) and its log (log.ts)
  *     restore.ts    restore and recover: data directories on which no node runs
+ *     skip-entry.ts gets a stopped node past a log entry that it cannot apply
  *     local/        a cluster on this machine: cluster, rolling-restart, local
  *
  * A command loads only the modules that it needs, so that a quick question gets a quick answer.

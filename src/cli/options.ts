@@ -93,6 +93,9 @@ export interface OptionValues {
   readonly dryRun: boolean;
   readonly yesLoseData: boolean;
   readonly withoutTokens: boolean;
+  readonly index: number | undefined;
+  readonly chainHash: number | undefined;
+  readonly force: boolean;
 
   // Of the commands that count, read and watch.
   readonly by: bigint;
@@ -695,6 +698,20 @@ export const OPTIONS: OptionTable = {
     "Leave out the access tokens. Create new ones with raftally token create.",
   ),
   yesLoseData: off("yes-lose-data", "Do it without asking. See above for what may be lost."),
+  index: optional("index", {
+    placeholder: "N",
+    help: "The index of the log entry.",
+    read: wholeNumber(1, Number.MAX_SAFE_INTEGER),
+  }),
+  chainHash: optional("chain-hash", {
+    placeholder: "HASH",
+    help: "The chain hash of the log entry, as printed by the node or by raftally doctor --data.",
+    read: wholeNumber(0, Number.MAX_SAFE_INTEGER),
+  }),
+  force: off(
+    "force",
+    "Skip the entry even if this version can apply it, as when other nodes have already skipped it.",
+  ),
 };
 
 /** The fields that all kinds of options share. */

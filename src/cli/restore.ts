@@ -1,13 +1,13 @@
 /** `raftally restore` and `raftally recover`: work on a data directory while no node runs on it. */
 
 import { randomBytes } from "node:crypto";
-import { existsSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { isIP } from "node:net";
-import { join } from "node:path";
 import { TOKEN_SETTING } from "../access/index.ts";
 import { defined } from "../base/index.ts";
 import { type Json, printExact } from "../client/index.ts";
 import {
+  describeFailure,
+  EntryFailure,
   isInUse,
   type MemberAddress,
   type Recovery,
@@ -19,56 +19,14 @@ import {
 } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
 import { EXIT } from "./commands.ts";
+import { formatSkipCommand } from "./failing-entry.ts";
 import { wrap } from "./help.ts";
 import type { OptionName } from "./options.ts";
 import { StartRefusal, type Terminal } from "./output.ts";
 import { type Parsed, UsageError } from "./parse.ts";
 import { reachableOwn } from "./serve-config.ts";
+import { leavingToOwner, namedData } from "./stopped-node.ts";
 import { address, showAddress } from "./values.ts";
-
-/** Errors whose message is a sentence for the operator. */
-const SENTENCES: ReadonlySet<string> = new Set([
-  "BackupError",
-  "CorruptionError",
-  "IdentityError",
-  "NewerFormatError",
-  "NoRoom",
-  "StorageFailure",
-]);
-
-/** Turns the errors of the store that explain themselves into refusals. */
-async function explained<T>(work: Promise<T>): Promise<T> {
-  try {
-    return await work;
-  } catch (error) {
-    if (error instanceof Error && SENTENCES.has(error.name)) throw new StartRefusal(error.message);
-    throw error;
-  }
-}
-
-/** Does what may leave files in a node's directory. If root does it, they belong to the owner of the directory: to the node's user. */
-async function leavingToOwner<T>(directory: string, work: () => Promise<T>): Promise<T> {
-  const before = new Set(strangersIn(directory));
-  try {
-    return await explained(work());
-  } finally {
-    const made = strangersIn(directory).filter((path) => !before.has(path));
-    const { uid, gid } = made.length === 0 ? { uid: 0, gid: 0 } : statSync(directory);
-    for (const path of made) lchownSync(path, uid, gid);
-  }
-}
-
-/** What belongs to root in the data directory of another user. */
-function strangersIn(directory: string): readonly string[] {
-  const isOwn =
-    process.getuid?.() !== 0 ||
-    !existsSync(join(directory, "identity.json")) ||
-    statSync(directory).uid === 0;
-  if (isOwn) return [];
-  return readdirSync(directory, { recursive: true, encoding: "utf8" })
-    .map((name) => join(directory, name))
-    .filter((path) => lstatSync(path, { throwIfNoEntry: false })?.uid === 0);
-}
 
 export async function restore(parsed: Parsed, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
@@ -165,10 +123,26 @@ export async function recover(parsed: Parsed, terminal: Terminal): Promise<numbe
     if (!yesLoseData && !(await confirmed(terminal))) return EXIT.refused;
   }
   const named = clusterId === undefined ? {} : { clusterId };
-  const recovery = await leavingToOwner(directory, () => recoverDirectory({ directory, ...named }));
+  const recovery = await leavingToOwner(directory, () => recoverDirectory({ directory, ...named })).catch(
+    (error: unknown) => {
+      throw error instanceof EntryFailure ? refuseFailingEntry(directory, error) : error;
+    },
+  );
   if (json) terminal.out(printExact(recoveryJson(recovery, directory)));
   else for (const line of showRecovery(recovery, directory)) terminal.out(line);
   return EXIT.done;
+}
+
+/** A recovery keeps uncommitted entries too, so the entry may be skipped for it even if it was never committed. */
+function refuseFailingEntry(directory: string, { details }: EntryFailure): StartRefusal {
+  const upgrade = details.isUnreadable
+    ? " If a newer version of Raftally wrote it, recover with that version."
+    : "";
+  return new StartRefusal(
+    `nothing was recovered, because log ${describeFailure(details)}.${upgrade} To discard the commands in the entry, ` +
+      "run the following command and then recover again. Do not start the node in between.\n" +
+      `  ${formatSkipCommand(directory, details)}`,
+  );
 }
 
 /** What the operator must know first. */
@@ -241,12 +215,6 @@ function showRecovery(recovery: Recovery, data: string): readonly string[] {
       0,
     ),
   ];
-}
-
-/** Requires --data: leaving it out must not change the default directory for good. */
-function namedData(parsed: Parsed, command: string): string {
-  if (parsed.source("data") !== "default") return parsed.values.data;
-  throw new UsageError("--data (or RAFTALLY_DATA) is needed: the data directory", command);
 }
 
 /* The command line that starts what `raftally restore` and `raftally recover` have made. */

@@ -72,6 +72,7 @@ const RUNNERS: Readonly<Record<CommandName, () => Promise<Runner>>> = {
   },
   restore: async () => (await import("./restore.ts")).restore,
   recover: async () => (await import("./restore.ts")).recover,
+  "skip-entry": async () => (await import("./skip-entry.ts")).skipEntry,
 };
 
 /** Commands that run until they are told to stop. */

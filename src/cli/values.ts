@@ -56,7 +56,7 @@ export function misreadSentence(called: string, text: string, { expected, meant 
 export function wholeNumber(low: number, high: number): (text: string) => ValueResult<number> {
   const read = (text: string): number | undefined => {
     const value = Number(text);
-    return /^\+?[0-9]{1,15}$/.test(text) && value >= low && value <= high ? value : undefined;
+    return /^\+?[0-9]{1,16}$/.test(text) && value >= low && value <= high ? value : undefined;
   };
   return (text) => {
     const value = read(text);

@@ -17,10 +17,12 @@ import {
 import type { BackupResult } from "../service/index.ts";
 import {
   type Applied,
+  blameEntry,
   type NodeStore,
   NoRoom,
   type SnapshotManifest,
   type StateDigest,
+  withEntries,
 } from "../store/index.ts";
 import type { Packet, SnapshotOffer, Transport } from "../transport/index.ts";
 import { CatchUp, type CatchUpProgress, learnersBehind } from "./catch-up.ts";
@@ -204,13 +206,17 @@ export class NodeDriver {
 
   /** Takes in one event. Its effects are carried out at the end of this turn of the event loop. */
   feed(event: NodeEvent): void {
+    try {
+      this.#step(event);
+    } catch (error) {
+      this.fail(asError(error));
+    }
+  }
+
+  #step(event: NodeEvent): void {
     if (this.#closed) return;
     const nowMs = performance.now();
-    try {
-      this.#reducer.step(event, nowMs);
-    } catch (error) {
-      return this.fail(asError(error));
-    }
+    this.#reducer.step(event, nowMs);
     if (!isRoutine(event)) {
       this.#workedMs = nowMs;
       if (this.#isAtRest) this.#wait(nowMs);
@@ -233,7 +239,8 @@ export class NodeDriver {
       this.#carryOut(this.#reducer.drain(performance.now()));
       this.#peers.follow(this.#reducer);
     } catch (error) {
-      return this.fail(asError(error));
+      const entry = this.#reducer.failedPrediction;
+      return this.fail(entry === undefined ? asError(error) : blameEntry(error, entry));
     }
     if (this.#endDrain !== undefined && this.#reducer.isDrained) this.#endDrain();
   }
@@ -297,8 +304,10 @@ export class NodeDriver {
   #apply({ entries, wantOutcomes }: NonNullable<Effects["apply"]>): void {
     const beganMs = performance.now();
     this.#await(this.#store.apply(entries, wantOutcomes), (applied) => {
-      this.#live.applied(applied, performance.now() - beganMs);
-      this.#applied(applied);
+      withEntries(entries, () => {
+        this.#live.applied(applied, performance.now() - beganMs);
+        this.#applied(applied);
+      });
     });
   }
 
@@ -313,7 +322,7 @@ export class NodeDriver {
 
   #applied(applied: Applied): void {
     this.#totals = applied.totals;
-    this.feed({ kind: "applied", applied });
+    this.#step({ kind: "applied", applied });
   }
 
   /** Tells this node's clock to the core, and to all peers that understand it. */
@@ -349,7 +358,15 @@ export class NodeDriver {
   }
 
   #respond(responses: readonly Response[]): void {
-    for (const response of responses) this.#options.onResponse(response);
+    for (const response of responses) {
+      try {
+        this.#options.onResponse(response);
+      } catch (error) {
+        const isApplied = response.kind === "write" && response.result.kind === "applied";
+        const entry = isApplied ? this.#reducer.entry(response.result.index) : undefined;
+        throw entry === undefined ? error : blameEntry(error, entry);
+      }
+    }
   }
 
   /**

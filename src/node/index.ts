@@ -31,6 +31,10 @@ export {
   type BackupStream,
   countersIn,
   type DirectoryReport,
+  describeFailure,
+  type EntryContent,
+  EntryFailure,
+  type EntryName,
   holdsNothing,
   inspectDirectory,
   isInUse,
@@ -43,6 +47,7 @@ export {
   recoverDirectory,
   recoveryOutlook,
   restoreBackup,
+  skipEntry,
   writeBackup,
 } from "../store/index.ts";
 export {

@@ -73,6 +73,7 @@ import {
 } from "./state.ts";
 import {
   type Configuration,
+  type Entry,
   type EntryId,
   type Index,
   index,
@@ -272,6 +273,11 @@ export class Raft {
 
   get committed(): Index {
     return this.#state.log.committed;
+  }
+
+  /** Undefined if the entry was compacted away or does not exist yet. */
+  entry(at: Index): Entry | undefined {
+    return this.#state.log.entry(at);
   }
 
   /** Bytes of the entries that the state machine has not applied. */

@@ -1,6 +1,7 @@
 /** What can be wrong with a data directory. Each message is a whole sentence that says what to do. */
 
 import { InvariantViolation } from "../base/index.ts";
+import { EntryFailure } from "./entry-failure.ts";
 
 /** Where damage was found, and what. */
 interface CorruptionDetails {
@@ -137,6 +138,7 @@ export function failureOf(doing: string, error: unknown): Error {
   const own = [
     BackupError,
     CorruptionError,
+    EntryFailure,
     IdentityError,
     InvariantViolation,
     NewerFormatError,

@@ -9,7 +9,8 @@
  *
  * A node that joins a cluster begins with `joinDirectory` instead. `writeBackup` and `readBackup` make and verify
  * backup files. `restoreBackup` and `recoverDirectory` make the first node of a new cluster, from a backup or from a
- * surviving directory of a cluster that has lost its majority.
+ * surviving directory of a cluster that has lost its majority. `skipEntry` gets a stopped node past an entry that it
+ * cannot apply.
  *
  * Duties of the caller: write before sending (`write` resolves when durable), apply in order, compact only up to a
  * snapshot that `takeSnapshot` returned. When any call rejects, but for `NoRoom`, the disk has failed: answer pending
@@ -34,6 +35,9 @@ export {
   recoveryOutlook,
   restoreBackup,
 } from "./directory/recovery.ts";
+export type { EntryContent } from "./directory/replay.ts";
+export { skipEntry } from "./directory/skip.ts";
+export { blameEntry, describeFailure, EntryFailure, type EntryName, withEntries } from "./entry-failure.ts";
 export { LOST_ADVICE, NoRoom, StorageFailure } from "./errors.ts";
 export { countersIn, readBackup, writeBackup } from "./snapshots/backup.ts";
 export type {

@@ -14,6 +14,7 @@
 
 import { parentPort, Worker, type WorkerOptions } from "node:worker_threads";
 import { defined, InvariantViolation } from "../base/index.ts";
+import { EntryFailure, type EntryFailureDetails } from "./entry-failure.ts";
 import { CorruptionError, IdentityError, NewerFormatError, StorageFailure } from "./errors.ts";
 
 /** What a worker does, by name. Arguments and results are copied between the threads. */
@@ -190,12 +191,17 @@ interface PlainError {
   readonly stack: string | undefined;
   readonly file: string;
   readonly code: string;
+  readonly entry?: EntryFailureDetails;
 }
 
 function plainError(error: Error): PlainError {
   const file = error instanceof CorruptionError || error instanceof NewerFormatError ? error.file : "";
   const code = error instanceof IdentityError ? error.code : "";
-  return { name: error.name, message: error.message, stack: error.stack, file, code };
+  const plain = { name: error.name, message: error.message, stack: error.stack, file, code };
+  if (!(error instanceof EntryFailure)) return plain;
+  // The stack of the cause locates the bug.
+  const cause = error.cause instanceof Error ? `\ncaused by: ${error.cause.stack}` : "";
+  return { ...plain, stack: `${error.stack}${cause}`, entry: error.details };
 }
 
 function reviveError(plain: PlainError): Error {
@@ -205,7 +211,8 @@ function reviveError(plain: PlainError): Error {
   return error;
 }
 
-function emptyError({ name, file, code }: PlainError): Error {
+function emptyError({ name, file, code, entry }: PlainError): Error {
+  if (entry !== undefined) return new EntryFailure(entry);
   switch (name) {
     case "CorruptionError":
       return new CorruptionError({ file, found: "" });

@@ -56,6 +56,11 @@ export const EXCEPTIONS: readonly Exception[] = [
     "raftally serve …",
   ]),
   ...all("docs/machines.md", "there is no Docker engine here", ['echo "RAFTALLY_SECRET=']),
+  ...all(
+    "docs/operations.md",
+    "needs a bug; test/e2e/skip-entry.test.ts injects one and follows the runbook",
+    ["log entry 5120", "raftally skip-entry"],
+  ),
   ...all("docs/operations.md", "has no end; test/cli/backups.test.ts runs it", [
     "raftally backup /var/backups/raftally --every",
   ]),

@@ -8,6 +8,7 @@ import { encodePayload } from "../../src/counter/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
+import { EntryFailure } from "../../src/store/entry-failure.ts";
 import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
@@ -171,9 +172,10 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     const entry: Entry = { ...id, ...made, chain: chainHash(0, id, made) };
     await store.write({ seq: 1, hardState: { ...id, vote: undefined, commit: index(0) }, append: [entry] });
     const error = await refusal(store.apply([entry], false));
-    expect(error).toBeInstanceOf(NewerFormatError);
+    expect(error).toBeInstanceOf(EntryFailure);
+    expect(error.message).toContain(`entry 1 (chain hash ${entry.chain}) cannot be read`);
     expect(error.message).toMatch(
-      /entry 1 cannot be read \(payload format 3 is not known; .*written by a newer version of Raftally, so start/,
+      /payload format 3 is not known; .*written by a newer version of Raftally, start that version/,
     );
   });
 

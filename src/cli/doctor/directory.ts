@@ -1,6 +1,7 @@
 /** Findings about a data directory. Pure. */
 
 import type { DirectoryReport } from "../../node/index.ts";
+import { describeLoss, formatSkipCommand } from "../failing-entry.ts";
 import { bytesText, type Finding, listed, roomFinding, type Syncs, syncFinding } from "./finding.ts";
 
 export interface DirectoryLook {
@@ -13,7 +14,8 @@ export interface DirectoryLook {
 export function judgeDirectory({ report, syncs }: DirectoryLook): readonly Finding[] {
   const { directory, disk, unfinished } = report;
   // What an interrupted restore or recovery left is incomplete, not lost or damaged.
-  const state = unfinished === undefined ? [...emptiness(report), ...damage(report)] : [];
+  const state =
+    unfinished === undefined ? [...emptiness(report), ...damage(report), ...failingEntries(report)] : [];
   return [
     ...state,
     ...leftovers(report),
@@ -42,7 +44,7 @@ function emptiness({ directory, identity, damage }: DirectoryReport): readonly F
 function damage({ directory, damage }: DirectoryReport): readonly Finding[] {
   return damage.map((error): Finding => {
     const base = { about: directory, what: sentence(error.message) } as const;
-    if (error.name === "NewerFormatError") {
+    if (error.name === "NewerFormatError" || ("code" in error && error.code === "newerFormat")) {
       const todo = "Start the newer version of Raftally. An older one cannot read this directory.";
       return {
         ...base,
@@ -66,6 +68,48 @@ function damage({ directory, damage }: DirectoryReport): readonly Finding[] {
     const todo =
       "Check whether this user may read the directory, and what the system log says about the disk.";
     return { ...base, code: "unreadable", severity: "fault", todo, section: "Replace a lost disk" };
+  });
+}
+
+function failingEntries({ directory, failing }: DirectoryReport): readonly Finding[] {
+  return failing.map((entry): Finding => {
+    const { index, chain, reason, isUnreadable, needsUpgrade, isCommitted, failsAtCommit } = entry;
+    const fault = { severity: "fault", about: directory } as const;
+    const fails = `cannot be ${isUnreadable ? "read" : "applied"}: ${reason}.`;
+    if (needsUpgrade) {
+      return {
+        ...fault,
+        code: "newer-format",
+        what: `Log entry ${index} ${fails} A newer version of Raftally wrote it: the cluster was upgraded before this entry.`,
+        todo: "Upgrade this node. Do not skip the entry.",
+        section: "Rolling restart and upgrade",
+      };
+    }
+    const upgrade = isUnreadable
+      ? "If any node has run a newer version of Raftally, upgrade this node instead. "
+      : "";
+    const found = { ...fault, code: "failing-entry", section: "Skip a log entry" } as const;
+    // The chain hash is withheld, because `skip-entry` takes it as proof that the entry is committed.
+    if (!isCommitted) {
+      return {
+        ...found,
+        what: `Log entry ${index} ${fails} This node does not know yet whether the entry is committed.`,
+        todo:
+          `If the doctor prints a skip-entry command for entry ${index} on another node, run that command here too. ` +
+          "Otherwise start the nodes, and ask the doctor again if they stop.",
+      };
+    }
+    const late = failsAtCommit
+      ? " The entry fails only when it is saved, so its commands may have been acknowledged."
+      : "";
+    return {
+      ...found,
+      what: `Log entry ${index} (chain hash ${chain}) stops the node, because it ${fails} ${describeLoss(entry)}${late}`,
+      todo:
+        `${upgrade}Stop all nodes and check that none has applied the entry. Then run this command on every node, ` +
+        "each with its own directory, and start the nodes.",
+      command: formatSkipCommand(directory, entry),
+    };
   });
 }
 

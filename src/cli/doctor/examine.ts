@@ -83,7 +83,8 @@ function seenOf({ report, syncs }: DirectoryLook): string {
   const skipped = stateSkipped === undefined ? "" : `; state.db was not read, because ${stateSkipped}`;
   const kept = log === undefined ? "" : `; ${several(snapshots, "snapshot")}`;
   const disk = syncs === undefined ? "" : `; a sync takes ${syncs.p50.toFixed(1)} ms (p50)`;
-  return `${who}${entries}${counters}${kept}${skipped}${disk}.`;
+  const skips = report.skipped.length === 0 ? "" : `; skipped entries: ${report.skipped.join(", ")}`;
+  return `${who}${entries}${counters}${kept}${skips}${skipped}${disk}.`;
 }
 
 function several(count: number, thing: string): string {

@@ -14,6 +14,7 @@ type Section =
   | "Replace a lost disk"
   | "Move to a new address"
   | "Lost majority"
+  | "Skip a log entry"
   | "Back up and restore"
   | "Rolling restart and upgrade"
   | "HTTPS"
@@ -29,6 +30,8 @@ export interface Finding {
   readonly what: string;
   /** What to do, in whole sentences. */
   readonly todo: string;
+  /** A command line that belongs to `todo`. It is printed on one line, so that it can be copied. */
+  readonly command?: string;
   readonly section: Section;
 }
 

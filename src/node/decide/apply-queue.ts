@@ -75,6 +75,11 @@ export class ApplyQueue {
     return upTo > this.#handedOut ? upTo : 0;
   }
 
+  /** See {@link Foretelling.predicting}. */
+  get predicting(): number | undefined {
+    return this.#foretelling.predicting;
+  }
+
   /** What has to be asked of the state for the next predictions. Answer with {@link looked}. */
   takeLooks(): Effects["queries"] {
     return this.#foretelling.takeLooks();

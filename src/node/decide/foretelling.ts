@@ -59,6 +59,7 @@ export class Foretelling {
   /** For each open apply, oldest first. */
   readonly #expected: Foretold[] = [];
   #foretold = 0;
+  #predicting: number | undefined;
   /** A state before this entry may lack a change of a counter that is not known. */
   #lostAt = 0;
   #losses = 0;
@@ -129,13 +130,23 @@ export class Foretelling {
     { items, time }: { readonly items: Bundle["items"]; readonly time: number },
     hasCommands: boolean,
   ): boolean {
+    this.#predicting = this.#upTo + 1;
     const outcomes = this.#foresight.foretell(items, time);
-    if (outcomes === undefined) return false;
+    if (outcomes !== undefined) this.#accept(outcomes, hasCommands);
+    this.#predicting = undefined;
+    return outcomes !== undefined;
+  }
+
+  #accept(outcomes: readonly ItemOutcome[], hasCommands: boolean): void {
     this.#upTo++;
     this.#told.push({ outcomes: hasCommands ? outcomes : undefined, revision: this.#foresight.revision });
     this.#noteLosses();
     if (hasCommands) this.#writes.gave(this.#upTo, outcomes);
-    return true;
+  }
+
+  /** The index of the entry that is being predicted. It stays set if the prediction throws. */
+  get predicting(): number | undefined {
+    return this.#predicting;
   }
 
   /** No entry after this one has been answered. */

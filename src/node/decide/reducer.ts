@@ -10,6 +10,7 @@ import {
   type Configuration,
   type Entry,
   entryBytes,
+  index,
   type LogRetention,
   type Message,
   type NodeId,
@@ -225,6 +226,17 @@ export class NodeReducer {
 
   status(): RaftStatus {
     return this.#raft.status();
+  }
+
+  /** Undefined if the entry is not in the log. */
+  entry(at: number): Entry | undefined {
+    return this.#raft.entry(index(at));
+  }
+
+  /** After `drain` has thrown: the entry whose result prediction caused the exception, if any. */
+  get failedPrediction(): Entry | undefined {
+    const at = this.#applies.predicting;
+    return at === undefined ? undefined : this.entry(at);
   }
 
   get configuration(): Configuration {

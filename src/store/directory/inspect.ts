@@ -4,14 +4,16 @@
  * The log, the snapshots and, if the node is stopped, a copy of state.db are read and checked against each other as
  * at a start. Two checks go further: the content of the snapshots, which are needed when state.db or another node's
  * disk is lost, and whether identity.json and the log name the same members. The state of a running node is not
- * examined: the node checks it itself.
+ * examined: the node checks it itself. For a stopped node the log is also replayed on the copy, to find entries that would
+ * stop the node.
  */
 
 import { constants, existsSync } from "node:fs";
-import { access, copyFile, mkdtemp, rm, statfs } from "node:fs/promises";
+import { access, chmod, copyFile, mkdtemp, rm, statfs } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { index, type SnapshotMeta } from "../../raft/index.ts";
+import { assert } from "../../base/index.ts";
+import { index, NO_CONFIGURATION, type SnapshotMeta } from "../../raft/index.ts";
 import { realDisk, sizeOf } from "../disk.ts";
 import { CorruptionError, stateDamage, stateFailure } from "../errors.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
@@ -20,11 +22,21 @@ import { SNAPSHOT_ADVICE, snapshotName } from "../snapshots/snapshot-manifest.ts
 import { readSnapshots } from "../snapshots/snapshot-store.ts";
 import { isBlank, openToRead, readDigests, readMeta, verifyRows } from "../state/sqlite-schema.ts";
 import type { Identity, JoiningIdentity, LocalSnapshot } from "../types.ts";
+import { readCommitNote } from "./commit-note.ts";
 import { isHalfRecovered } from "./directory.ts";
 import { IDENTITY_FILE, loadAnyIdentity, RESTORING_FILE } from "./identity.ts";
 import { isInUse, LOCK_FILE } from "./lock.ts";
-import { planRepair } from "./open.ts";
+import { planRepair, repairedLog } from "./open.ts";
 import { STATE_FILE } from "./recovery.ts";
+import { type EntryContent, type FailingEntry, findFailingEntries, readContent } from "./replay.ts";
+import { findPendingSkip, readSkips, type Skip } from "./skip-list.ts";
+
+/** An entry that would stop the node. */
+type StoppingEntry = FailingEntry &
+  EntryContent & {
+    /** Whether this node knows that the entry is committed. If not, a leader may still replace the entry. */
+    readonly isCommitted: boolean;
+  };
 
 /** What was found in a data directory. */
 export interface DirectoryReport {
@@ -58,6 +70,10 @@ export interface DirectoryReport {
   readonly stateSkipped: string | undefined;
   /** What is missing and will be made again by a start, out of what is there. */
   readonly rebuilt: readonly ("state.db" | "snapshot")[];
+  /** In log order. Empty if the node is running or its state could not be copied. */
+  readonly failing: readonly StoppingEntry[];
+  /** The indexes of the entries that an operator has skipped here. */
+  readonly skipped: readonly number[];
   /** What is damaged, contradicts itself, or cannot be read: whole sentences that say what to do. */
   readonly damage: readonly Error[];
   /** Of the file system, in bytes, for this user. */
@@ -73,9 +89,36 @@ const READINGS = 3;
  * @throws {Error} (rejects) of the file system: there is no such directory, or it cannot be looked at.
  */
 export async function inspectDirectory(directory: string): Promise<DirectoryReport> {
+  const scratch = new Scratch();
+  try {
+    return await inspect(directory, scratch);
+  } finally {
+    await scratch.remove();
+  }
+}
+
+/** A temporary folder for the copy of the state, created on first use. */
+class Scratch {
+  #folder: string | undefined;
+
+  /** Returns the path for a copy, or undefined if the disk has no room for a state of this size. */
+  async reserve(bytes: number): Promise<string | undefined> {
+    this.#folder ??= await mkdtemp(join(tmpdir(), "raftally-look-"));
+    const { bavail, bsize } = await statfs(this.#folder);
+    return bavail * bsize < 2 * bytes ? undefined : join(this.#folder, STATE_FILE);
+  }
+
+  async remove(): Promise<void> {
+    if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true });
+    this.#folder = undefined;
+  }
+}
+
+async function inspect(directory: string, scratch: Scratch): Promise<DirectoryReport> {
   const { bavail, blocks, bsize } = await statfs(directory);
   const damage: Error[] = [];
   const rebuilt: DirectoryReport["rebuilt"][number][] = [];
+  const failing: StoppingEntry[] = [];
   const judged = async <T>(look: () => Promise<T>): Promise<T | undefined> => {
     try {
       return await look();
@@ -90,12 +133,16 @@ export async function inspectDirectory(directory: string): Promise<DirectoryRepo
   const log = member && (await judged(() => readSteadily(inUse, () => readLog(realDisk, directory, member))));
   const snapshots = member && (await judged(() => readSteadily(inUse, () => snapshotsOf(directory, member))));
   for (const snapshot of snapshots ?? []) await judged(() => checkSnapshot(directory, snapshot, inUse));
-  const state = member && !inUse ? await judged(() => lookAtState(directory, member)) : undefined;
+  const state = member && !inUse ? await judged(() => lookAtState(directory, member, scratch)) : undefined;
+  const skips = (await judged(() => readSkips(realDisk, directory))) ?? [];
   if (member !== undefined && log !== undefined) {
     await judged(async () => checkMembers(member, log));
     if (snapshots !== undefined && state !== undefined) {
-      const missing = await judged(async () => checkTogether(log, snapshots, state));
-      rebuilt.push(...(missing ?? []));
+      const start = await judged(async () => planStart(log, snapshots, state));
+      rebuilt.push(...(start?.rebuilt ?? []));
+      // Damaged files have to be dealt with first, and could make a sound entry fail.
+      if (start !== undefined && damage.length === 0)
+        failing.push(...((await judged(() => replay(start, { directory, member, skips, scratch }))) ?? []));
     }
   }
   await judged(() => checkLock(directory));
@@ -113,6 +160,8 @@ export async function inspectDirectory(directory: string): Promise<DirectoryRepo
     state: state !== undefined && "position" in state ? state.shown : undefined,
     stateSkipped: inUse ? "its node is running" : state && "skipped" in state ? state.skipped : undefined,
     rebuilt,
+    failing,
+    skipped: skips.map((skip) => skip.index),
     damage,
     disk: { freeBytes: bavail * bsize, totalBytes: blocks * bsize },
   };
@@ -153,25 +202,28 @@ type FoundState =
     };
 
 /** Reads a copy, because SQLite makes files beside a database that it only reads. */
-async function lookAtState(directory: string, { clusterId }: Identity): Promise<FoundState> {
+async function lookAtState(
+  directory: string,
+  { clusterId }: Identity,
+  scratch: Scratch,
+): Promise<FoundState> {
   const file = join(directory, STATE_FILE);
   const whole = await sizeOf(file);
   if (whole === undefined) return { skipped: "there is none", begins: true };
   const size = whole + ((await sizeOf(`${file}-wal`)) ?? 0);
   if (size > STATE_BYTES_MAX) return { skipped: "it is too large to be copied for this", begins: false };
-  const copies = await mkdtemp(join(tmpdir(), "raftally-look-"));
-  const copy = join(copies, STATE_FILE);
-  try {
-    const { bavail, bsize } = await statfs(copies);
-    if (bavail * bsize < 2 * size)
-      return { skipped: `there is no room for a copy in ${tmpdir()}`, begins: false };
-    for (const suffix of ["", "-wal"]) {
-      if (existsSync(file + suffix)) await copyFile(file + suffix, copy + suffix, constants.COPYFILE_FICLONE);
-    }
-    return readState(copy, clusterId);
-  } finally {
-    await rm(copies, { recursive: true, force: true });
+  const copy = await scratch.reserve(size);
+  if (copy === undefined) return { skipped: `there is no room for a copy in ${tmpdir()}`, begins: false };
+  for (const suffix of ["", "-wal"]) {
+    if (existsSync(file + suffix)) await copyWritable(file + suffix, copy + suffix);
   }
+  return readState(copy, clusterId);
+}
+
+/** The replay writes to the copy, even if the original is read-only. */
+async function copyWritable(from: string, to: string): Promise<void> {
+  await copyFile(from, to, constants.COPYFILE_FICLONE);
+  await chmod(to, 0o600);
 }
 
 function readState(copy: string, clusterId: string): FoundState {
@@ -201,26 +253,62 @@ function renamed(error: Error, copy: string): Error {
   return error;
 }
 
+/** What the next start of the node would do. */
+interface StartPlan {
+  readonly rebuilt: DirectoryReport["rebuilt"];
+  /** The snapshot that would replace state.db. */
+  readonly restore: LocalSnapshot | undefined;
+  readonly log: ReturnType<typeof repairedLog>;
+}
+
 /**
- * What a start would make again.
+ * Returns undefined if the position of the state is unknown.
  * @throws {CorruptionError} what a start would find.
  */
-function checkTogether(
+function planStart(
   log: LogOnDisk,
   snapshots: readonly LocalSnapshot[],
   state: FoundState,
-): DirectoryReport["rebuilt"] {
+): StartPlan | undefined {
   const { hardState, base } = log.shape;
-  if ("skipped" in state && !state.begins) return [];
+  if ("skipped" in state && !state.begins) return undefined;
   const position = "position" in state ? state.position : { ...base, index: index(0) };
   const ordered = snapshots.toSorted((a, b) => a.manifest.meta.index - b.manifest.meta.index);
   const found = { hardState, base, entries: log.entries, state: position, snapshots: ordered };
-  const { takeSnapshot } = planRepair(found);
+  const repair = planRepair(found);
   const rebuilt: DirectoryReport["rebuilt"][number][] = [];
   // A node that has just been made has no state yet.
   if ("skipped" in state && log.shape.last.index > 0) rebuilt.push("state.db");
-  if (takeSnapshot) rebuilt.push("snapshot");
-  return rebuilt;
+  if (repair.takeSnapshot) rebuilt.push("snapshot");
+  return { rebuilt, restore: repair.restore, log: repairedLog(repair, found) };
+}
+
+interface ReplaySource {
+  readonly directory: string;
+  readonly member: Identity;
+  readonly skips: readonly Skip[];
+  /** Holds the copy of state.db, if the directory has that file. */
+  readonly scratch: Scratch;
+}
+
+/** Replays the log on a copy of the state that the next start would use. */
+async function replay({ restore, log }: StartPlan, source: ReplaySource): Promise<StoppingEntry[]> {
+  const { directory, member, skips, scratch } = source;
+  const { base, entries, hardState } = log;
+  const bytes = restore?.manifest.bytes ?? 0;
+  if (restore !== undefined) await scratch.remove();
+  const path = bytes > STATE_BYTES_MAX ? undefined : await scratch.reserve(bytes);
+  if (path === undefined) return [];
+  if (restore !== undefined)
+    await copyWritable(join(directory, "snapshots", `${snapshotName(restore.manifest.meta)}.db`), path);
+  const initial = base.index === 0 ? base.configuration : NO_CONFIGURATION;
+  const skip = findPendingSkip(skips, entries)?.index;
+  const committed = Math.max(hardState.commit, readCommitNote(directory, entries));
+  return findFailingEntries({ path, clusterId: member.clusterId, initial, entries, skip }).map((failure) => {
+    const entry = entries[failure.index - base.index - 1];
+    assert(entry?.kind === "command", "inspect: only an entry with commands can fail");
+    return { ...failure, ...readContent(entry.data), isCommitted: failure.index <= committed };
+  });
 }
 
 /**

@@ -16,6 +16,7 @@ import {
   term,
 } from "../../raft/index.ts";
 import { type Disk, realDisk } from "../disk.ts";
+import { EntryFailure, type EntryName } from "../entry-failure.ts";
 import { CorruptionError, NoRoom, StorageFailure } from "../errors.ts";
 import { closeToOthers } from "../file-modes.ts";
 import { Wal } from "../log/wal.ts";
@@ -36,7 +37,10 @@ import type {
   SnapshotManifest,
   StateDigest,
 } from "../types.ts";
+import { writeCommitNote } from "./commit-note.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
+import { CHUNK_ENTRIES } from "./replay.ts";
+import { findPendingSkip, readSkips } from "./skip-list.ts";
 
 interface OpenStoreOptions {
   readonly directory: string;
@@ -92,18 +96,23 @@ class OpenStore implements NodeStore {
   readonly recovered: Recovered;
   readonly #parts: StoreParts;
   readonly #lock: DirectoryLock;
+  /** The index of the last entry that an operator has skipped; 0 if there is none. */
+  readonly #lastSkipped: number;
   readonly #onFailure: ((failure: Error) => void) | undefined;
   #failure: Error | undefined;
   #closing: Promise<void> | undefined;
+  /** The last entry that was passed to `apply`, and is therefore committed. */
+  #committed: EntryName | undefined;
 
   private constructor(
     parts: StoreParts,
     recovered: Recovered,
-    start: { options: OpenStoreOptions; lock: DirectoryLock },
+    start: { options: OpenStoreOptions; lock: DirectoryLock; lastSkipped: number },
   ) {
     this.#parts = parts;
     this.recovered = recovered;
     this.#lock = start.lock;
+    this.#lastSkipped = start.lastSkipped;
     this.#onFailure = start.options.onFailure;
   }
 
@@ -111,6 +120,7 @@ class OpenStore implements NodeStore {
     const { directory, identity, disk = realDisk, segmentBytes } = options;
     // Read before anything is changed, so that a damaged log can be examined as it is.
     const log = await readWholeLog(disk, directory, identity);
+    const skips = await readSkips(disk, directory);
     let store: OpenStore | undefined;
     const early: { failure?: Error } = {};
     const onFailure = (failure: Error): void => {
@@ -152,9 +162,16 @@ class OpenStore implements NodeStore {
       );
       opened.push(wal);
       const parts: StoreParts = { wal, state, snapshots };
-      const recovered = await carryOut(repair, found, parts);
+      const repaired = await carryOut(repair, found, parts);
+      const skip = findPendingSkip(skips, repaired.entries);
+      const recovered = skip === undefined ? repaired : await completeSkip(skip, repaired, parts);
       if (early.failure !== undefined) throw early.failure;
-      store = new OpenStore(parts, { ...recovered, tornBytes: log.tornBytes }, { options, lock });
+      const lastSkipped = skips.at(-1)?.index ?? 0;
+      store = new OpenStore(
+        parts,
+        { ...recovered, tornBytes: log.tornBytes },
+        { options, lock, lastSkipped },
+      );
       return store;
     } catch (error) {
       for (const part of opened.reverse()) await part.close().catch(() => undefined);
@@ -183,10 +200,14 @@ class OpenStore implements NodeStore {
   }
 
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]> {
-    return this.#run(() => this.#parts.wal.read(from, through));
+    // A skipped entry stays in its segment for a while. A follower must get the snapshot instead.
+    return this.#run(async () =>
+      from <= this.#lastSkipped ? [] : await this.#parts.wal.read(from, through),
+    );
   }
 
   apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<Applied> {
+    this.#committed = entries.at(-1) ?? this.#committed;
     return this.#run(() => this.#parts.state.apply(entries, wantOutcomes));
   }
 
@@ -269,6 +290,8 @@ class OpenStore implements NodeStore {
   #fail(error: unknown): Error {
     if (this.#failure === undefined) {
       this.#failure = error instanceof Error ? error : new StorageFailure("go on", error);
+      if (error instanceof EntryFailure && this.#committed !== undefined)
+        writeCommitNote(this.#lock.directory, this.#committed);
       // Errors of parts that are being closed are no failure of the store.
       if (this.#closing === undefined) this.#onFailure?.(this.#failure);
     }
@@ -304,6 +327,28 @@ async function carryOut(
   const latest = parts.snapshots.latest()?.manifest.meta;
   const snapshot = latest !== undefined && latest.index >= base.index ? latest : undefined;
   return { hardState: withKnownCommit(hardState, applied, base), base, snapshot, entries, applied };
+}
+
+/**
+ * Advances the state past a skipped entry, takes a snapshot, and compacts the log up to the entry. This happens before the
+ * node joins its peers, so it never sends the entry: a follower that lacks the entry receives the snapshot.
+ */
+async function completeSkip(
+  skip: Entry,
+  before: Omit<Recovered, "tornBytes">,
+  { wal, state, snapshots }: StoreParts,
+): Promise<Omit<Recovered, "tornBytes">> {
+  const unapplied = before.entries.filter(
+    (entry) => entry.index > before.applied && entry.index <= skip.index,
+  );
+  for (let at = 0; at < unapplied.length; at += CHUNK_ENTRIES) {
+    await state.apply(unapplied.slice(at, at + CHUNK_ENTRIES), false, skip.index);
+  }
+  const { meta } = await snapshots.take(state);
+  const hardState = withKnownCommit(before.hardState, meta.index, meta);
+  await wal.append({ seq: 0, hardState, append: [], compact: meta });
+  const entries = before.entries.filter((entry) => entry.index > meta.index);
+  return { hardState, base: meta, snapshot: meta, entries, applied: meta.index };
 }
 
 /* Checking the parts against each other, and what is left to finish. No I/O. */

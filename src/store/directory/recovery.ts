@@ -50,6 +50,7 @@ import {
 } from "./identity.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { openStore } from "./open.ts";
+import { CHUNK_ENTRIES } from "./replay.ts";
 
 export const STATE_FILE = "state.db";
 const SNAPSHOT_FOLDER = "snapshots";
@@ -68,8 +69,6 @@ interface RecoverOptions {
 const REPORT_FILE = "report.json";
 /** In the order in which they are put in place; identity.json makes the rest valid. */
 const PARTS: readonly string[] = [LOG_FOLDER, SNAPSHOT_FOLDER, STATE_FILE, IDENTITY_FILE];
-/** Entries applied at once. Their payloads are in memory twice. */
-const CHUNK_ENTRIES = 1_000;
 
 const NEEDS_CLUSTER_ID = "recovery: a new recovery needs a cluster id";
 const DAMAGE_ADVICE =
@@ -84,6 +83,7 @@ const DAMAGE_ADVICE =
  *   `clusterId` is the old one, or another than that of the recovery that it finished.
  * @throws {CorruptionError} (rejects) it is damaged; nothing was changed.
  * @throws {NewerFormatError} (rejects) a later version of Raftally wrote it.
+ * @throws {EntryFailure} (rejects) an entry cannot be applied; the old node is unchanged.
  * @throws {StorageFailure} (rejects) the disk failed; the next recovery begins again or goes on.
  */
 export async function recoverDirectory(options: RecoverOptions, disk: Disk = realDisk): Promise<Recovery> {

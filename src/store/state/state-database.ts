@@ -15,7 +15,8 @@ import {
 } from "../../counter/index.ts";
 import { chainHash, type Entry, type Index, type SnapshotMeta } from "../../raft/index.ts";
 import { syncNow } from "../disk.ts";
-import { CorruptionError, NewerFormatError, stateDamage } from "../errors.ts";
+import { blameEntry, EntryFailure, type EntryName } from "../entry-failure.ts";
+import { CorruptionError, stateDamage } from "../errors.ts";
 import { samePosition } from "../json.ts";
 import { readWhole } from "../snapshots/snapshot-content.ts";
 import { SNAPSHOT_ADVICE } from "../snapshots/snapshot-manifest.ts";
@@ -84,12 +85,16 @@ export class StateDatabase {
     return readDigests(this.#opened.database);
   }
 
-  /** Applies entries that follow the last applied one. What a crash takes back before the commit the log replays. */
-  apply(entries: readonly Entry[], wantOutcomes: boolean): Applied {
+  /**
+   * Applies entries that follow the last applied one. After a crash the log replays those that were not committed.
+   * @param skip the index of an entry to treat as empty: neither its commands nor its time take effect.
+   * @throws {EntryFailure} if decoding or applying a payload throws.
+   */
+  apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Applied {
     const outcomes: (readonly ItemOutcome[])[] = [];
     const digests: StateDigest[] = [];
     for (const entry of entries) {
-      const made = this.#applyEntry(entry);
+      const made = this.#applyEntry(entry, entry.index === skip);
       if (wantOutcomes && made !== undefined) outcomes.push(made);
       if (entry.index % DIGEST_INTERVAL === 0) {
         digests.push({ index: entry.index, digest: this.totals().digest });
@@ -176,7 +181,7 @@ export class StateDatabase {
     this.#isReading = false;
   }
 
-  #applyEntry(entry: Entry): ItemOutcome[] | undefined {
+  #applyEntry(entry: Entry, isSkipped: boolean): ItemOutcome[] | undefined {
     const last = this.#position;
     assert(entry.index === last.index + 1, "state: an entry follows the last applied one");
     assert(entry.term >= last.term, "state: terms never go back");
@@ -191,10 +196,14 @@ export class StateDatabase {
     }
     const { configuration, configurationIndex } = last;
     this.#position = { index, term, chain, configuration, configurationIndex };
-    if (entry.kind === "noop") return undefined;
+    if (entry.kind === "noop" || isSkipped) return undefined;
     // The chain covers the checksum of the payload, and this the payload.
     assert(crc32c(entry.data) === entry.crc, "state: a payload matches its checksum");
-    return applyPayload(this.#opened.table, payloadOf(entry.index, entry.data), LIMITS);
+    try {
+      return applyPayload(this.#opened.table, decodeEntry(entry, entry.data), LIMITS);
+    } catch (error) {
+      throw blameEntry(error, entry);
+    }
   }
 
   query(queries: readonly Query[]): QueryAnswers {
@@ -258,6 +267,11 @@ export class StateDatabase {
     this.#opened.database.close();
   }
 
+  /** Closes the file and drops all uncommitted changes. Unlike the other methods, this may be called after an error. */
+  discard(): void {
+    this.#opened.database.close();
+  }
+
   #open(): Opened {
     const { path, clusterId, initial, walBytesMax } = this.#options;
     const database = openToWrite(path);
@@ -286,13 +300,13 @@ interface Opened {
   readonly position: SnapshotMeta;
 }
 
-/** The payload of an entry whose bytes are intact: if they make no sense, a later version made them. */
-function payloadOf(at: Index, data: Uint8Array): Payload {
+/** The checksum has matched, so a payload that cannot be decoded comes from a newer version or from a bug. */
+function decodeEntry({ index, chain }: EntryName, data: Uint8Array): Payload {
   try {
     return decodePayload(data);
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
-    throw new NewerFormatError("log/", `entry ${at} cannot be read (${error.message})`);
+    throw new EntryFailure({ first: index, index, chain, reason: error.message, isUnreadable: true }, error);
   }
 }
 

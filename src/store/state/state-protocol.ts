@@ -32,7 +32,7 @@ type PackedApplied = Omit<Applied, "outcomes"> & { readonly outcomes: PackedOutc
 export interface StateCalls {
   /** The first call. Returns how far the state has been applied. */
   readonly open: () => SnapshotMeta;
-  readonly apply: (entries: PackedEntries, wantOutcomes: boolean) => PackedApplied;
+  readonly apply: (entries: PackedEntries, wantOutcomes: boolean, skip: number | undefined) => PackedApplied;
   readonly query: (queries: readonly Query[]) => QueryAnswers;
   readonly totals: () => Totals;
   readonly digests: () => readonly StateDigest[];

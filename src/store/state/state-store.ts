@@ -7,6 +7,7 @@ import { defined } from "../../base/index.ts";
 import { type Totals, unpackOutcomes } from "../../counter/index.ts";
 import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
 import { sizeOf } from "../disk.ts";
+import { withEntries } from "../entry-failure.ts";
 import { StorageFailure } from "../errors.ts";
 import { Turns } from "../turns.ts";
 import type { Applied, Query, QueryAnswer, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
@@ -15,7 +16,7 @@ import { isScanQuery } from "./scan.ts";
 import { ScanDesk } from "./scan-desk.ts";
 import { packEntries, type StateCalls, type StateWorkerOptions } from "./state-protocol.ts";
 
-const WAL_BYTES_MAX = 16_777_216;
+export const WAL_BYTES_MAX = 16_777_216;
 
 export interface StateStoreOptions {
   /** The path of state.db; its directory exists. */
@@ -97,11 +98,14 @@ export class StateStore {
     return this.#worker.failure;
   }
 
-  /** Applies entries that follow the last applied one. */
-  async apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<Applied> {
+  /**
+   * Applies entries that follow the last applied one.
+   * @param skip the index of an entry to treat as empty.
+   */
+  async apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Promise<Applied> {
     const packed = packEntries(entries);
-    const applied = await this.#call("apply", [packed, wantOutcomes], [packed.bytes.buffer]);
-    return { ...applied, outcomes: unpackOutcomes(applied.outcomes) };
+    const applied = await this.#call("apply", [packed, wantOutcomes, skip], [packed.bytes.buffer]);
+    return { ...applied, outcomes: withEntries(entries, () => unpackOutcomes(applied.outcomes)) };
   }
 
   /**

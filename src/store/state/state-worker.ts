@@ -2,6 +2,7 @@
 
 import { workerData } from "node:worker_threads";
 import { packOutcomes } from "../../counter/index.ts";
+import { blameEntry, withEntries } from "../entry-failure.ts";
 import { stateFailure } from "../errors.ts";
 import { answerCalls } from "../worker.ts";
 import { CommitSchedule } from "./commit-schedule.ts";
@@ -12,6 +13,13 @@ import { type StateCalls, type StateWorkerOptions, unpackEntries } from "./state
 const options = workerData as StateWorkerOptions;
 let thread: CommitThread | undefined;
 let schedule: CommitSchedule | undefined;
+let database: StateDatabase | undefined;
+
+/** Rows reach SQLite only with the commit, so a value that SQLite rejects fails there and not in the apply. */
+function blameUncommitted(error: unknown): unknown {
+  if (database === undefined || database.committed === database.position.index) return error;
+  return blameEntry(error, database.position, database.committed + 1);
+}
 
 answerCalls<StateCalls>(
   (fail) => {
@@ -20,11 +28,13 @@ answerCalls<StateCalls>(
     const state = new StateDatabase(options, thread);
     const commits = new CommitSchedule(state, thread, onFailure);
     schedule = commits;
+    database = state;
     return {
       open: () => state.position,
-      apply: (entries, wantOutcomes) => {
-        const applied = state.apply(unpackEntries(entries), wantOutcomes);
-        const outcomes = packOutcomes(applied.outcomes);
+      apply: (packed, wantOutcomes, skip) => {
+        const entries = unpackEntries(packed);
+        const applied = state.apply(entries, wantOutcomes, skip);
+        const outcomes = withEntries(entries, () => packOutcomes(applied.outcomes));
         commits.applied();
         return { ...applied, outcomes };
       },
@@ -46,6 +56,7 @@ answerCalls<StateCalls>(
     schedule?.end();
     thread?.end();
     const { path } = options;
-    return stateFailure(path, name === "open" ? `open ${path}` : `${name} in ${path}`, error);
+    const cause = name === "commit" ? blameUncommitted(error) : error;
+    return stateFailure(path, name === "open" ? `open ${path}` : `${name} in ${path}`, cause);
   },
 );

@@ -1,0 +1,17 @@
+/** Texts about a log entry that stops a node, shared by `doctor`, `recover` and `skip-entry`. */
+
+import type { EntryContent, EntryName } from "../node/index.ts";
+import { shellWord } from "./output.ts";
+
+export function formatSkipCommand(directory: string, { index, chain }: EntryName): string {
+  return `raftally skip-entry --data ${shellWord(directory)} --index ${index} --chain-hash ${chain}`;
+}
+
+/** Says which writes a skip discards. */
+export function describeLoss({ commands, increments }: EntryContent): string {
+  if (commands === undefined) return "A skip discards all commands in the entry, which cannot be decoded.";
+  if (commands === 0) return "The entry holds no commands.";
+  const lost = `A skip discards the entry's ${commands === 1 ? "command" : `${commands.toLocaleString("en")} commands`}.`;
+  if (increments.length === 0) return lost;
+  return `${lost} The entry holds only plain increments, so the leader may have acknowledged them.`;
+}

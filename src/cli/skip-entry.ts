@@ -1,0 +1,41 @@
+/** `raftally skip-entry`: gets a stopped node past a log entry that it cannot apply. */
+
+import { printExact } from "../client/index.ts";
+import { skipEntry as skipInDirectory } from "../node/index.ts";
+import { EXIT } from "./commands.ts";
+import { describeLoss } from "./failing-entry.ts";
+import { wrap } from "./help.ts";
+import { printable, type Terminal } from "./output.ts";
+import { type Parsed, UsageError } from "./parse.ts";
+import { leavingToOwner, namedData } from "./stopped-node.ts";
+
+export async function skipEntry(parsed: Parsed, terminal: Terminal): Promise<number> {
+  const directory = namedData(parsed, "skip-entry");
+  const { index, chainHash: chain, force, json } = parsed.values;
+  if (index === undefined || chain === undefined) {
+    throw new UsageError(
+      "--index and --chain-hash are needed: the node's exit message and raftally doctor --data show both",
+      "skip-entry",
+    );
+  }
+  const result = await leavingToOwner(directory, () => skipInDirectory({ directory, index, chain, force }));
+  const { repeated, digest, commands, increments } = result;
+  if (json) {
+    const lost = {
+      commands: commands ?? null,
+      increments: increments.map((increment) => ({ ...increment })),
+    };
+    terminal.out(
+      printExact({ data: directory, index, chainHash: chain, repeated, digest: digest ?? null, ...lost }),
+    );
+    return EXIT.done;
+  }
+  const done = repeated ? `entry ${index} was already skipped` : `skipped entry ${index} and took a snapshot`;
+  terminal.out(`${directory}: ${done}${digest === undefined ? "" : `; digest ${digest}`}`);
+  for (const line of wrap(describeLoss(result), 0)) terminal.out(line);
+  for (const { key, by } of increments) terminal.out(`  ${printable(key)}  ${by > 0n ? "+" : ""}${by}`);
+  terminal.out(
+    "Run the same command on every other node, check that the digests agree, and start the nodes.",
+  );
+  return EXIT.done;
+}

@@ -1,0 +1,61 @@
+/** `skipped.json`: the log entries that an operator has told this node to skip. */
+
+import { join } from "node:path";
+import type { Entry } from "../../raft/index.ts";
+import { type Disk, replaceFile } from "../disk.ts";
+import type { EntryName } from "../entry-failure.ts";
+import { CorruptionError, NewerFormatError } from "../errors.ts";
+import { countOf, fieldsOf, jsonOf, MalformedJson, stringOf } from "../json.ts";
+
+export const SKIP_FILE = "skipped.json";
+const FORMAT = 1;
+
+export interface Skip extends EntryName {
+  /** The payload in base64, kept for a bug report. The node never reads it. */
+  readonly payload: string;
+}
+
+/**
+ * Returns the skips in log order, or none if the file does not exist.
+ * @throws {CorruptionError | NewerFormatError} (rejects)
+ */
+export async function readSkips(disk: Disk, directory: string): Promise<readonly Skip[]> {
+  const bytes = await disk.read(join(directory, SKIP_FILE));
+  if (bytes === undefined) return [];
+  try {
+    const fields = fieldsOf(jsonOf(Buffer.from(bytes).toString("utf8")), "the file");
+    const format = countOf(fields, "format");
+    if (format > FORMAT) throw new NewerFormatError(SKIP_FILE, `it has format ${format}`);
+    const entries = fields.get("entries");
+    if (!Array.isArray(entries)) throw new MalformedJson("entries is not a list");
+    return entries.map(parseSkip);
+  } catch (error) {
+    if (!(error instanceof MalformedJson)) throw error;
+    const advice = "remove this file, and repeat the last `raftally skip-entry` if it was interrupted";
+    throw new CorruptionError({ file: SKIP_FILE, found: error.message, advice });
+  }
+}
+
+function parseSkip(value: unknown): Skip {
+  const fields = fieldsOf(value, "an entry");
+  const [index, chain] = [countOf(fields, "index"), countOf(fields, "chain")];
+  return { index, chain, payload: stringOf(fields, "payload") };
+}
+
+/** Replaces the file atomically and durably. */
+export async function writeSkips(disk: Disk, directory: string, entries: readonly Skip[]): Promise<void> {
+  const text = `${JSON.stringify({ format: FORMAT, entries }, null, 2)}\n`;
+  await replaceFile(disk, join(directory, SKIP_FILE), Buffer.from(text));
+}
+
+/**
+ * Finds the entry of a skip that is stored but not complete. A complete skip has removed its entry from the log. Only the
+ * last skip can be incomplete, because the store completes it before another one is accepted.
+ */
+export function findPendingSkip(skips: readonly Skip[], log: readonly Entry[]): Entry | undefined {
+  const last = skips.at(-1);
+  if (last === undefined) return undefined;
+  return log.find(
+    ({ index, chain, kind }) => index === last.index && chain === last.chain && kind === "command",
+  );
+}

@@ -1,0 +1,175 @@
+/**
+ * Skips a log entry in the data directory of a stopped node. This file checks the request and stores it. `openStore`
+ * carries it out, so that the next start completes an interrupted skip.
+ */
+
+import { existsSync } from "node:fs";
+import { mkdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { type Entry, isNoConfiguration, NO_CONFIGURATION } from "../../raft/index.ts";
+import { type Disk, realDisk } from "../disk.ts";
+import { describeFailure, type EntryName } from "../entry-failure.ts";
+import { failureOf, NoRoom } from "../errors.ts";
+import { copyState } from "../snapshots/snapshot-job.ts";
+import type { Identity, Recovered } from "../types.ts";
+import { MAKING_FOLDER, refuseHalfRecovered } from "./directory.ts";
+import { IDENTITY_FILE, loadIdentity } from "./identity.ts";
+import { lockDirectory } from "./lock.ts";
+import { openStore } from "./open.ts";
+import { STATE_FILE } from "./recovery.ts";
+import { type EntryContent, findFailingEntries, readContent } from "./replay.ts";
+import { readSkips, writeSkips } from "./skip-list.ts";
+
+export interface SkipOptions extends EntryName {
+  readonly directory: string;
+  /** Skips the entry without trying to apply it. */
+  readonly force: boolean;
+}
+
+export interface SkipResult extends EntryContent {
+  /** Whether an earlier call had already stored this skip. */
+  readonly repeated: boolean;
+  /** The digest of the state right after the entry; undefined if the node has advanced since an earlier call. */
+  readonly digest: number | undefined;
+}
+
+/** The entry must not be skipped on this node. The message says why, and what to do instead. */
+export class SkipRefused extends Error {
+  override readonly name: string = "SkipRefused";
+}
+
+/**
+ * Applies the log up to the entry, skips the entry, takes a snapshot and removes the log up to and including the entry.
+ * The chain hash is the proof that the entry is committed: a node prints it only for a committed entry.
+ * @throws {SkipRefused | IdentityError | CorruptionError | NewerFormatError} (rejects) no skip was stored.
+ * @throws {NoRoom | StorageFailure} (rejects) the call can be repeated.
+ */
+export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Promise<SkipResult> {
+  const { directory, index, chain } = options;
+  if (!existsSync(join(directory, IDENTITY_FILE)))
+    throw new SkipRefused(`${directory} is not the data directory of a node.`);
+  const lock = lockDirectory(directory);
+  try {
+    refuseHalfRecovered(directory);
+    const identity = await loadIdentity(directory);
+    if (identity?.formed !== true) throw new SkipRefused(`the node in ${directory} has no log yet.`);
+    const read = (): Promise<Position> => readPosition({ directory, identity, disk });
+    let position = await read();
+    const skips = await readSkips(disk, directory);
+    const earlier = skips.find((skip) => skip.index === index && skip.chain === chain);
+    const data =
+      earlier === undefined ? findEntry(position, options).data : Buffer.from(earlier.payload, "base64");
+    if (earlier === undefined) {
+      await rehearse(identity, position.entries, options);
+      await writeSkips(disk, directory, [
+        ...skips,
+        { index, chain, payload: Buffer.from(data).toString("base64") },
+      ]);
+      position = await read();
+    }
+    const digest = position.applied === index ? position.digest : undefined;
+    return { ...readContent(data), repeated: earlier !== undefined, digest };
+  } catch (error) {
+    if (error instanceof SkipRefused || error instanceof NoRoom) throw error;
+    throw failureOf(`skip entry ${index} in ${directory}`, error);
+  } finally {
+    lock.release();
+  }
+}
+
+type Position = Recovered & { readonly digest: number };
+
+/** Opens and closes the store, which completes a stored skip. The caller keeps the lock. */
+async function readPosition(options: {
+  readonly directory: string;
+  readonly identity: Identity;
+  readonly disk: Disk;
+}): Promise<Position> {
+  const lock = { directory: options.directory, release: () => undefined };
+  const store = await openStore({ ...options, lock });
+  try {
+    return { ...store.recovered, digest: (await store.totals()).digest };
+  } finally {
+    await store.close();
+  }
+}
+
+const NO_SKIP_NEEDED =
+  "If the other nodes have skipped the entry, start this node after them: it receives their snapshot.";
+
+/** @throws {SkipRefused} */
+function findEntry(
+  { base, entries, applied, snapshot }: Recovered,
+  { index, chain }: EntryName,
+): Extract<Entry, { kind: "command" }> {
+  const entry = entries.find((one) => one.index === index);
+  if (entry !== undefined && entry.chain !== chain) {
+    throw new SkipRefused(
+      `entry ${index} of this node does not have the chain hash ${chain}. Copy the index and the hash from the exit ` +
+        `message or from \`raftally doctor --data\`. If they are correct, this node holds another entry there. ${NO_SKIP_NEEDED}`,
+    );
+  }
+  if (entry !== undefined && entry.kind !== "command") {
+    const kind = entry.kind === "configuration" ? "a configuration entry, which sets the members" : "empty";
+    throw new SkipRefused(`entry ${index} is ${kind}. Only an entry with commands can be skipped.`);
+  }
+  // state.db may be behind its own snapshot after a power failure.
+  if (index <= Math.max(applied, snapshot?.index ?? 0)) {
+    throw new SkipRefused(
+      `this node has already applied entry ${index}, or has loaded a later snapshot. Unless that snapshot came from a ` +
+        "node that had skipped the entry, do not skip it on any node: their counters would differ from this node's.",
+    );
+  }
+  if (entry === undefined) {
+    const last = entries.at(-1)?.index ?? base.index;
+    throw new SkipRefused(
+      `the log of this node ends at entry ${last}, before entry ${index}. ${NO_SKIP_NEEDED}`,
+    );
+  }
+  const isConfigured = entries.some((one) => one.kind === "configuration" && one.index < index);
+  if (isNoConfiguration(base.configuration) && !isConfigured) {
+    throw new SkipRefused(
+      `this node was still joining at entry ${index} and cannot take a snapshot there. Skip the entry on the other ` +
+        "nodes, and replace this node with a new one.",
+    );
+  }
+  return entry;
+}
+
+/**
+ * Replays the log up to the entry on a copy of the state. A stored skip behind another failing entry could never be
+ * completed, and skipping a sound entry would make this node diverge.
+ * @throws {SkipRefused | NoRoom} (rejects)
+ */
+async function rehearse({ clusterId }: Identity, log: readonly Entry[], options: SkipOptions): Promise<void> {
+  const { directory, index, force } = options;
+  const scratch = join(directory, MAKING_FOLDER);
+  const path = join(scratch, STATE_FILE);
+  await rm(scratch, { recursive: true, force: true });
+  await mkdir(scratch, { mode: 0o750 });
+  try {
+    await copyState(join(directory, STATE_FILE), path);
+    const entries = log.filter((entry) => entry.index <= index);
+    const skip = force ? index : undefined;
+    const [failure] = findFailingEntries({ path, clusterId, initial: NO_CONFIGURATION, entries, skip });
+    if (failure === undefined) {
+      if (force) return;
+      throw new SkipRefused(
+        `this version of Raftally applies entry ${index} without an error, so start the node instead. Add --force only ` +
+          "if the other nodes have already skipped the entry, or if every node stops at it after each restart.",
+      );
+    }
+    if (failure.index < index) {
+      throw new SkipRefused(
+        `an earlier entry has to be skipped first: ${describeFailure(failure)}. Run \`raftally doctor --data\` for the commands.`,
+      );
+    }
+    if (failure.needsUpgrade) {
+      throw new SkipRefused(
+        `a newer version of Raftally wrote entry ${index}. Upgrade this node instead of skipping it.`,
+      );
+    }
+  } finally {
+    await rm(scratch, { recursive: true, force: true });
+  }
+}
