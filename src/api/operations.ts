@@ -6,6 +6,7 @@
 import {
   type Change,
   changesOf,
+  commandProblem,
   encodeOutcome,
   keyProblem,
   type ListedOperation,
@@ -59,17 +60,24 @@ function operationHandler(writer: WriteAccess): ApiHandler {
 function operationOf(text: string): Operation {
   try {
     const operation = unpackOperation(Buffer.from(text, "base64"));
-    if (operation.kind !== "list" || !changesOf(operation).every(isOfRedis))
-      throw new ProblemError("INVALID_BODY", "operation must be a list of what Redis clients can do");
+    if (operation.kind !== "list") throw notOfRedis();
     for (const key of keysOf(operation)) {
       const problem = keyProblem(key);
       if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
     }
+    // Before the changes are listed: a megabyte of batches can expand to 750,000 of them.
+    const problem = commandProblem({ operation });
+    if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
+    if (!changesOf(operation).every(isOfRedis)) throw notOfRedis();
     return operation;
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
     throw new ProblemError("INVALID_BODY", `operation cannot be read: ${error.message}`);
   }
+}
+
+function notOfRedis(): ProblemError {
+  return new ProblemError("INVALID_BODY", "operation must be a list of what Redis clients can do");
 }
 
 /** Everything else has routes of its own, which check it. */

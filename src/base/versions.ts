@@ -5,10 +5,13 @@
  * | version | since | adds |
  * |---|---|---|
  * | 2 | 0.1.0 | |
- * | 3 | 0.2.0 | a bound refuses only adds that move away from it; entries have a time; counters and members can end; settings; encrypted links |
+ * | 3 | 0.2.0 | a limit refuses only adds that move away from it; entries have a time; TTLs and holds; settings; encrypted links |
+ * | 4 | unreleased | a limit on the bytes of the responses that a session remembers |
  */
 
-/** That of a configuration that names none. */
+/** The version of a configuration that names none. */
 export const FIRST_VERSION = 2;
-/** The newest that this program speaks. */
-export const NEWEST_VERSION = 3;
+/** The first version whose entries carry the cluster's time. */
+export const TIMED_VERSION = 3;
+/** The newest version that this program speaks. */
+export const NEWEST_VERSION = 4;

@@ -73,11 +73,14 @@ export class Sessions {
   async #send<T>(write: SessionWrite<T>, session: Session, seq: number, wait: Wait): Promise<T> {
     const { request, decode } = write;
     const place: Place = { session: session.id, seq };
-    const header = `id=${session.id}, seq=${seq}, first=${session.first}`;
     let isOpen = write.place !== undefined;
     try {
       const value = await this.#caller.run({
-        request: { ...request, headers: { ...request.headers, "raftally-session": header } },
+        // Each attempt acknowledges the latest answers, which makes room in a session that is full.
+        get request(): HttpRequest {
+          const header = `id=${session.id}, seq=${seq}, first=${session.first}`;
+          return { ...request, headers: { ...request.headers, "raftally-session": header } };
+        },
         effect: { kind: "once", idempotencyKey: undefined, place },
         decode,
         signal: wait.signal,

@@ -29,17 +29,18 @@ import type {
   Change,
   Changed,
   Command,
+  DecodedPayload,
   Delete,
   End,
   EndRow,
   ExpectedRevision,
+  InvalidItem,
   Item,
   ItemOutcome,
   Limits,
   List,
   Operation,
   Outcome,
-  Payload,
   Period,
   Series,
   SeriesOutcome,
@@ -59,7 +60,7 @@ const NEVER = Number.POSITIVE_INFINITY;
  * @throws {InvariantViolation} if the table or the payload is not what this program writes.
  * @throws {MalformedBytes} if a remembered outcome cannot be read.
  */
-export function applyPayload(table: Table, payload: Payload, limits: Limits): ItemOutcome[] {
+export function applyPayload(table: Table, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
   const work = beginWork(table, payload, limits);
   const budget = Math.max(limits.expiredRemoved, 2 * payload.items.length);
   expireOutcomes(work, budget);
@@ -96,7 +97,11 @@ function takeBack({ cells, totals }: EntryWork, cell: CounterCell, { hold }: End
   totals.holdsEnded++;
 }
 
-function applyItem(work: EntryWork, item: Item): ItemOutcome {
+function applyItem(work: EntryWork, item: Item | InvalidItem): ItemOutcome {
+  if (item.kind === "invalid") {
+    const detail = `The command is invalid: ${item.reason}.`;
+    return { kind: "command", outcome: refused({ code: "INVALID_BODY", detail }) };
+  }
   if (item.kind === "run") return applyRun(work, item.key, item.by, item.count);
   const { operation, once } = item.command;
   if (operation.kind === "batch" && once === undefined) {

@@ -10,7 +10,7 @@ import type {
   Outcome,
   Payload,
   RefusalCode,
-  RememberedOutcome,
+  SessionResponse,
   SessionRow,
   Table,
   Totals,
@@ -53,7 +53,7 @@ export interface OpenSessionRow {
   stored: SessionRow | undefined;
   usedAt: number;
   firstUnanswered: number;
-  readonly outcomes: Map<number, Pick<RememberedOutcome, "fingerprint" | "outcome">>;
+  readonly outcomes: Map<number, SessionResponse>;
   /** Whether the row must be written. */
   changed: boolean;
 }

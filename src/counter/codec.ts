@@ -1,7 +1,7 @@
 /**
  * The bytes of payloads, in the log and between nodes, of bundles, and of remembered outcomes. All are MessagePack arrays.
  *
- *     payload  [format, elapsed, [item ...], time?, periods?]        format 1 or 2: see `Payload`
+ *     payload  [format, elapsed, [item ...], time?, periods?]        format 1, 2 or 3: see `Payload`
  *     periods  [per, name, until, per, name, until, ...]
  *     item     [0, key, by, count]                                   run
  *              [1, operation, once?]                                 command
@@ -27,7 +27,10 @@
  *     once     key  or  [session, seq, firstUnanswered]
  *
  * Later versions may append fields to any array except the lists. Older ones ignore such fields, so they must not
- * affect the state. Anything else needs a new format, or a new kind of operation: older versions refuse both.
+ * affect the state. Anything else needs a new format or a new kind of operation, and an older node stops at both.
+ *
+ * A known operation with an invalid field does not stop a node: it decodes as an `InvalidItem`, which every node refuses.
+ * The ranges that the decoder accepts are therefore replicated state. Never widen or narrow them within a format.
  *
  *     outcome  [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [ends, ...]?, [key, ...]?]
  *              [format, 1, code, detail, position, value?, ends?]                                 refused
@@ -38,7 +41,7 @@
  * any change of them changes the format of the replicated state.
  */
 
-import { assertNever, defined } from "../base/index.ts";
+import { assertNever, defined, TIMED_VERSION } from "../base/index.ts";
 import type {
   Add,
   Batch,
@@ -46,9 +49,11 @@ import type {
   Change,
   Changed,
   Command,
+  DecodedPayload,
   Delete,
   End,
   ExpectedRevision,
+  InvalidItem,
   Item,
   List,
   ListedOperation,
@@ -68,9 +73,10 @@ import { BATCH_MAX } from "./validate.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes, type Wire } from "./wire.ts";
 
-/** The first format, and the newest. */
+/** Payload formats. The last two have the same bytes, and differ in the rules by which they are applied. */
 const FORMAT = 1;
-const NEWEST_FORMAT = 2;
+const TIMED_FORMAT = 2;
+const NEWEST_FORMAT = 3;
 
 const RUN = 0;
 const COMMAND = 1;
@@ -90,6 +96,10 @@ const LIST = 11;
 const LOOK = 12;
 const SETTING = 13;
 
+const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, LATER_ADD, ENDING_SET, END, SETTLE];
+const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, LOOK];
+const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING];
+
 /* Flags of such an add. */
 const SATURATES = 1;
 const RENEWS = 2;
@@ -104,6 +114,12 @@ export const END_MS_MAX = 4_000_000_000_000_000;
 
 /** Changes that one byte can number. */
 const BYTE_VALUES = 256;
+
+/** The format of new entries in a cluster of this version; undefined for format 1. */
+export function payloadFormat(clusterVersion: number): Payload["format"] {
+  if (clusterVersion < TIMED_VERSION) return undefined;
+  return clusterVersion === TIMED_VERSION ? TIMED_FORMAT : NEWEST_FORMAT;
+}
 
 /**
  * Keys and members must not contain lone surrogates. Integers must be in range.
@@ -148,21 +164,22 @@ export function unpackItem(item: Bundle["items"][number]): Item {
 }
 
 /**
- * @throws {MalformedBytes} if the bytes are not a payload, or have a newer format.
+ * @throws {MalformedBytes} if the bytes are not a payload, or hold an unknown format, item or operation.
  */
-export function decodePayload(bytes: Uint8Array): Payload {
+export function decodePayload(bytes: Uint8Array): DecodedPayload {
   const [format, elapsed, items, at, named] = wire.unpackArray(bytes);
-  if (format !== FORMAT && format !== NEWEST_FORMAT) {
+  if (format !== FORMAT && format !== TIMED_FORMAT && format !== NEWEST_FORMAT) {
     // Only numbers are shown: printing deeply nested lists would exhaust the stack.
     const shown = typeof format === "number" ? `${format}` : "that is no number";
     throw new MalformedBytes(
       `payload format ${shown} is not known; this program knows ${FORMAT} to ${NEWEST_FORMAT}`,
     );
   }
-  const payload = { elapsed: wire.countOf(elapsed), items: wire.arrayOf(items).map(decodeItem) };
   const periods = format === FORMAT ? undefined : wire.optionalOf(named, periodsOf);
-  if (!payload.items.every((item) => hasPeriods(item, periods)))
-    throw new MalformedBytes("a command has a period that the entry does not name");
+  const payload = {
+    elapsed: wire.countOf(elapsed),
+    items: wire.arrayOf(items).map((item) => decodeLoggedItem(item, periods)),
+  };
   if (format === FORMAT) return payload;
   const time = wire.optionalOf(at, wire.countOf);
   return {
@@ -171,6 +188,45 @@ export function decodePayload(bytes: Uint8Array): Payload {
     ...(time === undefined ? {} : { time }),
     ...(periods === undefined ? {} : { periods }),
   };
+}
+
+function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | InvalidItem {
+  try {
+    const item = decodeItem(value);
+    if (hasPeriods(item, periods)) return item;
+    return { kind: "invalid", reason: "a command has a period that the entry does not name" };
+  } catch (error) {
+    if (!(error instanceof MalformedBytes)) throw error;
+    // The first fault may hide an unknown operation later in the same item.
+    assertKnownItem(value);
+    return { kind: "invalid", reason: error.message };
+  }
+}
+
+/** Checks only the kinds of an item and its operations. @throws {MalformedBytes} */
+function assertKnownItem(value: unknown): void {
+  const [tag, operation] = wire.arrayOf(value);
+  if (tag === COMMAND) assertKnownOperation(operation, OPERATION_KINDS);
+  else if (tag !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
+}
+
+function assertKnownOperation(value: unknown, kinds: readonly unknown[]): void {
+  const [tag, parts] = wire.arrayOf(value);
+  if (!kinds.includes(tag)) throw new MalformedBytes("an operation of an unknown kind");
+  if (tag === LIST) for (const part of wire.arrayOf(parts)) assertKnownOperation(part, LISTED_KINDS);
+  if (tag === BATCH || tag === REPEATING_BATCH)
+    for (const part of wire.arrayOf(parts)) assertKnownOperation(part, CHANGE_KINDS);
+}
+
+/** Why the decoder would reject this command; undefined if it would accept it. The decoder itself decides. */
+export function encodingProblem(command: Command): string | undefined {
+  try {
+    decodeItem(encodeItem({ kind: "command", command }));
+    return undefined;
+  } catch (error) {
+    if (error instanceof MalformedBytes) return error.message;
+    throw error;
+  }
 }
 
 function hasPeriods(item: Item, periods: Payload["periods"]): boolean {
@@ -300,28 +356,16 @@ function encodeChange(change: Change): Wire {
   }
 }
 
-/** Whether the operation is of a kind that nodes of the first version do not know. */
-export function needsUpgrade(operation: Operation): boolean {
-  if (operation.kind === "openSession") return false;
-  if (operation.kind === "list" || operation.kind === "look" || operation.kind === "setting") return true;
-  const changes = operation.kind === "batch" ? operation.changes : [operation];
-  return changes.some((change) => {
-    if (change.kind === "add")
-      return change.end !== undefined || change.per !== undefined || change.strict === true;
-    if (change.kind === "set") return change.end !== undefined || change.keepEnd === true;
-    return change.kind === "end" || change.kind === "settle";
-  });
-}
-
 function wireEnd(end: End | undefined): Wire | undefined {
   if (end === undefined) return undefined;
   return "at" in end ? end.at : [end.afterMs];
 }
 
 function endOf(value: unknown): End {
-  const ms = wire.countOf(Array.isArray(value) ? value[0] : value);
-  if (ms > END_MS_MAX) throw new MalformedBytes("an end after all dates");
-  return Array.isArray(value) ? { afterMs: ms } : { at: ms };
+  const ms: unknown = Array.isArray(value) ? value[0] : value;
+  if (typeof ms === "number" && (ms < 0 || ms > END_MS_MAX))
+    throw new MalformedBytes(`an expiry must be between 0 and ${END_MS_MAX} ms`);
+  return Array.isArray(value) ? { afterMs: wire.countOf(ms) } : { at: wire.countOf(ms) };
 }
 
 /** Negative, so that versions which do not know it refuse it. */
@@ -536,6 +580,7 @@ const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
   SESSION_EXPIRED: 7,
   HOLD_NOT_FOUND: 8,
   SETTINGS_LIMIT: 9,
+  INVALID_BODY: 10,
 };
 
 const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
@@ -575,6 +620,13 @@ function outcomeWire(outcome: Outcome, operation: Operation): Wire {
   return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, ends, named]);
 }
 
+/** The bytes are a valid outcome, but of an operation with another shape. */
+export class OutcomeMismatch extends MalformedBytes {
+  constructor() {
+    super("a remembered outcome does not fit its operation");
+  }
+}
+
 /**
  * Decodes an outcome and marks it as replayed.
  * @param operation the operation that caused it.
@@ -591,12 +643,11 @@ function outcomeOf(fields: readonly unknown[], operation: Operation, time: numbe
     throw new MalformedBytes("a remembered outcome has a format that is not known");
   if (kind === DONE_LIST && operation.kind === "list") {
     const written = wire.arrayOf(first);
-    if (written.length !== operation.operations.length)
-      throw new MalformedBytes("a remembered outcome does not fit its list");
+    if (written.length !== operation.operations.length) throw new OutcomeMismatch();
     const parts = operation.operations.map((one, at) => outcomeOf(wire.arrayOf(written[at]), one, time));
     return { kind: "done", results: [], parts, time: wire.countOf(second), replayed: true };
   }
-  if (kind === DONE && operation.kind === "list") throw new MalformedBytes("a list has outcomes");
+  if (kind === DONE_LIST || (kind === DONE && operation.kind === "list")) throw new OutcomeMismatch();
   if (kind === DONE) {
     const amounts = wire.optionalOf(third, wire.arrayOf) ?? [];
     const ends = wire.optionalOf(fourth, wire.arrayOf) ?? [];
@@ -633,9 +684,9 @@ function decodeDone(
   const changes: readonly (Change | Look)[] = operation.kind === "look" ? [operation] : changesOf(operation);
   const saturating = changes.filter(isSaturating);
   const fits = amounts.length === saturating.length && keys.length === changes.filter(isInPeriod).length;
-  if (fields.length !== changes.length * 3 || !fits) {
-    throw new MalformedBytes("a remembered outcome does not fit its operation");
-  }
+  const opened = wire.optionalOf(session, wire.countOf);
+  const lacksSession = operation.kind === "openSession" && opened === undefined;
+  if (fields.length !== changes.length * 3 || !fits || lacksSession) throw new OutcomeMismatch();
   const [left, named] = [amounts.values(), keys.values()];
   const results = changes.map((change, at): Changed => {
     const changed = fields[at * 3 + 2];
@@ -647,7 +698,6 @@ function decodeDone(
     const result = { key, value, revision, changed, ...(end === undefined ? {} : { ends: end }) };
     return isSaturating(change) ? { ...result, applied: wire.int64Of(left.next().value) } : result;
   });
-  const opened = wire.optionalOf(session, wire.countOf);
   if (opened === undefined) return { kind: "done", results, replayed: true };
   return { kind: "done", results, session: opened, replayed: true };
 }

@@ -8,6 +8,7 @@
  */
 
 import { assert, defined } from "../base/index.ts";
+import { commandProblem, InvalidCommand } from "./admission.ts";
 import { isPlain, resultsOf } from "./apply.ts";
 import { distinctChanges } from "./codec.ts";
 import { PERIOD_BYTES_MAX } from "./periods.ts";
@@ -43,8 +44,14 @@ export class Combiner {
   #bytes = 0;
   #commands = 0;
 
-  /** @param times of a plain add: how often to carry it out. {@link partOf} finds all outcomes. */
+  /**
+   * Every command enters the log through this method.
+   * @param times of a plain add: how often to carry it out. {@link partOf} finds all outcomes.
+   * @throws {InvalidCommand} and leaves the combiner unchanged.
+   */
   add(command: Command, times: number = 1): Ticket {
+    const problem = commandProblem(command);
+    if (problem !== undefined) throw new InvalidCommand(problem);
     this.#commands += times;
     const { operation, once } = command;
     if (once === undefined && operation.kind === "add" && isPlain(operation)) {

@@ -4,7 +4,14 @@
  */
 
 import { crc32c, digestAdd, HASH_MODULUS, type Hash52, hash52 } from "../base/index.ts";
-import type { CounterRow, EndRow, RememberedOutcome, SessionRow, SettingRow } from "./types.ts";
+import type {
+  CounterRow,
+  EndRow,
+  RememberedOutcome,
+  SessionResponse,
+  SessionRow,
+  SettingRow,
+} from "./types.ts";
 
 /** The first part of each hash, so that rows of different tables have different hashes. */
 const COUNTER = 1;
@@ -44,11 +51,15 @@ export function outcomeRowHash(row: RememberedOutcome): Hash52 {
   return hash52([OUTCOME, key, fingerprint, at, serial, outcome.length, crc32c(outcome)]);
 }
 
+export function sessionResponse(fingerprint: Hash52, outcome: Uint8Array): SessionResponse {
+  return { fingerprint, outcome, crc: crc32c(outcome) };
+}
+
 /** The order of the outcomes does not matter. */
 export function sessionRowHash(row: SessionRow): Hash52 {
   let sum = 0;
-  for (const [seq, { fingerprint, outcome }] of row.outcomes) {
-    sum = (sum + hash52([seq, fingerprint, outcome.length, crc32c(outcome)])) % HASH_MODULUS;
+  for (const [seq, { fingerprint, outcome, crc }] of row.outcomes) {
+    sum = (sum + hash52([seq, fingerprint, outcome.length, crc])) % HASH_MODULUS;
   }
   return hash52([SESSION, row.id, row.usedAt, row.firstUnanswered, row.outcomes.size, sum]);
 }

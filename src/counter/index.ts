@@ -10,7 +10,7 @@
  * the sum of what the entries carry), no randomness and no configuration.
  *
  * Callers must do the following:
- *   - Check all input with validate.ts. Nothing below checks it again.
+ *   - Put commands into the log only through `Combiner.add`, which rejects those that a node could not decode or apply.
  *   - Round `elapsed` down and carry the rest over to the next entry, so that nothing expires early.
  *   - Write the changes of applyPayload and the applied index in one transaction. If it throws, roll back and stop: the
  *     same entry would fail again.
@@ -21,6 +21,7 @@
  * |---|---|
  * | types.ts | commands, outcomes, rows, the `Table` that stores them, limits |
  * | validate.ts | checks of keys, members, bounds and idempotency keys |
+ * | admission.ts | which commands may enter the log, and the cluster version that each needs |
  * | combiner.ts | combines plain adds of one key into a run |
  * | codec.ts, wire.ts | the bytes of payloads, bundles and remembered outcomes |
  * | outcome-columns.ts | outcomes on their way between threads |
@@ -36,6 +37,14 @@
  * replicated state. Nodes that differ in any of them must not replicate the same log. A change needs a new payload
  * format; tests pin the current one.
  */
+export {
+  commandProblem,
+  InvalidCommand,
+  LIST_BYTES_MAX,
+  listBytes,
+  listLength,
+  requiredVersion,
+} from "./admission.ts";
 export { applyPayload, eachResult, isPlain } from "./apply.ts";
 export {
   changesOf,
@@ -45,9 +54,9 @@ export {
   encodeOutcome,
   encodePayload,
   LIST_MAX,
-  needsUpgrade,
   packBundle,
   packOperation,
+  payloadFormat,
   unpackBundle,
   unpackOperation,
 } from "./codec.ts";
@@ -59,12 +68,13 @@ export {
   endRowHash,
   memberRowHash,
   outcomeRowHash,
+  sessionResponse,
   sessionRowHash,
   settingRowHash,
 } from "./digest.ts";
 export { Foresight } from "./foresight.ts";
 export { MemoryTable } from "./memory-table.ts";
-export { effectiveWindow } from "./once.ts";
+export { effectiveWindow, sessionBytes } from "./once.ts";
 export { type PackedOutcomes, packOutcomes, unpackOutcomes } from "./outcome-columns.ts";
 export {
   keyInPeriod,
@@ -81,6 +91,7 @@ export {
   type Changed,
   type Command,
   type CounterRow,
+  type DecodedPayload,
   type Delete,
   type DeletedMembers,
   EMPTY_TOTALS,
@@ -103,6 +114,7 @@ export {
   type Period,
   type RefusalCode,
   type RememberedOutcome,
+  type SessionResponse,
   type SessionRow,
   type SetEnd,
   type SetSetting,

@@ -5,8 +5,8 @@
 
 import { digestAdd, digestRemove, type Hash52, hash52 } from "../base/index.ts";
 import { type EntryWork, type OpenSessionRow, refused } from "./cells.ts";
-import { changesOf, decodeOutcome, encodeOutcome } from "./codec.ts";
-import { outcomeRowHash, sessionRowHash } from "./digest.ts";
+import { changesOf, decodeOutcome, encodeOutcome, OutcomeMismatch } from "./codec.ts";
+import { outcomeRowHash, sessionResponse, sessionRowHash } from "./digest.ts";
 import type {
   Change,
   End,
@@ -118,7 +118,7 @@ export function windowNow(table: Table, totals: Totals, limits: Limits): number 
  */
 type SessionPlace = Extract<Once, { readonly kind: "session" }>;
 
-/** Like {@link performKeyed}, in a session. Refusals by this function do not change the session. */
+/** Like {@link performKeyed}, in a session. Refusals by this function are not remembered. */
 export function performInSession(
   work: EntryWork,
   request: { readonly place: SessionPlace; readonly operation: Operation },
@@ -142,13 +142,30 @@ export function performInSession(
     const outcome = again(work, { known, fingerprint, operation });
     if (!mayDiffer(outcome)) return outcome;
   }
+  // The first unanswered request always runs: the client cannot acknowledge later responses before it has that one.
+  if (place.seq > first && isFull(work, session)) {
+    const detail =
+      "This session remembers too many bytes of responses. Retry when earlier requests are answered.";
+    return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
+  }
   const outcome = perform(work, operation);
   if (isRemembered(outcome)) {
-    session.outcomes.set(place.seq, { fingerprint, outcome: encodeOutcome(outcome, operation) });
+    session.outcomes.set(place.seq, sessionResponse(fingerprint, encodeOutcome(outcome, operation)));
     // Again, because `openSession` may have flushed this session meanwhile.
     session.changed = true;
   }
   return outcome;
+}
+
+function isFull({ format, limits }: EntryWork, session: OpenSessionRow): boolean {
+  return format === 3 && sessionBytes(session) >= limits.sessionBytesMax;
+}
+
+/** The bytes of the responses that a session remembers. */
+export function sessionBytes({ outcomes }: Pick<SessionRow, "outcomes">): number {
+  let bytes = 0;
+  for (const { outcome } of outcomes.values()) bytes += outcome.length;
+  return bytes;
 }
 
 function liveSession(work: EntryWork, id: number): OpenSessionRow | undefined {
@@ -256,7 +273,12 @@ interface Retry {
 
 /** Returns the remembered outcome, unless the key belongs to another operation. */
 function again({ totals }: EntryWork, { known, fingerprint, operation }: Retry): Outcome {
-  if (known.fingerprint === fingerprint) return decodeOutcome(known.outcome, operation, totals.time);
+  try {
+    if (known.fingerprint === fingerprint) return decodeOutcome(known.outcome, operation, totals.time);
+  } catch (error) {
+    // A fingerprint has 52 bits, so a client can find two different operations that share one.
+    if (!(error instanceof OutcomeMismatch)) throw error;
+  }
   const detail = "This idempotency key, or number in a session, was first used with another request.";
   return refused({ code: "IDEMPOTENCY_KEY_REUSED", detail });
 }

@@ -177,17 +177,28 @@ export interface Command {
  */
 export interface Payload {
   /**
-   * The rules by which the commands are applied: 2 once all members of the cluster know them, and otherwise left out. With 1 a
-   * bound also refuses adds that move towards it.
+   * The rules by which the commands are applied, from `payloadFormat`. Format 1 is left out: there a limit also refuses adds that
+   * move towards it. Format 3 enforces `Limits.sessionBytesMax`.
    */
-  readonly format?: 2;
+  readonly format?: 2 | 3 | undefined;
   /** Milliseconds on the leader's monotonic clock since its previous entry; 0 for the first of a term. */
   readonly elapsed: number;
-  /** The cluster's time, ms since 1970; only with format 2. An earlier one than that of the entry before has no effect. */
+  /** The cluster's time, ms since 1970; from format 2 on. An earlier one than that of the entry before has no effect. */
   readonly time?: number;
   /** The period at that time, for each `per` of the items. */
   readonly periods?: ReadonlyMap<string, Period>;
   readonly items: readonly Item[];
+}
+
+/** A payload as it is read from the log. */
+export interface DecodedPayload extends Omit<Payload, "items"> {
+  readonly items: readonly (Item | InvalidItem)[];
+}
+
+/** A known operation with an out-of-range field, which an earlier release let into the log. Every node refuses it. */
+export interface InvalidItem {
+  readonly kind: "invalid";
+  readonly reason: string;
 }
 
 export type Item = Run | { readonly kind: "command"; readonly command: Command };
@@ -236,7 +247,7 @@ export interface Changed {
 
 /**
  * Why a command was refused when it was applied. Refusals are remembered like other outcomes, except for the codes that
- * begin with IDEMPOTENCY and SESSION.
+ * begin with IDEMPOTENCY, SESSION and INVALID.
  */
 export type RefusalCode = Extract<
   ErrorCode,
@@ -249,6 +260,7 @@ export type RefusalCode = Extract<
   | "IDEMPOTENCY_KEY_REUSED"
   | "IDEMPOTENCY_CAPACITY"
   | "SESSION_EXPIRED"
+  | "INVALID_BODY"
 >;
 
 /** The counter that would have passed its bound. */
@@ -289,7 +301,7 @@ export type Outcome =
       readonly detail: string;
       /** Which change of a batch was refused, from 0. */
       readonly position: number;
-      /** With LIMIT_REACHED and payload format 2. */
+      /** With LIMIT_REACHED, from payload format 2 on. */
       readonly limit?: MetLimit;
       readonly replayed: boolean;
     };
@@ -385,7 +397,12 @@ export interface SessionRow {
   readonly usedAt: number;
   readonly firstUnanswered: number;
   /** Encoded outcomes from `firstUnanswered` on, by request number. */
-  readonly outcomes: ReadonlyMap<number, { readonly fingerprint: Hash52; readonly outcome: Uint8Array }>;
+  readonly outcomes: ReadonlyMap<number, SessionResponse>;
+}
+
+export interface SessionResponse extends Pick<RememberedOutcome, "fingerprint" | "outcome"> {
+  /** CRC32C of `outcome`. It is computed once, so that hashing a session does not read its responses again. */
+  readonly crc: number;
 }
 
 export interface Totals {
@@ -496,6 +513,11 @@ export interface Limits {
   readonly sessionsMax: number;
   /** Maximum distance of a session's `seq` from its `firstUnanswered`. */
   readonly sessionPendingMax: number;
+  /**
+   * A session that remembers this many bytes of responses takes only its first unanswered request. The limit is checked before a
+   * request runs, so a response of any size fits. The largest, for a forwarded Redis transaction, has less than 2 MiB.
+   */
+  readonly sessionBytesMax: number;
   /** Members of deleted counters that one entry removes. Those that are left have no effect. */
   readonly membersRemoved: number;
   /**
@@ -515,6 +537,7 @@ export const LIMITS: Limits = {
   capacity: 1_000_000,
   sessionsMax: 100_000,
   sessionPendingMax: 256,
+  sessionBytesMax: 4_194_304,
   membersRemoved: 250,
   expiredRemoved: 1_000,
 };

@@ -14,6 +14,7 @@ const IDEMPOTENCY_KEY_MAX = 255;
 /** Maximum number of characters in the name and the value of a setting. */
 const SETTING_NAME_MAX = 255;
 const SETTING_VALUE_MAX = 4_096;
+const PRINTABLE_ASCII = /^[\x20-\x7e]+$/;
 
 /** Returns the end of a sentence that begins with "The key", or undefined if the key is valid. */
 export function keyProblem(key: string): string | undefined {
@@ -34,6 +35,7 @@ export function memberProblem(member: string): string | undefined {
  * mistake, like the line break at the end of a name that was read from a file.
  */
 function textProblem(text: string): string | undefined {
+  if (text.length <= KEY_BYTES_MAX && PRINTABLE_ASCII.test(text)) return undefined;
   if (text === "") return "must not be empty";
   const control = /\p{Cc}/u.exec(text);
   if (control !== null) return `must not contain control characters (one is at position ${control.index})`;

@@ -52,7 +52,7 @@ export interface DriverOptions {
   /** Length of a tick, ms. */
   readonly tickMs: number;
   /** The cluster has a later version than the first; resolves when the data directory says so. */
-  readonly onLaterVersion: () => Promise<void>;
+  readonly onLaterVersion: (version: number) => Promise<void>;
   /** Hears what the driver does. */
   readonly live: Live;
   readonly onTrace: (trace: NodeTrace) => void;
@@ -140,7 +140,7 @@ export class NodeDriver {
       own,
       wantsVote,
       hints,
-      onLaterVersion: () => this.#await(options.onLaterVersion(), () => undefined),
+      onLaterVersion: (version) => this.#await(options.onLaterVersion(version), () => undefined),
       onOwnAnnouncement: (member) => this.feed({ kind: "announce", from: own.id, member, wantsVote: false }),
     });
     this.#transfers = new SnapshotTransfers({

@@ -28,7 +28,7 @@ interface PeersOptions {
    */
   readonly hints: ReadonlyMap<NodeId, string>;
   /** The cluster has a later version than the first. Called for each configuration that says so. */
-  readonly onLaterVersion: () => void;
+  readonly onLaterVersion: (version: number) => void;
   /** This node leads, and has something to announce of itself. */
   readonly onOwnAnnouncement: (member: Member) => void;
 }
@@ -64,7 +64,8 @@ export class Peers {
     this.#followed = { configuration, committedConfiguration };
     const { own } = this.#options;
     this.#removed = committedConfiguration.removed.some((gone) => isSameNode(gone, own));
-    if (versionOf(committedConfiguration) > FIRST_VERSION) this.#options.onLaterVersion();
+    const version = versionOf(committedConfiguration);
+    if (version > FIRST_VERSION) this.#options.onLaterVersion(version);
     this.#tell(this.#followed);
   }
 

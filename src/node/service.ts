@@ -201,6 +201,7 @@ export class LocalService implements NodeService, NodeView {
       idempotencyWindowMs: totals.idempotencyWindowMs,
       settingsChanged: totals.settingsChanged,
       configuration: raft.configuration,
+      clusterVersion: reducer.clusterVersion,
       upgradeAwaits: raft.role === "leader" ? reducer.upgradeAwaits : undefined,
       peers: peerStatuses(this.#running),
       alarm: reducer.alarm,
@@ -238,6 +239,7 @@ export class LocalService implements NodeService, NodeView {
       idempotencyWindowMs: 0,
       settingsChanged: 0,
       configuration: { voters: [], outgoing: [], learners: [], members: [], removed: [] },
+      clusterVersion: 0,
       upgradeAwaits: undefined,
       peers: others.map((member) => ({
         id: nodeId(member.id),

@@ -355,7 +355,7 @@ class Start {
       hints: new Map(members.map(({ id, peer }) => [nodeId(id), peer])),
       reducer,
       tickMs: TICK_MS,
-      onLaterVersion: () => this.#directory.leaveFirstVersion(),
+      onLaterVersion: (version) => this.#directory.recordClusterVersion(version),
       live,
       onTrace: (trace) => {
         const isNews = filter.isNews(trace, performance.now());

@@ -2,8 +2,9 @@
 
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
+import { LIST_BYTES_MAX, listBytes } from "../counter/index.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
-import { bytesIn, CommandError, type Counting, LIST_BYTES_MAX, type Plan } from "./plan.ts";
+import { CommandError, type Counting, type Plan } from "./plan.ts";
 import type { Admit } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { isPlainAdd, type Runner } from "./runner.ts";
@@ -317,7 +318,7 @@ export class Connection {
       const times = timesOf(plan);
       if (typeof plan === "object") {
         size += plan.operations.length * times;
-        bytes += bytesIn(plan.operations) * times;
+        bytes += listBytes(plan.operations) * times;
       }
       // A single command may have more.
       if (group.length > 0 && (size > TOGETHER_MAX || bytes > LIST_BYTES_MAX)) break;

@@ -41,27 +41,6 @@ export interface Asking {
   readonly replyBytes?: number;
 }
 
-/**
- * The bytes of the keys in one list, with some for each operation. A larger entry would keep a leader's heartbeats waiting, and would
- * not fit into the request of a follower.
- */
-export const LIST_BYTES_MAX = 700_000;
-const OPERATION_BYTES = 16;
-
-/** About as many bytes as operations take in a list. */
-export function bytesIn(operations: readonly ListedOperation[]): number {
-  let bytes = 0;
-  for (const operation of operations)
-    bytes += bytesOfKeys(operation.kind === "batch" ? operation.changes : [operation]);
-  return bytes;
-}
-
-export function bytesOfKeys(holders: readonly { readonly key: string }[]): number {
-  let bytes = 0;
-  for (const { key } of holders) bytes += OPERATION_BYTES + Buffer.byteLength(key);
-  return bytes;
-}
-
 /** A string is the whole reply. */
 export type Plan = string | Counting | Asking;
 

@@ -9,13 +9,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
 import { assert, defined } from "../base/index.ts";
 import {
-  BATCH_MAX,
   type Bundle,
   Combiner,
   type CounterRow,
+  commandProblem,
   type ItemOutcome,
   isPlain,
-  LIST_MAX,
   type ListedOperation,
   type Look,
   type Once,
@@ -36,7 +35,7 @@ import {
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
-import { bytesIn, bytesOfKeys, CommandError, type Counting, LIST_BYTES_MAX, type Plan } from "./plan.ts";
+import { CommandError, type Counting, type Plan } from "./plan.ts";
 import { error, integers } from "./replies.ts";
 import type { ToLeader } from "./to-leader.ts";
 
@@ -51,6 +50,9 @@ const PASSING: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 const FULL_MS = 20;
 /** Adds that are handed on together, by their bytes: some hundred counters. Equal ones count once. */
 const GATHERED_BYTES = 16_384;
+
+/** Refuses an operation that must not enter the log. Nothing was changed. */
+class Inadmissible extends CommandError {}
 
 /** What became of a list. */
 interface ListDone {
@@ -157,6 +159,11 @@ export class Runner {
       return this.#tell(plans, parts, time);
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
+      if (refusal instanceof Inadmissible && plans.length > 1) {
+        // Only the command at fault gets the error, and commands that are too large together run in parts.
+        const half = plans.length >> 1;
+        return [...(await this.#run(plans.slice(0, half))), ...(await this.#run(plans.slice(half)))];
+      }
       return plans.map(() => error(refusal.message));
     }
   }
@@ -298,9 +305,9 @@ export class Runner {
    * @throws {CommandError} if the cluster did not carry it out, or does not know.
    */
   async #write(operation: Operation, once?: Once, after?: Promise<unknown>): Promise<Outcome> {
-    const problem = sizeProblemOf(operation);
-    if (problem !== undefined) throw new CommandError(`ERR too much for one step: ${problem}`);
     const command = once === undefined ? { operation } : { operation, once };
+    const problem = commandProblem(command);
+    if (problem !== undefined) throw new Inadmissible(`ERR ${problem}`);
     const result = await this.#held(async (): Promise<WriteResult> => {
       if (!(await this.#leads())) return { kind: "redirect", leader: this.#service.id, url: "" };
       const written = await this.#gate.write(command);
@@ -360,18 +367,6 @@ export class Runner {
 
 function seen(row: CounterRow): Outcome {
   return { kind: "done", results: [{ ...row, changed: false }], replayed: false };
-}
-
-/** What is refused here would be an entry that no node can read. */
-function sizeProblemOf(operation: Operation): string | undefined {
-  if (operation.kind === "openSession" || operation.kind === "setting") return "it has a route of its own";
-  const operations = operation.kind === "list" ? operation.operations : [operation];
-  if (operations.length > LIST_MAX) return `at most ${LIST_MAX} operations`;
-  if (operations.some((one) => one.kind === "batch" && one.changes.length > BATCH_MAX))
-    return `at most ${BATCH_MAX} counters, all or none`;
-  const watched = operation.kind === "list" ? (operation.watched ?? []) : [];
-  const bytes = bytesIn(operations) + bytesOfKeys(watched);
-  return bytes > LIST_BYTES_MAX ? `at most ${LIST_BYTES_MAX / 1_000} KB of keys` : undefined;
 }
 
 function isRefusal<R extends { readonly kind: string }>(result: R | NodeRefusal): result is NodeRefusal {

@@ -86,9 +86,10 @@ const SLIDING = {
   acquire: "e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7",
 } as const;
 
+export const SCRIPT_HASHES: readonly string[] = [...SCRIPTS.keys(), ...Object.values(SLIDING)];
+
 export function isScript(sha: string): boolean {
-  const known = sha.toLowerCase();
-  return SCRIPTS.has(known) || known === SLIDING.read || known === SLIDING.acquire;
+  return SCRIPT_HASHES.includes(sha.toLowerCase());
 }
 
 /** @param text with one character for each byte. */

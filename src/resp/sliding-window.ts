@@ -4,7 +4,7 @@
  */
 
 import { addOf } from "./counting.ts";
-import { leftMs } from "./ends.ts";
+import { endOf, leftMs } from "./ends.ts";
 import { type Counting, int64Of, keyOf, type Plan, resultOf } from "./plan.ts";
 import { bulk, integer, nil, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
@@ -67,6 +67,8 @@ export function acquireInWindow(
   { protocol, runner }: { readonly protocol: Protocol; readonly runner: Runner },
 ): Plan {
   const [beforeKey, key] = [keyOf(keys[0]), keyOf(keys[1])];
+  // Rejects a window that is not positive, as the script's `SET … PX` does in Redis.
+  endOf("EX", seconds, "evalsha");
   const [max, by, lengthMs] = [int64Of(limit), int64Of(amount), lengthOf(seconds)];
   const attempt = async (): Promise<boolean | undefined> => {
     const seen = (await runner.look([beforeKey, key])).map(resultOf);

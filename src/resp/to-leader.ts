@@ -7,13 +7,16 @@ import { distrust, OutcomeUnknown, type RaftallyClient, Refused, Unavailable } f
 import {
   type Command,
   decodeOutcome,
+  LIST_BYTES_MAX,
   LIST_MAX,
   type ListedOperation,
+  listBytes,
+  listLength,
   type Operation,
   type Outcome,
   packOperation,
 } from "../counter/index.ts";
-import { bytesIn, CommandError, LIST_BYTES_MAX } from "./plan.ts";
+import { CommandError } from "./plan.ts";
 
 interface Waiting {
   readonly operations: readonly ListedOperation[];
@@ -60,13 +63,13 @@ export class ToLeader {
     let group: Waiting[] = [];
     let [size, bytes] = [0, 0];
     for (const one of waiting) {
-      const own = bytesIn(one.operations);
-      if (size > 0 && (size + one.operations.length > LIST_MAX || bytes + own > LIST_BYTES_MAX)) {
+      const [length, own] = [listLength(one.operations), listBytes(one.operations)];
+      if (size > 0 && (size + length > LIST_MAX || bytes + own > LIST_BYTES_MAX)) {
         void this.#carryOut(group);
         [group, size, bytes] = [[], 0, 0];
       }
       group.push(one);
-      size += one.operations.length;
+      size += length;
       bytes += own;
     }
     if (group.length > 0) void this.#carryOut(group);

@@ -1,6 +1,14 @@
 /** Gathers writes into bundles, and gives each caller its own result. */
 
-import { type Bundle, Combiner, type Command, outcomeOf, partOf, type Ticket } from "../counter/index.ts";
+import {
+  type Bundle,
+  Combiner,
+  type Command,
+  InvalidCommand,
+  outcomeOf,
+  partOf,
+  type Ticket,
+} from "../counter/index.ts";
 import { Gathering } from "./gathering.ts";
 import type { BundleResult, WriteResult } from "./types.ts";
 
@@ -52,8 +60,13 @@ export class Bundler {
 
   write(command: Command): Promise<WriteResult> {
     return new Promise((resolve) => {
-      const ticket = this.#combiner.add(command);
-      this.#expect((result) => resolve(resultOf(result, ticket)), this.#combiner.commands);
+      try {
+        const ticket = this.#combiner.add(command);
+        this.#expect((result) => resolve(resultOf(result, ticket)), this.#combiner.commands);
+      } catch (error) {
+        if (!(error instanceof InvalidCommand)) throw error;
+        resolve({ kind: "failed", code: "INVALID_BODY", detail: error.message, retryAfterMs: 0 });
+      }
     });
   }
 

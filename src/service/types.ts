@@ -55,6 +55,7 @@ export interface NodeRefusal {
     | "READ_TIMEOUT"
     | "STATE_DIVERGED"
     | "UPGRADE_PENDING"
+    | "INVALID_BODY"
     | "OUTCOME_UNKNOWN"
   >;
   readonly detail: string;
@@ -206,6 +207,8 @@ export interface NodeStatus {
   /** How often a setting of the cluster has changed: what was read at the same number is still right. */
   readonly settingsChanged: number;
   readonly configuration: Configuration;
+  /** The committed cluster version, which decides the features that can be used; 0 until the node runs. */
+  readonly clusterVersion: number;
   /**
    * Members that are down or older, and so keep the cluster from what this node's version adds. Known on the leader only;
    * undefined when nothing is missing.

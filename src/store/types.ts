@@ -26,8 +26,8 @@ export interface KnownMember {
  * `identity.json`: the node that a data directory belongs to. Unknown fields are kept when it is written again.
  */
 export interface Identity {
-  /** 2 once the cluster has a later version than the first, so that a program of that version says that it is too old. */
-  readonly format: 1 | 2;
+  /** Follows the cluster version (1 for version 2, and so on), so that a program that is too old refuses the directory. */
+  readonly format: 1 | 2 | 3;
   readonly clusterId: string;
   readonly id: NodeId;
   /** 32 hex digits, drawn when the directory was initialised. */

@@ -276,7 +276,7 @@ describe("what is no end", () => {
 
 describe("in a cluster with an older member", () => {
   it("is refused by name until that one is upgraded, and plain increments are not", async () => {
-    bench.service.about = { upgradeAwaits: [nodeId("n3")] };
+    bench.service.about = { clusterVersion: 2, upgradeAwaits: [nodeId("n3")] };
     const operations = [{ key: "a" }, { op: "expire", key: "a", expires: "never" }];
     for (const refused of [
       await increment({ expires: "1m" }),
@@ -292,11 +292,17 @@ describe("in a cluster with an older member", () => {
     expect((await increment({ expires: "1m" })).status).toBe(200);
   });
 
+  it("is accepted in a cluster of version 3 that waits for a later version", async () => {
+    bench.service.about = { clusterVersion: 3, upgradeAwaits: [nodeId("n3")] };
+    expect((await increment({ expires: "1m" })).status).toBe(200);
+  });
+
   it("waits for an upgrade that is under way", async () => {
     let looks = 0;
     bench.service.about = {
-      get upgradeAwaits() {
-        return ++looks < 3 ? [] : undefined;
+      upgradeAwaits: [],
+      get clusterVersion() {
+        return ++looks < 3 ? 2 : 3;
       },
     };
     expect((await increment({ expires: "1m" })).status).toBe(200);

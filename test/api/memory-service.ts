@@ -1,5 +1,6 @@
 /** A single node in memory: the real state machine behind the real API, without a log or peers. */
 
+import { NEWEST_VERSION } from "../../src/base/index.ts";
 import {
   applyPayload,
   type Bundle,
@@ -14,6 +15,7 @@ import {
   MemoryTable,
   type Outcome,
   outcomeOf,
+  payloadFormat,
 } from "../../src/counter/index.ts";
 import { Live } from "../../src/node/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
@@ -123,6 +125,8 @@ export class MemoryService implements NodeService {
   transferResult: TransferResult = { kind: "transferred", leader: ID, url: "http://127.0.0.1:4000" };
   /** If set, the result of every backup. */
   backupResult: BackupResult | undefined;
+  /** Called with the bytes of each log entry, before it is applied. */
+  onEntry: ((data: Uint8Array) => void) | undefined;
   readonly live: Live = new Live(ID, this);
 
   async write(command: Command): Promise<WriteResult> {
@@ -145,15 +149,15 @@ export class MemoryService implements NodeService {
   #applyAll({ items, periods }: Bundle): readonly ItemOutcome[] {
     this.#index += 1;
     const { time } = this;
-    const payload = decodePayload(
-      encodePayload({
-        format: 2,
-        elapsed: 1,
-        time,
-        periods: new Map(periods?.map((per) => [per, periodAt(per, time)])),
-        items,
-      }),
-    );
+    const data = encodePayload({
+      format: payloadFormat(NEWEST_VERSION),
+      elapsed: 1,
+      time,
+      periods: new Map(periods?.map((per) => [per, periodAt(per, time)])),
+      items,
+    });
+    this.onEntry?.(data);
+    const payload = decodePayload(data);
     const outcomes = applyPayload(this.#table, payload, LIMITS);
     this.#table.history.commit();
     return outcomes;
@@ -220,6 +224,7 @@ export class MemoryService implements NodeService {
       idempotencyWindowMs: LIMITS.windowMs,
       settingsChanged: totals.settingsChanged,
       configuration: { voters: [ID], outgoing: [], learners: [], members: [], removed: [] },
+      clusterVersion: NEWEST_VERSION,
       upgradeAwaits: undefined,
       peers: [],
       alarm: undefined,

@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Operation, packOperation } from "../../src/counter/index.ts";
-import { anyList } from "../counter/commands.ts";
+import { add, anyList, saidOnce } from "../counter/commands.ts";
 import { type Bench, expectRefusal, makeBench, post } from "./kit.ts";
 
 const passText = (bench: Bench, operation: string): Promise<Response> =>
@@ -36,6 +36,23 @@ describe("POST /v1/operations", () => {
     const end = { afterMs: Number.MAX_SAFE_INTEGER };
     await expectRefusal(await pass(makeBench(), list({ kind: "end", key: "a", end })), "INVALID_BODY");
     await expectRefusal(await passText(makeBench(), "AAAA"), "INVALID_BODY");
+  });
+
+  it("counts each change of a batch towards the limit of 10,000 operations", async () => {
+    const bench = makeBench();
+    const thousand = saidOnce(Array.from({ length: 1_000 }, () => add("a")));
+    const batches = (count: number): Operation => list(...Array.from({ length: count }, () => thousand));
+    for (const count of [11, 750])
+      await expectRefusal(await pass(bench, batches(count)), "INVALID_BODY", /at most 10000 operations/);
+    expect(bench.service.index).toBe(0);
+    expect((await pass(bench, batches(10))).status).toBe(200);
+    expect(bench.service.counter("a")?.value).toBe(10_000n);
+  });
+
+  it("limits the watched keys by their bytes", async () => {
+    const watched = Array.from({ length: 50_000 }, () => ({ key: "a", revision: 0 }));
+    const response = await pass(makeBench(), { kind: "list", operations: [add("a")], watched });
+    await expectRefusal(response, "INVALID_BODY", /at most 700 KB of keys/);
   });
 
   it("answers whatever a node may write into the log", async () => {

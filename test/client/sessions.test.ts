@@ -80,6 +80,16 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
     expect(node.asked[0]?.idempotencyKey).toMatch(/^"[0-9a-f-]{36}"$/);
   });
 
+  it("acknowledges the latest answers in each retry, so that a full session gets room", async () => {
+    const node = await sessionNode((asked, response) => {
+      const { seq, first } = placeOf(asked);
+      (seq === first ? counted("1") : problem("IDEMPOTENCY_CAPACITY"))(asked, response);
+    });
+    const client = sessionClient(node);
+    await Promise.all([client.increment("k"), client.increment("k"), client.increment("k")]);
+    expect(writesOf(node).map(placeOf).at(-1)).toEqual({ id: 1, seq: 3, first: 3 });
+  });
+
   it("sends the same number when an answer was lost", async () => {
     const node = await sessionNode(hangUp, counted("1", { "idempotency-replayed": "true" }));
     expect(await sessionClient(node).increment("k")).toMatchObject({ replayed: true });

@@ -12,7 +12,19 @@ import {
 } from "../../src/counter/index.ts";
 import { anyText } from "../support/any-text.ts";
 import { cases, IS_QUICK } from "../support/cases.ts";
-import { add, anyHistory, batch, item, keyed, OPEN, place, remove, saidOnce, set } from "./commands.ts";
+import {
+  add,
+  anyHistory,
+  batch,
+  decodeValid,
+  item,
+  keyed,
+  OPEN,
+  place,
+  remove,
+  saidOnce,
+  set,
+} from "./commands.ts";
 
 const packr = new Packr({ useRecords: false });
 
@@ -32,7 +44,7 @@ function decodeRaw(bytes: Uint8Array): Uint8Array {
 }
 
 function roundTrip(payload: Payload): Payload {
-  return decodePayload(encodePayload(payload));
+  return decodeValid(encodePayload(payload));
 }
 
 const text = anyText({ minLength: 1, maxLength: 200, size: "max" });
@@ -135,7 +147,7 @@ describe("the payload codec", () => {
       ]),
     );
     expect(roundTrip({ elapsed: 0, items }).items).toEqual(items);
-    expect(() => decodePayload(raw([1, 0, [[1, [2, "a", -2]]]]))).toThrow(MalformedBytes);
+    expect(decodePayload(raw([1, 0, [[1, [2, "a", -2]]]])).items).toMatchObject([{ kind: "invalid" }]);
   });
 
   it("writes an add that saturates as an operation of its own, which older programs refuse to guess at", () => {
@@ -236,7 +248,7 @@ describe("the payload codec", () => {
   });
 
   it.each<[string, unknown]>([
-    ["a later format", [3, 0, []]],
+    ["a later format", [4, 0, []]],
     ["no format", []],
     ["not an array", 7],
     ["a record", { format: 1 }],
@@ -245,6 +257,23 @@ describe("the payload codec", () => {
     ["half a millisecond", [1, 0.5, []]],
     ["an unknown item", [1, 0, [[2, "a"]]]],
     ["an item that is none", [1, 0, ["a"]]],
+    ["an unknown operation", [1, 0, [[1, [99, "a", 1]]]]],
+    ["an unknown operation after an invalid one", [2, 0, [[1, [11, [[9, "a", -1], [99]]]]]]],
+    ["a batch in a batch", [1, 0, [[1, [3, [[3, [[2, "a"]]]]]]]]],
+    ["a session in a batch", [1, 0, [[1, [3, [[4]]]]]]],
+    ["a session in a batch that repeats", [1, 0, [[1, [6, [[4]], Buffer.from([0, 0])]]]]],
+  ])("refuses %s", (_, value) => {
+    expect(() => decodePayload(raw(value))).toThrow(MalformedBytes);
+  });
+
+  it.each<[string, unknown]>([
+    ["a hold that is neither confirmed nor released", [1, 0, [[1, [10, "a", 1]]]]],
+    ["a negative TTL", [2, 0, [[1, [9, "a", [-2_000]]]]]],
+    ["an expiry after all dates", [2, 0, [[1, [9, "a", 4e15 + 1]]]]],
+    [
+      "a period that the entry does not name",
+      [2, 0, [[1, [7, "a", 1, null, null, null, null, 0, "day utc"]]]],
+    ],
     ["a run of nothing", [1, 0, [[0, "a", 0, 1]]]],
     ["a run of no adds", [1, 0, [[0, "a", 1, 0]]]],
     ["a run of half an add", [1, 0, [[0, "a", 1, 0.5]]]],
@@ -252,12 +281,9 @@ describe("the payload codec", () => {
     ["a fraction", [1, 0, [[0, "a", 1.5, 1]]]],
     ["an integer beyond 64 bits", [1, 0, [[0, "a", 2n ** 63n, 1]]]],
     ["a double that is no safe integer", [1, 0, [[0, "a", 2 ** 60, 1]]]],
-    ["an unknown operation", [1, 0, [[1, [10, "a", 1]]]]],
     ["an add of nothing", [1, 0, [[1, [0, "a"]]]]],
     ["an add that saturates nowhere", [1, 0, [[1, [5, "a", 1]]]]],
     ["an empty batch", [1, 0, [[1, [3, []]]]]],
-    ["a batch in a batch", [1, 0, [[1, [3, [[3, [[2, "a"]]]]]]]]],
-    ["a session in a batch", [1, 0, [[1, [3, [[4]]]]]]],
     ["a batch of 1,001", [1, 0, [[1, [3, Array.from({ length: 1001 }, () => [2, "a"])]]]]],
     ["a batch that repeats nothing", [1, 0, [[1, [6, [[2, "a"]], Buffer.from([0])]]]]],
     ["a batch without places", [1, 0, [[1, [6, [[2, "a"]]]]]]],
@@ -308,11 +334,10 @@ describe("the payload codec", () => {
       "half a place",
       [1, 0, [[1, [6, Array.from({ length: 257 }, (_, at) => [2, `${at}`]), Buffer.alloc(517)]]]],
     ],
-    ["a session in a batch that repeats", [1, 0, [[1, [6, [[4]], Buffer.from([0, 0])]]]]],
     ["a negative revision", [1, 0, [[1, [1, "a", 1, -2]]]]],
     ["a session without a number", [1, 0, [[1, [2, "a"], [1]]]]],
-  ])("refuses %s", (_, value) => {
-    expect(() => decodePayload(raw(value))).toThrow(MalformedBytes);
+  ])("decodes %s as an invalid item", (_, value) => {
+    expect(decodePayload(raw(value)).items).toEqual([{ kind: "invalid", reason: expect.any(String) }]);
   });
 
   it("refuses whatever is cut short or goes on, and reads the next as if nothing had been", () => {

@@ -8,6 +8,7 @@ import {
   type Batch,
   type Change,
   type Command,
+  decodePayload,
   type End,
   type ExpectedRevision,
   INT64_MAX,
@@ -37,6 +38,7 @@ export const SMALL: Limits = {
   capacity: 3,
   sessionsMax: 2,
   sessionPendingMax: 3,
+  sessionBytesMax: 100,
   membersRemoved: 1,
   expiredRemoved: 1_000,
 };
@@ -48,6 +50,7 @@ export const WIDE: Limits = {
   capacity: 1e9,
   sessionsMax: 1e9,
   sessionPendingMax: 1e9,
+  sessionBytesMax: 1e9,
 };
 
 export function add(key: string, by: bigint = 1n, rest: Partial<Add> = {}): Add {
@@ -122,6 +125,16 @@ export function apply(
 
 export function pass(table: Table, elapsed: number, limits: Limits = SMALL): ItemOutcome[] {
   return applyPayload(table, { elapsed, items: [] }, limits);
+}
+
+/** Decodes a payload that must have no invalid item. */
+export function decodeValid(bytes: Uint8Array): Payload {
+  const payload = decodePayload(bytes);
+  const items = payload.items.map((one) => {
+    if (one.kind === "invalid") throw new Error(`the log has an invalid command: ${one.reason}`);
+    return one;
+  });
+  return { ...payload, items };
 }
 
 /** The contents of a table as plain data in a fixed order. */

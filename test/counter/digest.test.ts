@@ -13,6 +13,7 @@ import {
   outcomeRowHash,
   type RememberedOutcome,
   type SessionRow,
+  sessionResponse,
   sessionRowHash,
   settingRowHash,
 } from "../../src/counter/index.ts";
@@ -31,8 +32,8 @@ const SESSION: SessionRow = {
   usedAt: 2,
   firstUnanswered: 3,
   outcomes: new Map([
-    [4, { fingerprint: 5, outcome: Uint8Array.of(6) }],
-    [5, { fingerprint: 5, outcome: Uint8Array.of(7) }],
+    [4, sessionResponse(5, Uint8Array.of(6))],
+    [5, sessionResponse(5, Uint8Array.of(7))],
   ]),
 };
 
@@ -165,6 +166,7 @@ describe("the digest", () => {
       capacity: 1_000_000,
       sessionsMax: 100_000,
       sessionPendingMax: 256,
+      sessionBytesMax: 4_194_304,
       membersRemoved: 250,
       expiredRemoved: 1_000,
     });

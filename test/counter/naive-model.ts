@@ -172,7 +172,7 @@ export class NaiveModel {
       const result = this.#change(change);
       if (typeof result === "string") {
         const limit =
-          result === "LIMIT_REACHED" && this.#format === 2 ? { limit: this.#metBy(change, said) } : {};
+          result === "LIMIT_REACHED" && this.#format !== undefined ? { limit: this.#metBy(change, said) } : {};
         Object.assign(this, before);
         return { ...refusal(result), position: results.length, ...limit };
       }
@@ -368,7 +368,7 @@ export class NaiveModel {
 
   /** In the first format an add away from a bound has to keep it, too. */
   #boundsOf({ by, min, max }: Add): { readonly min?: bigint | undefined; readonly max?: bigint | undefined } {
-    const isFree = this.#format === 2;
+    const isFree = this.#format !== undefined;
     return { min: isFree && by > 0n ? undefined : min, max: isFree && by < 0n ? undefined : max };
   }
 

@@ -90,7 +90,7 @@ describe("a run", () => {
     ]) {
       const items: Item[] = [{ kind: "run", key: "a", ...run }];
       expect(() => applyPayload(new MemoryTable(), { elapsed: 0, items }, SMALL)).toThrow(/run: /);
-      expect(() => decodePayload(encodePayload({ elapsed: 0, items }))).toThrow(/run/);
+      expect(decodePayload(encodePayload({ elapsed: 0, items })).items).toMatchObject([{ kind: "invalid" }]);
     }
   });
 });

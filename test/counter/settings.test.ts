@@ -3,8 +3,8 @@ import {
   decodePayload,
   encodePayload,
   MemoryTable,
-  needsUpgrade,
   type Outcome,
+  requiredVersion,
   settingProblem,
 } from "../../src/counter/index.ts";
 import { add, apply, item, keyed, setting } from "./commands.ts";
@@ -103,6 +103,6 @@ describe("the bytes of a setting", () => {
   });
 
   it("are not understood by the first release, so they need an upgrade", () => {
-    expect(needsUpgrade(setting("a", "1"))).toBe(true);
+    expect(requiredVersion(setting("a", "1"))).toBe(3);
   });
 });

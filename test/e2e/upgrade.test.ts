@@ -10,6 +10,7 @@ import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/access/index.ts";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease } from "../support/released.ts";
 import { until } from "../support/until.ts";
@@ -92,7 +93,8 @@ it("loses, doubles and refuses nothing, and uses what is new only when nobody ol
   expect(await towards()).toBe("LIMIT_REACHED");
   await replace("n3", "new");
   await until(
-    async () => (await statuses(cluster)).every(({ configuration }) => configuration.version === 3),
+    async () =>
+      (await statuses(cluster)).every(({ configuration }) => configuration.version === NEWEST_VERSION),
     "all are upgraded",
   );
   expect(await towards()).toBe("done");

@@ -22,6 +22,8 @@ export class Workspace {
     for (const part of [...FOLDERS, ...FILES])
       cpSync(join(from, part), join(this.path, part), { recursive: true });
     symlinkSync(packages, join(this.path, "node_modules"));
+    // Some tests read the releases from the history.
+    symlinkSync(join(from, ".git"), join(this.path, ".git"));
     this.#sources = sourcesOf(this.path);
   }
 

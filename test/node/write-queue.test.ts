@@ -13,7 +13,7 @@ const ADD: Bundle = { items: [{ kind: "run", key: "a", by: 1n, count: 1 }], comm
 function proposed(): { readonly queue: WriteQueue; readonly id: number } {
   const queue = new WriteQueue(periodAt);
   queue.add({ id: 1, bundle: ADD, nowMs: 0 });
-  return { queue, id: queue.propose({ elapsedMs: 0, bytesMax: 1_000, time: 1 }).id };
+  return { queue, id: queue.propose({ elapsedMs: 0, bytesMax: 1_000, time: 1, clusterVersion: 3 }).id };
 }
 
 describe("a write in the log", () => {

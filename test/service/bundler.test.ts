@@ -36,6 +36,16 @@ async function valuesOf(results: readonly ReturnType<Bundler["write"]>[]): Promi
 }
 
 describe("the writes of one turn", () => {
+  it("are applied without one that must not enter the log", async () => {
+    const bundler = new Bundler(new Machine().take);
+    const writes = [add("a"), add("a", 2n ** 63n), add("a")].map((one) => bundler.write(one));
+    expect(await valuesOf(writes)).toMatchObject([
+      [1n, 1],
+      { kind: "failed", code: "INVALID_BODY" },
+      [2n, 1],
+    ]);
+  });
+
   it("share a bundle, and each gets its own result", async () => {
     const machine = new Machine();
     const bundler = new Bundler(machine.take);

@@ -104,6 +104,7 @@ const TIGHT: Limits = {
   capacity: 8,
   sessionsMax: 2,
   sessionPendingMax: 4,
+  sessionBytesMax: LIMITS.sessionBytesMax,
   membersRemoved: 2,
   expiredRemoved: 1_000,
 };

@@ -4,7 +4,13 @@
  */
 
 import { defined, type Prng } from "../../src/base/index.ts";
-import { Combiner, type Command, type Limits, needsUpgrade, type Ticket } from "../../src/counter/index.ts";
+import {
+  Combiner,
+  type Command,
+  type Limits,
+  requiredVersion,
+  type Ticket,
+} from "../../src/counter/index.ts";
 import {
   type Effects,
   type NodeEvent,
@@ -275,8 +281,8 @@ export class SimNode {
     const id = ++this.#requests;
     this.#when(this.boot, () => {
       const event = ask(id);
-      // As the API does: nodes of the first version would stop at such an entry.
-      if (event.kind === "write" && needsUpgrade(event.command.operation) && !this.#isUpgraded)
+      // As the API does: older nodes would stop at such an entry.
+      if (event.kind === "write" && requiredVersion(event.command.operation) > this.#clusterVersion)
         return respond({ kind: "failed", code: "UPGRADE_PENDING", detail: "", retryAfterMs: 0 });
       const attempt: Attempt = { event, askedMs: this.clock.ms, pausedMs: this.#pausedMs };
       this.#waiting.set(id, { attempt, respond });
@@ -286,8 +292,8 @@ export class SimNode {
     });
   }
 
-  get #isUpgraded(): boolean {
-    return this.reducer?.upgradeAwaits === undefined;
+  get #clusterVersion(): number {
+    return this.reducer?.clusterVersion ?? Number.POSITIVE_INFINITY;
   }
 
   /** Like the bundler of `src/node`. */

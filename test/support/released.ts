@@ -1,23 +1,33 @@
-/** The first release, taken from the history of this clone: what it stored opens, and its nodes and new ones form a cluster. */
+/** The releases, taken from the history of this clone: their data must open, and their nodes must form a cluster with new ones. */
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-const RELEASE = "de31cc2";
+export interface Release {
+  readonly commit: string;
+  readonly clusterVersion: number;
+}
+
+export const FIRST_RELEASE: Release = { commit: "de31cc2", clusterVersion: 2 };
+export const SECOND_RELEASE: Release = { commit: "d00d9b88", clusterVersion: 3 };
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE];
 
 /**
  * The sources of the release, with the packages of this clone. To be removed by `remove`.
  * @throws {Error} if this clone does not contain the release.
  */
-export function checkOutRelease(): { readonly folder: string; remove(): void } {
+export function checkOutRelease(commit: string = FIRST_RELEASE.commit): {
+  readonly folder: string;
+  remove(): void;
+} {
   const root = join(import.meta.dirname, "../..");
   const folder = mkdtempSync(join(tmpdir(), "raftally-released-"));
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   try {
     const wanted = ["bin", "src", "package.json", "tsconfig.base.json"];
-    const archive = execFileSync("git", ["archive", RELEASE, ...wanted], { cwd: root, maxBuffer: 1e9 });
+    const archive = execFileSync("git", ["archive", commit, ...wanted], { cwd: root, maxBuffer: 1e9 });
     execFileSync("tar", ["-x", "-C", folder], { input: archive });
     symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
     return { folder, remove };

@@ -190,6 +190,7 @@ const status = z.object({
   idempotencyWindowMs: count("How long a key is remembered, in ms of log time"),
   settingsChanged: count("How often a setting of the cluster has changed"),
   configuration,
+  clusterVersion: count("The committed cluster version, which decides the features that can be used"),
   upgradeAwaits: ids
     .meta({
       description:

@@ -157,8 +157,9 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "this idempotency key was used for another request",
   ),
   IDEMPOTENCY_CAPACITY: explain(
-    "Too many writes with keys arrived within a minute. The cluster cannot remember another key for as long as it promises.",
-    "Wait and retry with the same key, or use a session, which needs far less memory.",
+    "Too many writes with keys arrived within a minute, so the cluster cannot remember another key for as long as it promises. " +
+      "Or the session has 256 unanswered requests, or remembers 4 MiB of responses.",
+    "Wait and retry with the same key, or use a session, which needs far less memory. In a session, retry with the current `first`.",
     "no room for another idempotency key",
   ),
   SESSION_EXPIRED: explain(

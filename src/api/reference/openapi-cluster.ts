@@ -85,6 +85,7 @@ const status: RouteOperation = {
           idempotencyWindowMs: 600000,
           settingsChanged: 0,
           configuration,
+          clusterVersion: 4,
           peers: [],
           ageMs: 12,
           uptimeMs: 40000,

@@ -335,7 +335,7 @@ const passedOn: RouteOperation = {
   summary: "Carry out what another node passes on",
   description:
     "For nodes, which pass the commands of their Redis clients on to the leader. Programs use the routes above: the form of " +
-    "`operation` changes with the version.",
+    "`operation` changes with the version. It holds at most 10,000 operations with 700 KB of keys; each change of a batch counts.",
   parameters: [...ONCE],
   body: {
     schema: "OperationBody",

@@ -5,7 +5,7 @@
  * Group commit: the writes that arrive while an entry is on its way to this node's disk share the next entry.
  */
 
-import { FIRST_VERSION } from "../../base/index.ts";
+import { TIMED_VERSION } from "../../base/index.ts";
 import {
   type Configuration,
   type Entry,
@@ -253,6 +253,11 @@ export class NodeReducer {
     return this.#raft.committedConfiguration;
   }
 
+  /** The cluster version of the committed configuration. */
+  get clusterVersion(): number {
+    return versionOf(this.committedConfiguration);
+  }
+
   /** Members that keep the cluster from the newest version, as this node sees it; undefined if it has that. */
   get upgradeAwaits(): readonly NodeId[] | undefined {
     return this.#versions.awaited(this.committedConfiguration);
@@ -439,6 +444,7 @@ export class NodeReducer {
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
       bytesMax: this.#settings.entryBytesMax,
       time,
+      clusterVersion: this.clusterVersion,
     });
     this.#proposedMs = nowMs;
     this.#trace.push({ kind: "entry", commands: entry.commands, bytes: entry.data.length });
@@ -471,7 +477,7 @@ export class NodeReducer {
 
   /** Whether every member understands what the version after the first one adds. */
   get #isUpgraded(): boolean {
-    return versionOf(this.committedConfiguration) > FIRST_VERSION;
+    return this.clusterVersion >= TIMED_VERSION;
   }
 
   #handOut(ready: Ready, nowMs: number): Effects["apply"] {

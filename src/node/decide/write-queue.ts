@@ -16,6 +16,7 @@ import {
   type ItemOutcome,
   type Payload,
   partOf,
+  payloadFormat,
   type Ticket,
 } from "../../counter/index.ts";
 import type { EntryId, ProposalId, ProposalOutcome } from "../../raft/index.ts";
@@ -37,6 +38,7 @@ interface EntryTerms {
   readonly bytesMax: number;
   /** The cluster's time; undefined while an older version would not understand the entry. */
   readonly time: number | undefined;
+  readonly clusterVersion: number;
 }
 
 /** The bundles that share one entry, each with the places of its items. */
@@ -127,7 +129,7 @@ export class WriteQueue {
    * Makes a group of the waiting bundles, in order: at least one, and as many as fit into an entry. If none waits, the entry holds
    * only the time.
    */
-  propose({ elapsedMs, bytesMax, time }: EntryTerms): ProposedEntry {
+  propose({ elapsedMs, bytesMax, time, clusterVersion }: EntryTerms): ProposedEntry {
     const combiner = new Combiner();
     const writes: Group["writes"][number][] = [];
     for (const write of this.#waiting) {
@@ -136,8 +138,13 @@ export class WriteQueue {
     }
     this.#waiting = this.#waiting.slice(writes.length);
     const { items, commands, periods } = combiner.take();
-    const later = time === undefined ? {} : { format: 2 as const, time, ...this.#periodsAt(time, periods) };
-    const data = encodePayload({ ...later, elapsed: elapsedMs, items });
+    const later = time === undefined ? {} : { time, ...this.#periodsAt(time, periods) };
+    const data = encodePayload({
+      ...later,
+      format: payloadFormat(clusterVersion),
+      elapsed: elapsedMs,
+      items,
+    });
     const id = ++this.#proposals;
     this.#proposed.set(id, { proposal: id, items, time: time ?? 0, writes });
     return { id, data, crc: crc32c(data), commands, items };

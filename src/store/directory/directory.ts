@@ -38,8 +38,8 @@ export interface DataDirectory {
   readonly identity: Identity;
   /** Learns the incarnation of a member at the first contact, for good; durable once it resolves. */
   pinMember(id: NodeId, incarnation: string): Promise<void>;
-  /** The cluster has a later version than the first. A program of that one refuses the directory from then on. */
-  leaveFirstVersion(): Promise<void>;
+  /** Records a cluster version after the first. Programs that are too old for it refuse the directory from then on. */
+  recordClusterVersion(version: number): Promise<void>;
   /**
    * Opens what the node remembers. On the first start of a cluster this forms it: every member is known then.
    * The store releases the lock when it closes.
@@ -141,8 +141,8 @@ class LockedDirectory implements DataDirectory {
     return this.#file.identity;
   }
 
-  async leaveFirstVersion(): Promise<void> {
-    await this.#file.leaveFirstVersion();
+  async recordClusterVersion(version: number): Promise<void> {
+    await this.#file.recordClusterVersion(version);
   }
 
   async pinMember(id: NodeId, incarnation: string): Promise<void> {

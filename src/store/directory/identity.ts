@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { dirname, join, resolve } from "node:path";
-import { defined, encodingOf, parseJson } from "../../base/index.ts";
+import { defined, encodingOf, parseJson, TIMED_VERSION } from "../../base/index.ts";
 import {
   index,
   isNodeId,
@@ -142,13 +142,14 @@ export class IdentityFile {
   }
 
   /**
-   * The cluster has a later version than the first: what this directory holds from now on, a program of the first version
-   * cannot read. Harmless when repeated.
+   * Raises the format of the file with the cluster version, because an older program could not read what the directory holds
+   * from now on. Harmless when repeated.
    * @throws {StorageFailure} (rejects) the disk failed.
    */
-  leaveFirstVersion(): Promise<Identity> {
+  recordClusterVersion(version: number): Promise<Identity> {
+    const format = version > TIMED_VERSION ? 3 : 2;
     return this.#turns.run(async () => {
-      if (this.#identity.format === 1) await this.#replace({ ...this.#identity, format: 2 });
+      if (this.#identity.format < format) await this.#replace({ ...this.#identity, format });
       return this.#identity;
     });
   }
@@ -399,13 +400,13 @@ export function decodeIdentity(bytes: Uint8Array, path: string): Identity | Join
   if (typeof value !== "object" || value === null) throw damaged(path, "it is not an object");
   const fields = value as Record<string, unknown>;
   const format = fields["format"];
-  if (typeof format === "number" && format > 2) {
+  if (typeof format === "number" && format > 3) {
     throw new IdentityError(
       "newerFormat",
-      `${path} has format ${format} and this version of Raftally reads formats 1 and 2, so start the newer version.`,
+      `${path} has format ${format} and this version of Raftally reads formats 1 to 3, so start the newer version.`,
     );
   }
-  if (format !== 1 && format !== 2) throw wrongField(path, "format");
+  if (format !== 1 && format !== 2 && format !== 3) throw wrongField(path, "format");
   return fields["joining"] === true
     ? decodeJoining(fields, path)
     : decodeMemberOfCluster({ ...fields, format }, path);

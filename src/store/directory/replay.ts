@@ -1,7 +1,7 @@
 /** Replays the log on a scratch copy of the state, to find the entries that would stop the node. Blocks the thread. */
 
 import { NEWEST_VERSION } from "../../base/index.ts";
-import { decodePayload, type Payload } from "../../counter/index.ts";
+import { type DecodedPayload, decodePayload } from "../../counter/index.ts";
 import { type Entry, versionOf } from "../../raft/index.ts";
 import { blameEntry, EntryFailure, type EntryFailureDetails } from "../entry-failure.ts";
 import { StateDatabase } from "../state/state-database.ts";
@@ -94,7 +94,7 @@ export interface EntryContent {
 }
 
 export function readContent(data: Uint8Array): EntryContent {
-  let items: Payload["items"];
+  let items: DecodedPayload["items"];
   try {
     items = decodePayload(data).items;
   } catch {

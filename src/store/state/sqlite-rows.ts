@@ -10,8 +10,10 @@ import {
   memberRowHash,
   outcomeRowHash,
   type RememberedOutcome,
+  type SessionResponse,
   type SessionRow,
   type SettingRow,
+  sessionResponse,
   sessionRowHash,
   settingRowHash,
 } from "../../counter/index.ts";
@@ -150,7 +152,7 @@ export function packSessionOutcomes(row: SessionRow): Uint8Array {
 /** What {@link packSessionOutcomes} packed; undefined if it packed no such bytes. */
 function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const outcomes = new Map<number, { readonly fingerprint: Hash52; readonly outcome: Uint8Array }>();
+  const outcomes = new Map<number, SessionResponse>();
   let at = 0;
   while (at < bytes.length) {
     if (bytes.length - at < OUTCOME_HEAD_BYTES) return undefined;
@@ -162,7 +164,7 @@ function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | unde
     // The hash ignores fractions, so it would not find this damage.
     if (!Number.isSafeInteger(seq) || !Number.isSafeInteger(fingerprint)) return undefined;
     // A copy: one outcome that is kept must not keep the bytes of all.
-    outcomes.set(seq, { fingerprint, outcome: new Uint8Array(bytes.subarray(from, to)) });
+    outcomes.set(seq, sessionResponse(fingerprint, new Uint8Array(bytes.subarray(from, to))));
     at = to;
   }
   return outcomes;

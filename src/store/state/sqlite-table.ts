@@ -13,6 +13,7 @@ import {
   type RememberedOutcome,
   type SessionRow,
   type SettingRow,
+  sessionBytes,
   settingRowHash,
   type Table,
   type Totals,
@@ -37,8 +38,8 @@ type RowQuery = Statement<unknown[], Columns>;
 const CACHE_BYTES_MAX = 67_108_864;
 /** Recently used sessions that are kept in memory. */
 const RECENT_SESSIONS_MAX = 4_096;
-/** Those with larger outcomes are not kept, bytes. A client with few callers needs less. */
-const RECENT_SESSION_BYTES_MAX = 1_024;
+/** Maximum bytes of their responses together. */
+const RECENT_SESSIONS_BYTES_MAX = 33_554_432;
 
 interface TableOptions {
   /** Called before rows are read one by one. */
@@ -87,6 +88,7 @@ export class SqliteTable implements Table {
   #written = 0;
   /** As they were last written, the least recently used first. */
   readonly #recentSessions = new Map<number, SessionRow>();
+  #recentSessionBytes = 0;
   /** No session was last used before this log time, ms. */
   #sessionsUsedSince = 0;
   /** The remembered outcome with the lowest serial; undefined if it has to be looked up. */
@@ -150,10 +152,9 @@ export class SqliteTable implements Table {
     }
     this.#repeated.clear();
     for (const [id, row] of leaving.sessions) {
-      this.#recentSessions.delete(id);
-      if (row !== null && bytesOf(row) <= RECENT_SESSION_BYTES_MAX) this.#recentSessions.set(id, row);
+      this.#uncacheSession(id);
+      if (row !== null) this.#cacheSession(row);
     }
-    this.#forgetSessions();
     return packRows(leaving);
   }
 
@@ -444,18 +445,21 @@ export class SqliteTable implements Table {
       .sort(compareKeys);
   }
 
-  #forgetSessions(): void {
-    for (const id of this.#recentSessions.keys()) {
-      if (this.#recentSessions.size <= RECENT_SESSIONS_MAX) return;
-      this.#recentSessions.delete(id);
+  #cacheSession(row: SessionRow): void {
+    const recent = this.#recentSessions;
+    recent.set(row.id, row);
+    this.#recentSessionBytes += sessionBytes(row);
+    for (const id of recent.keys()) {
+      if (recent.size <= RECENT_SESSIONS_MAX && this.#recentSessionBytes <= RECENT_SESSIONS_BYTES_MAX) return;
+      this.#uncacheSession(id);
     }
   }
-}
 
-function bytesOf({ outcomes }: SessionRow): number {
-  let bytes = 0;
-  for (const { outcome } of outcomes.values()) bytes += outcome.length;
-  return bytes;
+  #uncacheSession(id: number): void {
+    const row = this.#recentSessions.get(id);
+    if (row !== undefined) this.#recentSessionBytes -= sessionBytes(row);
+    this.#recentSessions.delete(id);
+  }
 }
 
 function first<Value>(values: ReadonlyMap<unknown, Value> | undefined): Value | undefined {

@@ -6,11 +6,11 @@ import type { Database, Statement } from "better-sqlite3";
 import { assert, crc32c, defined } from "../../base/index.ts";
 import {
   applyPayload,
+  type DecodedPayload,
   decodePayload,
   type ItemOutcome,
   LIMITS,
   MalformedBytes,
-  type Payload,
   type Totals,
 } from "../../counter/index.ts";
 import { chainHash, type Entry, type Index, type SnapshotMeta } from "../../raft/index.ts";
@@ -301,7 +301,7 @@ interface Opened {
 }
 
 /** The checksum has matched, so a payload that cannot be decoded comes from a newer version or from a bug. */
-function decodeEntry({ index, chain }: EntryName, data: Uint8Array): Payload {
+function decodeEntry({ index, chain }: EntryName, data: Uint8Array): DecodedPayload {
   try {
     return decodePayload(data);
   } catch (error) {

@@ -5,6 +5,7 @@ import { clientAnswers } from "./answers.ts";
 import { clusterFile, commandLine } from "./cli.ts";
 import { clientEvents } from "./client-events.ts";
 import { conversations } from "./conversations.ts";
+import { extremeValues } from "./extreme-values.ts";
 import { handshakeWords } from "./handshake-words.ts";
 import { headerValues } from "./header-values.ts";
 import { http } from "./http.ts";
@@ -27,6 +28,7 @@ export const TARGETS: readonly Target[] = [
   runningNode,
   httpWire,
   http,
+  extremeValues,
   snapshotReceive,
   backupFile,
   stateFile,

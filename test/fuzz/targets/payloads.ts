@@ -14,7 +14,7 @@ import {
   MemoryTable,
   type Operation,
 } from "../../../src/counter/index.ts";
-import { add, anyHistory, batch, OPEN, remove, set, setting } from "../../counter/commands.ts";
+import { add, anyHistory, batch, decodeValid, OPEN, remove, set, setting } from "../../counter/commands.ts";
 import { msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 
@@ -78,7 +78,13 @@ function feed(input: Buffer): Verdict {
 }
 
 function feedPayload(bytes: Uint8Array): Verdict {
-  const payload = decodePayload(bytes);
+  const decoded = decodePayload(bytes);
+  const invalid = decoded.items.find((item) => item.kind === "invalid");
+  if (invalid !== undefined) {
+    applyPayload(new MemoryTable(), decoded, LIMITS);
+    return refused(invalid.reason);
+  }
+  const payload = decodeValid(bytes);
   const encoded = encodePayload(payload);
   const again = decodePayload(encoded);
   demand(

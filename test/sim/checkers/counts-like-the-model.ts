@@ -3,7 +3,8 @@
  * product. It is slow, so it runs only at the end of some seeds.
  */
 
-import { decodePayload, type Limits } from "../../../src/counter/index.ts";
+import type { Limits } from "../../../src/counter/index.ts";
+import { decodeValid } from "../../counter/commands.ts";
 import { bare, NaiveModel } from "../../counter/naive-model.ts";
 import { type Observer, Violation } from "../observer.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -20,7 +21,7 @@ export function countsLikeTheModel(
       for (let index = 1; index <= log.last; index++) {
         const entry = log.at(index)?.entry;
         if (entry?.kind !== "command") continue;
-        const expected = model.applyPayload(decodePayload(entry.data));
+        const expected = model.applyPayload(decodeValid(entry.data));
         const found = reference.executionsAt(index).map(({ outcome }) => bare(outcome));
         if (words(found) !== words(expected)) {
           throw new Violation(

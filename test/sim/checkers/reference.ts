@@ -7,7 +7,6 @@ import {
   type Command,
   type CounterRow,
   changesOf,
-  decodePayload,
   type ItemOutcome,
   type Limits,
   MemoryTable,
@@ -16,6 +15,7 @@ import {
   type Payload,
 } from "../../../src/counter/index.ts";
 import type { Entry } from "../../../src/raft/index.ts";
+import { decodeValid } from "../../counter/commands.ts";
 import { Violation } from "../observer.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
@@ -103,7 +103,7 @@ export class Reference {
   }
 
   #applyCommands(entry: Entry & { kind: "command" }): void {
-    const payload = decodePayload(entry.data);
+    const payload = decodeValid(entry.data);
     this.#logTime += payload.elapsed;
     const { settingsChanged } = this.table.totals();
     const outcomes = applyPayload(this.table, payload, this.#limits);

@@ -1,0 +1,130 @@
+/**
+ * Decides which commands may enter the log. These checks run before a command is proposed and never when it is applied, so they
+ * can change without a new cluster version.
+ */
+
+import { FIRST_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
+import type { Batch, Change, Command, List, ListedOperation, Operation } from "./types.ts";
+import { BATCH_MAX, hasLoneSurrogate, keyProblem, memberProblem, utf8Bytes } from "./validate.ts";
+
+/** Maximum size of a list, as {@link listBytes} counts it. A larger entry would delay the leader's heartbeats. */
+export const LIST_BYTES_MAX = 700_000;
+/** Bytes that each operation counts in addition to its key. */
+const OPERATION_BYTES = 16;
+
+/** Thrown for a command that must not enter the log. The message is fit for clients. */
+export class InvalidCommand extends Error {
+  override readonly name: string = "InvalidCommand";
+}
+
+/** Why the command must not enter the log; undefined if every node can decode and apply it. */
+export function commandProblem(command: Command): string | undefined {
+  const { operation } = command;
+  const excess = sizeProblem(operation);
+  if (excess !== undefined) return `too much for one step: ${excess}`;
+  return textProblem(operation) ?? encodingProblem(command);
+}
+
+function sizeProblem(operation: Operation): string | undefined {
+  if (operation.kind === "batch" && batchLength(operation) > BATCH_MAX)
+    return `at most ${BATCH_MAX} counters, all or none`;
+  if (operation.kind !== "list") return undefined;
+  const { operations, watched = [] } = operation;
+  if (listLength(operations) > LIST_MAX) return `at most ${LIST_MAX} operations`;
+  if (listBytes(operations) + keyBytes(watched) > LIST_BYTES_MAX)
+    return `at most ${LIST_BYTES_MAX / 1_000} KB of keys`;
+  return firstProblem(operations, sizeProblem);
+}
+
+/** The number of operations that count towards `LIST_MAX`: each change of a batch is one. */
+export function listLength(operations: List["operations"]): number {
+  let length = 0;
+  for (const operation of operations)
+    length += operation.kind === "batch" && !isAddAndExpire(operation) ? batchLength(operation) : 1;
+  return length;
+}
+
+function batchLength({ changes, places }: Batch): number {
+  return (places ?? changes).length;
+}
+
+/** `INCREX … PERSIST` is one operation for its client, and a batch of two changes in the log. */
+function isAddAndExpire(batch: Batch): boolean {
+  const [add, expire] = batch.changes;
+  return batchLength(batch) === 2 && add?.kind === "add" && expire?.kind === "end" && add.key === expire.key;
+}
+
+/** The approximate number of bytes that the operations take in a list. */
+export function listBytes(operations: readonly ListedOperation[]): number {
+  let bytes = 0;
+  for (const operation of operations)
+    bytes += keyBytes(operation.kind === "batch" ? operation.changes : [operation]);
+  return bytes;
+}
+
+function keyBytes(holders: readonly { readonly key: string }[]): number {
+  let bytes = 0;
+  for (const { key } of holders) bytes += OPERATION_BYTES + utf8Bytes(key);
+  return bytes;
+}
+
+/** The store relies on valid keys and IDs: it uses control characters as separators. */
+function textProblem(operation: Operation): string | undefined {
+  switch (operation.kind) {
+    case "openSession":
+      return undefined;
+    case "setting":
+      return hasLoneSurrogate(operation.name) || hasLoneSurrogate(operation.value ?? "")
+        ? "a setting must be valid Unicode"
+        : undefined;
+    case "batch":
+      return firstProblem(operation.changes, textProblem);
+    case "list":
+      return firstProblem(operation.operations, textProblem) ?? firstProblem(operation.watched ?? [], badKey);
+    case "add":
+      return badKey(operation) ?? badId(operation.once);
+    case "settle":
+      return badKey(operation) ?? badId(operation.member);
+    default:
+      return badKey(operation);
+  }
+}
+
+function badKey({ key }: { readonly key: string }): string | undefined {
+  const problem = keyProblem(key);
+  return problem === undefined ? undefined : `the key ${problem}`;
+}
+
+function badId(id: string | undefined): string | undefined {
+  const problem = id === undefined ? undefined : memberProblem(id);
+  return problem === undefined ? undefined : `the once ID ${problem}`;
+}
+
+function firstProblem<T>(parts: readonly T[], check: (part: T) => string | undefined): string | undefined {
+  for (const part of parts) {
+    const problem = check(part);
+    if (problem !== undefined) return problem;
+  }
+  return undefined;
+}
+
+/** The oldest cluster version whose nodes all understand the operation. */
+export function requiredVersion(operation: Operation): number {
+  if (operation.kind === "list" || operation.kind === "look" || operation.kind === "setting")
+    return TIMED_VERSION;
+  return distinctChanges(operation).every(isInFirstVersion) ? FIRST_VERSION : TIMED_VERSION;
+}
+
+function isInFirstVersion(change: Change): boolean {
+  switch (change.kind) {
+    case "add":
+      return change.end === undefined && change.per === undefined && change.strict === undefined;
+    case "set":
+      return change.end === undefined && change.keepEnd === undefined;
+    case "delete":
+      return true;
+    default:
+      return false;
+  }
+}

@@ -1,0 +1,92 @@
+import { describe, expect, it } from "vitest";
+import {
+  applyPayload,
+  Combiner,
+  type Command,
+  commandProblem,
+  decodePayload,
+  END_MS_MAX,
+  encodePayload,
+  INT64_MAX,
+  InvalidCommand,
+  LIST_MAX,
+  MemoryTable,
+  type Operation,
+} from "../../src/counter/index.ts";
+import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
+
+const UNDECODABLE: readonly (readonly [string, Command])[] = [
+  ["a negative TTL", command(add("a", 1n, { end: { afterMs: -2_000 } }))],
+  ["an expiry after all dates", command(ending("a", { at: END_MS_MAX + 1 }))],
+  ["an expiry that is not a number", command(ending("a", { at: Number.NaN }))],
+  ["a maximum beyond 64 bits", command(add("a", 1n, { max: INT64_MAX + 1n }))],
+  ["a revision beyond 2^53", command(set("a", 1n, 2 ** 53))],
+  ["a saturating add without a limit", command(add("a", 1n, { saturate: true }))],
+  ["a hold without an ID", command(add("a", 1n, { end: { afterMs: 1, holds: true } }))],
+  ["an empty batch", command(batch())],
+  ["a negative session number", command(add("a"), place(1, -1))],
+  ["a fault inside a list", command({ kind: "list", operations: [add("b"), ending("a", { at: -1 })] })],
+];
+
+describe("a command that the decoder would reject", () => {
+  it.each(UNDECODABLE)("does not enter the log: %s", (_, invalid) => {
+    const combiner = new Combiner();
+    expect(() => combiner.add(invalid)).toThrow(InvalidCommand);
+    expect(combiner.take()).toEqual({ items: [], commands: 0, bytes: 0 });
+  });
+
+  it.each(UNDECODABLE)("is refused alone if it is in the log already: %s", (_, invalid) => {
+    const items = [item(add("a", 2n)), { kind: "command", command: invalid } as const, item(add("a", 3n))];
+    const table = new MemoryTable();
+    const entry = encodePayload({ format: 2, elapsed: 7, time: 1_000, items });
+    expect(applyPayload(table, decodePayload(entry), WIDE)).toMatchObject([
+      { outcome: { results: [{ value: 2n }] } },
+      { outcome: { kind: "refused", code: "INVALID_BODY" } },
+      { outcome: { results: [{ value: 5n }] } },
+    ]);
+    expect(table.totals()).toMatchObject({ time: 1_000, logTime: 7, counters: 1, revision: 2 });
+  });
+});
+
+describe("a command that the store could not hold", () => {
+  it.each<[string, Operation]>([
+    ["a run with an amount beyond 64 bits", add("a", 2n ** 64n)],
+    ["a line break in a key", add("a\nb")],
+    ["half a surrogate pair in a key", batch(add("a"), set("\ud800", 1n))],
+    ["a separator in an ID", add("a", 1n, { once: "\u0001" })],
+    ["an empty watched key", { kind: "list", operations: [], watched: [{ key: "", revision: 0 }] }],
+  ])("does not enter the log: %s", (_, operation) => {
+    expect(() => new Combiner().add(command(operation))).toThrow(InvalidCommand);
+  });
+});
+
+describe("the length of a list", () => {
+  it("counts INCREX with PERSIST as one operation", () => {
+    const persisting = { kind: "batch", changes: [add("a"), ending("a", undefined)] } as const;
+    const of = (length: number): Command =>
+      command({ kind: "list", operations: Array.from({ length }, () => persisting) });
+    expect(commandProblem(of(LIST_MAX))).toBeUndefined();
+    expect(commandProblem(of(LIST_MAX + 1))).toMatch(/at most 10000 operations/);
+  });
+});
+
+describe("two different requests with the same fingerprint", () => {
+  const list: Operation = { kind: "list", operations: [add("a")] };
+  const shapes = [add("a"), batch(add("a"), add("b")), list, OPEN, { kind: "setting", name: "s", value: "" }];
+  const pairs = (shapes as Operation[]).flatMap((first) =>
+    (shapes as Operation[])
+      .filter((second) => second !== first && second.kind !== "setting")
+      .map((second) => [first.kind, second.kind, first, second] as const),
+  );
+
+  it.each(pairs)("are refused as a reused key: %s, then %s", (_, __, first, second) => {
+    const [table, other] = [new MemoryTable(), new MemoryTable()];
+    apply(table, first, { once: keyed("k") });
+    apply(other, second, { once: keyed("k") });
+    const [row, colliding] = [table.outcome("k"), other.outcome("k")];
+    if (row === undefined || colliding === undefined) return expect.fail("both outcomes are remembered");
+    table.deleteOutcome(row);
+    table.putOutcome({ ...row, fingerprint: colliding.fingerprint });
+    expect(apply(table, second, { once: keyed("k") })).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
+  });
+});

@@ -1,0 +1,217 @@
+/** Clusters in which nodes of this program work beside nodes of the releases. */
+
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { operatorToken } from "../../src/access/index.ts";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
+import type { RaftallyClient } from "../../src/client/index.ts";
+import { requires } from "../support/capability.ts";
+import { checkOutRelease, FIRST_RELEASE, type Release, SECOND_RELEASE } from "../support/released.ts";
+import { until } from "../support/until.ts";
+
+const LONG = { timeout: 300_000 };
+const SECRET = "the secret of a mixed cluster";
+const OPERATOR = operatorToken(SECRET);
+const NODES = ["n1", "n2", "n3"];
+
+function programOf({ commit }: Release): string {
+  const release = checkOutRelease(commit);
+  onTestFinished(release.remove);
+  return join(release.folder, "bin/raftally.js");
+}
+
+/** @param programs by node. A node without an entry runs this program. The map is read at each start. */
+async function startMixed(programs: ReadonlyMap<string, string>): Promise<Cluster> {
+  const env = { RAFTALLY_SECRET: SECRET };
+  const cluster = await Cluster.start({
+    launch: (id) => {
+      const program = programs.get(id);
+      return program === undefined ? { env } : { env, program };
+    },
+  });
+  onTestFinished(() => cluster.stop());
+  return cluster;
+}
+
+function operator(cluster: Cluster): RaftallyClient {
+  return cluster.client(0, { token: OPERATOR, timeoutMs: 60_000 });
+}
+
+async function statusOf(cluster: Cluster, id: string) {
+  const headers = { Authorization: `Bearer ${OPERATOR}` };
+  const response = await fetch(`${cluster.node(id).url}/v1/cluster`, { headers });
+  return (await response.json()) as {
+    role: string;
+    applied: number;
+    digest: number;
+    configuration: { version?: number };
+  };
+}
+
+async function makeLeader(cluster: Cluster, id: string): Promise<void> {
+  await until(async () => {
+    if ((await statusOf(cluster, id)).role === "leader") return true;
+    await operator(cluster)
+      .transfer(id)
+      .catch(() => undefined);
+    return false;
+  }, `${id} leads`);
+}
+
+async function untilVersion(cluster: Cluster, version: number): Promise<void> {
+  for (const id of NODES) {
+    const reached = async (): Promise<boolean> =>
+      (await statusOf(cluster, id)).configuration.version === version;
+    await until(reached, `${id} has cluster version ${version}`);
+  }
+}
+
+async function expectEqualStates(cluster: Cluster): Promise<void> {
+  await until(async () => {
+    const statuses = await Promise.all(NODES.map((id) => statusOf(cluster, id)));
+    if (new Set(statuses.map(({ applied }) => applied)).size > 1) return false;
+    expect(new Set(statuses.map(({ digest }) => digest)).size).toBe(1);
+    return true;
+  }, "all nodes have applied the same entries");
+}
+
+async function redis(cluster: Cluster, id: string, ...commands: (readonly string[])[]): Promise<string[]> {
+  const connection = new RedisConnection(cluster.node(id).redisPort);
+  try {
+    const replies = [];
+    for (const command of commands) replies.push(await connection.ask(...command));
+    return replies;
+  } finally {
+    connection.socket.destroy();
+  }
+}
+
+/** Uses TTLs, periods, Redis transactions and a new token at every node. */
+async function useEverything(cluster: Cluster, round: string): Promise<void> {
+  const { token } = await operator(cluster).createToken(round, {
+    count: [round],
+    read: [round],
+    write: [round],
+  });
+  for (const [at, id] of NODES.entries()) {
+    const client = cluster.clientOf(id, { token });
+    const known = (): Promise<boolean> =>
+      client.get(round).then(
+        () => true,
+        () => false,
+      );
+    await until(known, `${id} knows the token`);
+    expect(await client.increment(`${round}:ttl`, { expires: "1h" })).toMatchObject({
+      value: BigInt(at + 1),
+    });
+    await client.increment(`${round}:day`, { per: "day", expires: "1h" });
+    await client.increment(`${round}:brief`, { expires: "1ms" });
+    const key = `${round}:redis`;
+    const replies = await redis(
+      cluster,
+      id,
+      ["AUTH", token],
+      ["MULTI"],
+      ["INCR", key],
+      ["EXPIRE", key, "3600"],
+      ["EXEC"],
+    );
+    expect(replies.at(-1)).toBe(`*2\r\n:${at + 1}\r\n:1\r\n`);
+  }
+  await operator(cluster).revokeToken(round);
+  await expectEqualStates(cluster);
+}
+
+it(
+  "keeps TTLs, the Redis port and tokens working throughout an upgrade from version 3",
+  LONG,
+  async (context) => {
+    requires(context, "history", "patience");
+    const program = programOf(SECOND_RELEASE);
+    const programs = new Map(NODES.map((id) => [id, program]));
+    const cluster = await startMixed(programs);
+    await untilVersion(cluster, 3);
+    await operator(cluster).setAccess({});
+    const upgrade = async (id: string): Promise<void> => {
+      expect(await cluster.terminate(id)).toBe(0);
+      programs.delete(id);
+      await cluster.startNode(id);
+    };
+    for (const id of ["n1", "n2"]) {
+      await upgrade(id);
+      for (const leader of [id, "n3"]) {
+        await makeLeader(cluster, leader);
+        await useEverything(cluster, `${id}-led-by-${leader}`);
+      }
+      await untilVersion(cluster, 3);
+    }
+    await upgrade("n3");
+    await untilVersion(cluster, NEWEST_VERSION);
+    await useEverything(cluster, "upgraded");
+    expect(cluster.crashes).toEqual([]);
+
+    await cluster.terminate("n1");
+    programs.set("n1", program);
+    await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);
+  },
+);
+
+it("holds back version 3 while a node of version 2 is a member, and no longer", LONG, async (context) => {
+  requires(context, "history", "patience");
+  const second = programOf(SECOND_RELEASE);
+  const programs = new Map([
+    ["n2", second],
+    ["n3", programOf(FIRST_RELEASE)],
+  ]);
+  const cluster = await startMixed(programs);
+  await makeLeader(cluster, "n1");
+  const send = async (path: string, body: unknown): Promise<unknown> => {
+    const headers = { Authorization: `Bearer ${OPERATOR}`, "Content-Type": "application/json" };
+    const init = { method: "POST", headers, body: JSON.stringify(body) };
+    return await (await fetch(cluster.node("n1").url + path, init)).json();
+  };
+  const pending = { code: "UPGRADE_PENDING" };
+  expect(await send("/v1/counters/a/increment", { expires: "1h" })).toMatchObject(pending);
+  expect(await send("/v1/counters/a/increment", { per: "day" })).toMatchObject(pending);
+  expect(await send("/v1/tokens", { name: "shop", may: { read: [""] } })).toMatchObject(pending);
+  expect(await redis(cluster, "n1", ["INCR", "a"], ["EXPIRE", "a", "60"])).toEqual([
+    ":1\r\n",
+    expect.stringMatching(/^-UPGRADEPENDING/),
+  ]);
+  await expectEqualStates(cluster);
+
+  await cluster.terminate("n3");
+  programs.set("n3", second);
+  await cluster.startNode("n3");
+  await untilVersion(cluster, 3);
+  await makeLeader(cluster, "n1");
+  await useEverything(cluster, "version-3");
+  expect(cluster.crashes).toEqual([]);
+});
+
+it(
+  "starts a cluster that is stuck at an out-of-range command, with all its counts",
+  LONG,
+  async (context) => {
+    requires(context, "history");
+    const program = programOf(SECOND_RELEASE);
+    const programs = new Map(NODES.map((id) => [id, program]));
+    const cluster = await startMixed(programs);
+    await untilVersion(cluster, 3);
+    await operator(cluster).increment("sold", { by: 41, expires: "1h" });
+    const poison = ["EVALSHA", "e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7", "2", "a", "b", "10", "-1", "1"];
+    await redis(cluster, await cluster.leader(), poison);
+    // The last node cannot commit the entry alone, so it may survive.
+    await until(() => NODES.filter((id) => !cluster.isRunning(id)).length >= 2, "a majority has stopped");
+    await cluster.kill(...NODES);
+
+    programs.clear();
+    await cluster.startAll();
+    expect(await operator(cluster).increment("sold")).toMatchObject({ value: 42n });
+    expect(await operator(cluster).get("b")).toBeUndefined();
+    for (const id of NODES)
+      expect(await redis(cluster, id, poison)).toEqual(["-ERR invalid expire time in 'evalsha' command\r\n"]);
+    await expectEqualStates(cluster);
+  },
+);

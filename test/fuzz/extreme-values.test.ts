@@ -1,0 +1,49 @@
+import { expect, it } from "vitest";
+import { OPERATIONS } from "../../src/api/reference/openapi.ts";
+import { incrementBody } from "../../src/api/schemas.ts";
+import { Prng } from "../../src/base/index.ts";
+import { COMMANDS } from "../../src/resp/commands.ts";
+import { SCRIPT_HASHES } from "../../src/resp/scripts.ts";
+import { drawStep, type Step } from "./targets/extreme-requests.ts";
+import { runSteps } from "./targets/extreme-values.ts";
+
+const SEED = 20_261_225;
+const CLUSTERS = 100;
+const STEPS = 100;
+/** The scripts that only read. */
+const READING = ["6aeb97ed6086dcdeafdc6fda3999a0d0e38ec96a", "e7a0a27d4101baabb124af209bb0245197a359a1"];
+
+/** What a step has used: its route and fields, or its command and script. */
+function partsOf(step: Step): readonly string[] {
+  if (!("path" in step)) return step.length === 1 ? (step[0] ?? []) : [];
+  return [`${step.method} ${step.route}`, ...(step.body?.match(/\w+(?=":)/g) ?? [])];
+}
+
+it("lets no extreme argument of any route or Redis command into the log that a node cannot apply", async () => {
+  const prng = new Prng(SEED);
+  const logged = new Set<string>();
+  for (let cluster = 0; cluster < CLUSTERS; cluster++) {
+    const steps = await runSteps(Array.from({ length: STEPS }, () => drawStep(prng)));
+    for (const part of steps.flatMap(partsOf)) logged.add(part);
+  }
+  // The property means little unless every way into the log was taken.
+  const ways = [
+    ...OPERATIONS.filter(({ tag }) => tag === "Counting").map(({ method, path }) => `${method} ${path}`),
+    ...Object.keys((incrementBody as unknown as { shape: object }).shape),
+    ...Object.values(COMMANDS).flatMap((rows) =>
+      rows.flatMap(({ name, flags }) => (flags.includes("write") ? [name] : [])),
+    ),
+    ...SCRIPT_HASHES.filter((hash) => !READING.includes(hash)),
+  ];
+  expect(ways.filter((way) => !logged.has(way))).toEqual([]);
+});
+
+it.each([
+  ["10", "-1", "1"],
+  ["10", "0", "1"],
+  ["10", "4000000000000", "1"],
+  ["10", "9223372036854775807", "1"],
+])("refuses a sliding window with the arguments %s %s %s", async (...args) => {
+  const script = ["EVALSHA", "e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7", "2", "a", "b", ...args];
+  expect(await runSteps([[script]])).toEqual([]);
+});
