@@ -31,6 +31,16 @@ export function runInTurn(outgoing: ServerResponse, run: () => void): void {
   pipeline.add(outgoing, run);
 }
 
+/**
+ * To be called for each request. Node pauses its parser if a request arrives while output is backed up, but TLS still
+ * delivers the records that it has read, and the parser drops them (HPE_PAUSED). The queue's limit replaces that pause.
+ */
+export function keepParsing(socket: Duplex & { _paused?: boolean }): void {
+  if (socket._paused !== true) return;
+  socket._paused = false;
+  socket.resume();
+}
+
 export function hasQueuedRequests(socket: Duplex): boolean {
   return (pipelines.get(socket)?.waiting ?? 0) > 0;
 }

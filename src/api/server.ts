@@ -17,7 +17,7 @@ import { type Certificate, SecurePort } from "../service/index.ts";
 import { type Api, BODY_BYTES_MAX, makeRequestId } from "./call.ts";
 import { FastLane } from "./fast-lane.ts";
 import { SCHEME } from "./forward.ts";
-import { hasQueuedRequests, isQueued, runInTurn } from "./pipelining.ts";
+import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
 import { Slices } from "./slices.ts";
 import { endStreamOf } from "./sse.ts";
@@ -89,6 +89,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
   const inOrder =
     (respond: RequestListener): RequestListener =>
     (incoming, outgoing) => {
+      keepParsing(incoming.socket);
       // The response could not be delivered (RFC 9112, section 9.6). The request still counts towards the queue's limit.
       if (isOver(incoming.socket, latest))
         return isQueued(outgoing) ? runInTurn(outgoing, ignore) : undefined;

@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
+import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { connect as connectSecurely } from "node:tls";
 import { Hono } from "hono";
@@ -226,6 +227,38 @@ describe.each(["http", "https"])("over %s", (scheme) => {
       await letServerRead();
       client.socket.resume();
       expect(await values(client, 3_001)).toEqual(upTo(3_001));
+    });
+
+    it("all run when several writes arrive in one read while the output is backed up", async () => {
+      const sockets: (Socket | undefined)[] = [];
+      const api = new Hono<ApiEnv>().get("*", (context) => {
+        if (sockets.push(context.env.incoming?.socket) === 1) tcp.pause();
+        return new Response(new Uint8Array(sockets.length === 1 ? 32 * 1_048_576 : 0));
+      });
+      const tcp: Socket = connect((await listen(api)).port, "127.0.0.1");
+      onTestFinished(() => void tcp.destroy());
+      // TLS bypasses the buffer of a plain socket. With a stream in between, corking `tcp` joins the records.
+      const transport = new Duplex({
+        read: () => undefined,
+        write: (bytes, _, done) => {
+          tcp.write(bytes);
+          done();
+        },
+      });
+      tcp.on("data", (bytes) => transport.push(bytes));
+      const client =
+        scheme === "https" ? connectSecurely({ socket: transport, ca: AUTHORITY.cert }) : transport;
+      client.resume().write(get("/"));
+      await until(() => sockets.length > 0, "the first request has run");
+      await letServerRead();
+      expect(sockets[0]?.writableNeedDrain).toBe(true);
+      tcp.cork();
+      for (let write = 0; write < 5; write++) await new Promise((resolve) => client.write(get("/"), resolve));
+      tcp.uncork();
+      await letServerRead();
+      tcp.resume();
+      await until(() => sockets.length === 6 || tcp.destroyed, "all requests have run");
+      expect(sockets.length).toBe(6);
     });
 
     const LIMITS = { headersTimeout: 1_000, requestTimeout: 1_000, connectionsCheckingInterval: 10 };
