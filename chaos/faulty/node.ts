@@ -16,7 +16,8 @@ const adapt: Adapt = (options) => ({
   ...(small > 0 && {
     settings: {
       node: { ...options.settings?.node, snapshotEntries: small },
-      raft: { ...options.settings?.raft, trailingEntriesMax: small },
+      // Without a retained log, a node that was down for a while always needs a snapshot.
+      raft: { ...options.settings?.raft, trailingEntriesMax: small, retainedBytesMax: 0 },
     },
   }),
   parts: {

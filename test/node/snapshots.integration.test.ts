@@ -7,7 +7,7 @@ import { type NodeSettings, REAL_PARTS } from "../../src/node/index.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { Brake } from "./brake.ts";
-import { ask, Cluster, type Machine, PATIENT_MS } from "./machines.ts";
+import { ask, Cluster, type Machine, PATIENT_MS, probe } from "./machines.ts";
 
 beforeEach((context) => requires(context, "patience"));
 
@@ -162,6 +162,29 @@ describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
     await expectEqualStates();
     expect(back.traces("install")).toHaveLength(1);
     await until(() => retainedSegments(leader) === 0, "the leader deletes what it retained");
+  });
+
+  it("is not ready while it lacks what the leader has committed, although it has applied all that it holds", async () => {
+    cluster = await Cluster.formed({ node: { readMs: 500 } });
+    const [{ id }] = await cluster.followers();
+    let dropsAppends = false;
+    const openTransport: typeof REAL_PARTS.openTransport = ({ handlers, ...options }) => {
+      const onPacket: typeof handlers.onPacket = (from, packet) => {
+        const isAppend = packet.kind === "raft" && packet.message.kind === "append";
+        if (!isAppend || !dropsAppends) handlers.onPacket(from, packet);
+      };
+      return REAL_PARTS.openTransport({ ...options, handlers: { ...handlers, onPacket } });
+    };
+    await cluster.crash(id);
+    const { url } = await cluster.start(id, { parts: { ...REAL_PARTS, openTransport } });
+    await until(async () => (await probe(url, "readyz")).status === 200, "it is ready");
+    dropsAppends = true;
+    await grow(3, 1);
+    const failure =
+      /\[-\]applied failed: \d+ committed entries are not applied, and the state is up to \d+ s old/;
+    await until(async () => failure.test((await probe(url, "readyz")).text), "it is not ready");
+    dropsAppends = false;
+    await until(async () => (await probe(url, "readyz")).status === 200, "it is ready again");
   });
 
   it("goes on with a transfer that broke, also after its own crash, and while newer snapshots appear", async () => {
