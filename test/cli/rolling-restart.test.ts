@@ -112,7 +112,7 @@ describe("a rolling restart", () => {
     const [, follower = ""] = await launcher.until(/(n\d) +follower/);
     const path = join(cluster.data, follower, "identity.json");
     // A new cluster writes the file once more, when it leaves its first version.
-    const last = /"format": *2\b/;
+    const last = /"format": *3\b/;
     const identity = await until(() => {
       const text = readFileSync(path, "utf8");
       return last.test(text) && text;

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer, getCACertificates, setDefaultCACertificates } from "node:tls";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { crc32c } from "../../src/base/index.ts";
+import { crc32c, NEWEST_VERSION } from "../../src/base/index.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 import type { Packet, SnapshotOffer } from "../../src/transport/index.ts";
 import { Authority } from "../support/certificates.ts";
@@ -73,7 +73,7 @@ describe("a link of version 3", () => {
     await old.close();
     world.relay("n2").recorded.length = 0;
     const b = await world.open("n2");
-    await until(() => a.heard.versions.get(b.id) === 3 && isUp(a, "n2"));
+    await until(() => a.heard.versions.get(b.id) === NEWEST_VERSION && isUp(a, "n2"));
     expect(await overheard(a, b)).not.toContain(COUNTER);
   });
 
@@ -256,7 +256,7 @@ describe("an offer to encrypt", () => {
   it("that somebody has removed on the way is not proved, so there is no link", async () => {
     world = await World.of("n1", "n2");
     world.relay("n2").tamperBack = (chunk) => {
-      const at = chunk.indexOf('"max":3');
+      const at = chunk.indexOf(`"max":${NEWEST_VERSION}`);
       if (at === -1) return chunk;
       const changed = Buffer.from(chunk);
       changed.write('"max":2', at);
