@@ -7,7 +7,7 @@ import type { InputOptions, OutputOptions, Plugin } from "rolldown";
 const ENTRIES = [
   "main",
   "client/index",
-  "door/thread",
+  "front-end/thread",
   "store/snapshots/snapshot-worker",
   "store/state/commit-worker",
   "store/state/scan-worker",

@@ -1,6 +1,6 @@
 /**
  * Decides for the model when the waiting increments become an entry. If entries are large, the next one waits for the
- * latest to be answered, and then until about as many increments wait again. src/service/gathering.ts has the
+ * latest to be answered, and then until about as many increments wait again. src/service/batching-delay.ts has the
  * same rule and the reasons. The benchmark imports nothing of the product, and test/bench/rows-model.test.ts compares
  * the two.
  */

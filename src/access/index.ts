@@ -11,36 +11,36 @@
  */
 
 export {
-  AccessDesk,
+  Authenticator,
   type Caller,
   type Identified,
   type Knowledge,
   type Uses,
   validTokenName,
-} from "./desk.ts";
-export type { RefusalCounts } from "./refusals.ts";
+} from "./authenticator.ts";
 export {
   EVERYTHING,
   type Need,
   needsOfListed,
   needsOfOperation,
   needsOfQuery,
-  RIGHTS,
-  type Right,
-  type Rights,
+  PERMISSIONS,
+  type Permission,
+  type Permissions,
   refusalText,
   unmet,
-} from "./rights.ts";
+} from "./permissions.ts";
+export type { RefusalCounts } from "./refusals.ts";
 export {
   ACCESS_SETTING,
   type AccessList,
   accessOf,
+  encodePermissions,
+  encodeToken,
   hashOfToken,
   memberToken,
   newToken,
   operatorToken,
-  settingOfRights,
-  settingOfToken,
   TOKEN_SETTING,
   type Token,
   tokenNameProblem,

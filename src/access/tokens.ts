@@ -1,7 +1,7 @@
 /** Tokens, the rights of those who show none, and how both are kept as settings of the cluster. */
 
 import { createHash, createHmac, randomBytes } from "node:crypto";
-import { RIGHTS, type Rights } from "./rights.ts";
+import { PERMISSIONS, type Permissions } from "./permissions.ts";
 
 /** The setting of a token is this and its name. Only a hash of the token is in it. */
 export const TOKEN_SETTING = "token:";
@@ -11,15 +11,15 @@ export const ACCESS_SETTING = "access";
 export interface Token {
   readonly name: string;
   readonly hash: string;
-  readonly may: Rights;
+  readonly may: Permissions;
   /** Unix ms. */
   readonly createdMs: number;
-  readonly endsMs?: number;
+  readonly expiresMs?: number;
 }
 
 export interface AccessList {
   /** Undefined until access is required: then anybody may do everything. */
-  readonly anyone: Rights | undefined;
+  readonly anyone: Permissions | undefined;
   /** By hash. */
   readonly tokens: ReadonlyMap<string, Token>;
 }
@@ -62,12 +62,17 @@ export function tokenNameProblem(name: string): string | undefined {
     : "must have 1 to 64 of a-z, 0-9, dot, _ and -, and begin with a letter or digit";
 }
 
-export function settingOfToken({ hash, may, createdMs, endsMs }: Token): string {
-  return JSON.stringify({ hash, may, created: createdMs, ...(endsMs === undefined ? {} : { ends: endsMs }) });
+export function encodeToken({ hash, may, createdMs, expiresMs }: Token): string {
+  return JSON.stringify({
+    hash,
+    may,
+    created: createdMs,
+    ...(expiresMs === undefined ? {} : { ends: expiresMs }),
+  });
 }
 
-export function settingOfRights(rights: Rights): string {
-  return JSON.stringify({ may: rights });
+export function encodePermissions(permissions: Permissions): string {
+  return JSON.stringify({ may: permissions });
 }
 
 /** What cannot be read gives no right: a later version may have written it. */
@@ -79,7 +84,10 @@ export function accessOf(settings: ReadonlyMap<string, string>): AccessList {
     if (typeof hash !== "string") continue;
     const createdMs = typeof created === "number" ? created : 0;
     const token = { name: name.slice(TOKEN_SETTING.length), hash, may: rightsOf(may), createdMs };
-    tokens.set(hash, ends === undefined ? token : { ...token, endsMs: typeof ends === "number" ? ends : 0 });
+    tokens.set(
+      hash,
+      ends === undefined ? token : { ...token, expiresMs: typeof ends === "number" ? ends : 0 },
+    );
   }
   const anyone = settings.get(ACCESS_SETTING);
   return { anyone: anyone === undefined ? undefined : rightsOf(fieldsOf(anyone)["may"]), tokens };
@@ -94,12 +102,12 @@ function fieldsOf(text: string): Record<string, unknown> {
   }
 }
 
-function rightsOf(value: unknown): Rights {
+function rightsOf(value: unknown): Permissions {
   const given = typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
-  const known = RIGHTS.flatMap((right) => {
-    const prefixes = given[right];
+  const known = PERMISSIONS.flatMap((permission) => {
+    const prefixes = given[permission];
     const areTexts = Array.isArray(prefixes) && prefixes.every((prefix) => typeof prefix === "string");
-    return areTexts ? [[right, prefixes as string[]] as const] : [];
+    return areTexts ? [[permission, prefixes as string[]] as const] : [];
   });
   return Object.fromEntries(known);
 }

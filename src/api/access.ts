@@ -3,12 +3,12 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  type AccessDesk,
+  type Authenticator,
   type Caller,
   EVERYTHING,
   type Identified,
   type Need,
-  type Right,
+  type Permission,
   refusalText,
   unmet,
 } from "../access/index.ts";
@@ -25,7 +25,7 @@ import { pathOf } from "./target.ts";
  * access is open. `operator`: a token with the permission to operate, even while access is open. A permission: that
  * permission for at least one key; `permit` checks the keys of the request later.
  */
-export type RouteNeed = "nothing" | "known" | "operator" | Right;
+export type RouteNeed = "nothing" | "known" | "operator" | Permission;
 
 export const NEEDS: Readonly<Record<string, RouteNeed>> = {
   "GET /v1/counters/:key": "read",
@@ -95,13 +95,13 @@ export interface OperatorRequest {
 }
 
 export class AccessGate {
-  readonly #desk: AccessDesk;
+  readonly #desk: Authenticator;
   readonly #onOperated: ((request: OperatorRequest) => void) | undefined;
   readonly #streams: Map<ServerResponse, Reader> = new Map();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(desk: AccessDesk, onOperated: ((request: OperatorRequest) => void) | undefined) {
-    this.#desk = desk;
+  constructor(authenticator: Authenticator, onOperated: ((request: OperatorRequest) => void) | undefined) {
+    this.#desk = authenticator;
     this.#onOperated = onOperated;
   }
 
@@ -163,7 +163,7 @@ export class AccessGate {
       // The others judge by the keys in the request, and say it in their own form.
       if (need === "operate" || need === "operator") throw errorOf(caller);
     } else judge(caller, need);
-    if ("kind" in caller || caller.rights !== EVERYTHING || caller.token !== undefined)
+    if ("kind" in caller || caller.permissions !== EVERYTHING || caller.token !== undefined)
       context.set("caller", caller);
     const outgoing = context.env?.outgoing;
     if (outgoing !== undefined && STREAMS.has(context.req.routePath))
@@ -237,7 +237,7 @@ function errorOf({ code, detail, retryAfterMs }: NodeRefusal): ProblemError {
 const STREAMS: ReadonlySet<string> = new Set(["/v1/watch", "/v1/cluster/events"]);
 
 function areEqual(a: Caller, b: Caller): boolean {
-  return a === b || JSON.stringify([a.rights, a.token]) === JSON.stringify([b.rights, b.token]);
+  return a === b || JSON.stringify([a.permissions, a.token]) === JSON.stringify([b.permissions, b.token]);
 }
 
 /** Whether a refusal is for want of a token or a right. */
@@ -259,7 +259,7 @@ export function tokenOf(context: ApiContext): string | undefined {
   return BEARER.exec(header)?.[1];
 }
 
-function mayAskNodes({ rights, token }: Caller): boolean {
+function mayAskNodes({ permissions: rights, token }: Caller): boolean {
   return rights === EVERYTHING || token !== undefined;
 }
 
@@ -275,7 +275,7 @@ function judge(caller: Caller, need: RouteNeed): void {
     if (mayAskNodes(caller)) return;
     throw new ProblemError("TOKEN_REQUIRED", "what nodes tell of themselves is for those with a token");
   }
-  const missing = unmet(caller.rights, [{ right: need, start: undefined }]);
+  const missing = unmet(caller.permissions, [{ permission: need, start: undefined }]);
   if (missing !== undefined) throw refusalOf(caller, missing);
 }
 
@@ -287,9 +287,9 @@ function judge(caller: Caller, need: RouteNeed): void {
 export function permit({ caller }: Call, needs: () => readonly Need[], positions = false): void {
   if (caller === undefined) return;
   if ("kind" in caller) throw errorOf(caller);
-  if (caller.rights === EVERYTHING) return;
+  if (caller.permissions === EVERYTHING) return;
   const all = needs();
-  const missing = unmet(caller.rights, all);
+  const missing = unmet(caller.permissions, all);
   if (missing === undefined) return;
   throw refusalOf(caller, missing, positions ? { position: all.indexOf(missing) } : {});
 }
@@ -313,13 +313,13 @@ export function refuseStrangers({ caller }: Call): void {
  */
 export function mayReadAll({ caller }: Call): boolean {
   if (caller === undefined) return true;
-  return !("kind" in caller) && unmet(caller.rights, [{ right: "read", start: "" }]) === undefined;
+  return !("kind" in caller) && unmet(caller.permissions, [{ permission: "read", start: "" }]) === undefined;
 }
 
 function refusalOf(caller: Caller, missing: Need, where: { readonly position?: number } = {}): ProblemError {
   const code = caller.token === undefined ? "TOKEN_REQUIRED" : "NOT_ALLOWED";
   return new ProblemError(code, refusalText(caller, missing), {
-    prefixes: caller.rights[missing.right] ?? [],
+    prefixes: caller.permissions[missing.permission] ?? [],
     ...where,
   });
 }

@@ -20,17 +20,17 @@ function quoted(key: string): string {
   return PLAIN.test(key) ? `"${key}"` : JSON.stringify(key);
 }
 
-function fieldsOf({ key, value, revision, ends }: CounterRow): string {
+function fieldsOf({ key, value, revision, expiresAt: ends }: CounterRow): string {
   return `"key":${quoted(key)},"value":${value},"revision":${revision}${endText(ends)}`;
 }
 
 /** @param ends ms since 1970. */
 function endText(ends: number | undefined): string {
-  return ends === undefined ? "" : `,"expiresAt":"${momentText(ends)}"`;
+  return ends === undefined ? "" : `,"expiresAt":"${formatTimestamp(ends)}"`;
 }
 
 /** As RFC 3339 has it. */
-export function momentText(ms: number): string {
+export function formatTimestamp(ms: number): string {
   return new Date(ms).toISOString();
 }
 
@@ -58,7 +58,7 @@ export function allocatedText({ key, value, revision }: Changed, count: bigint, 
 export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: Position): string {
   let list = "";
   if (outcome.series === undefined) {
-    for (const { key, value, revision, changed, applied, ends } of outcome.results) {
+    for (const { key, value, revision, changed, applied, expiresAt: ends } of outcome.results) {
       list += `,{"key":${quoted(key)},"value":${digitsOf(value)},"revision":${revision}${endText(ends)}`;
       list += `,"changed":${changed}${applied === undefined ? "" : `,"applied":${applied}`}}`;
     }

@@ -1,7 +1,7 @@
 /** Puts all routes together, and answers requests that match no route or fail unexpectedly. */
 
 import { Hono } from "hono";
-import { AccessDesk } from "../access/index.ts";
+import { Authenticator } from "../access/index.ts";
 import { InvariantViolation } from "../base/index.ts";
 import {
   type NodeId,
@@ -56,7 +56,7 @@ export interface ApiOptions {
   /** The rate limit of each client; undefined for none. */
   readonly rateLimit?: RateLimit | undefined;
   /** Knows who is asking. Without it nobody is an operator. */
-  readonly access?: AccessDesk | undefined;
+  readonly access?: Authenticator | undefined;
   /** Where requests and streams are counted; here, if left out. */
   readonly limits?: NodeLimits | undefined;
   /** Replaces limits of watches, for tests. */
@@ -88,17 +88,17 @@ function routesOf({
   options,
   onError,
   metrics,
-  desk,
+  authenticator,
 }: RouteParts): readonly Route[] {
   const write = options.writeBackup ?? writeBackupFile;
   return [
-    ...readRoutes(service, desk),
+    ...readRoutes(service, authenticator),
     ...writeRoutes({ service, toLeader }),
     ...operationRoutes({ service, toLeader }),
     ...compatRoutes({ service, toLeader: passOn }, (withCounters) => metrics.text(withCounters)),
     ...badgeRoutes({ service, toLeader }, options.badges),
     ...memberRoutes({ service, toLeader }),
-    ...tokenRoutes({ service, toLeader }, desk),
+    ...tokenRoutes({ service, toLeader }, authenticator),
     ...backupRoutes({ service, toLeader }, { write, onError }),
     ...pageRoutes(service, options.page, helpHandler()),
     ...controlRoutes(options.page),
@@ -118,7 +118,7 @@ interface RouteParts {
   readonly options: ApiOptions;
   readonly onError: (error: unknown, requestId: string) => void;
   readonly metrics: Metrics;
-  readonly desk: AccessDesk;
+  readonly authenticator: Authenticator;
 }
 
 /** Requests that wait for their leader's answer share one question about who leads for this long, ms. */
@@ -155,13 +155,13 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const onError = options.onError ?? ((): void => undefined);
   const metrics = options.metrics ?? new Metrics(service, options);
   const { rateLimit, limits = new OwnLimits(rateLimit) } = options;
-  const desk = options.access ?? new AccessDesk(service, []);
-  const access = new AccessGate(desk, options.onOperated);
-  const routes = routesOf({ service, limits, toLeader, passOn, options, onError, metrics, desk });
+  const authenticator = options.access ?? new Authenticator(service, []);
+  const access = new AccessGate(authenticator, options.onOperated);
+  const routes = routesOf({ service, limits, toLeader, passOn, options, onError, metrics, authenticator });
   const limiter =
     rateLimit === undefined
       ? undefined
-      : new RateLimiter(rateLimit, limits, new MemberAddresses(service), desk);
+      : new RateLimiter(rateLimit, limits, new MemberAddresses(service), authenticator);
   const gate = new Gate(new Origins(service, options.origins), limiter);
   for (const route of routes)
     api.on(

@@ -2,7 +2,7 @@
 
 import type { BackupStream } from "../node/index.ts";
 import { type Backup, type NodeService, UpgradeGate } from "../service/index.ts";
-import { momentText } from "./answers.ts";
+import { formatTimestamp } from "./answers.ts";
 import { type ApiHandler, Call, jsonTextOf, type Route } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
 import { refuseConditions, refuseRetries } from "./headers.ts";
@@ -49,7 +49,7 @@ function dueHandler(writer: WriteAccess): ApiHandler {
     const due = "at" in next ? next.at : Date.now() + next.afterMs;
     const operation = { kind: "setting", name: BACKUP_SETTING, value: JSON.stringify({ due }) } as const;
     const done: WriteAnswer["done"] = (from, outcome) =>
-      new Response(JSON.stringify({ due: momentText(due) }), { headers: headersOf(from, outcome) });
+      new Response(JSON.stringify({ due: formatTimestamp(due) }), { headers: headersOf(from, outcome) });
     return perform(
       { call, command: commandOf(operation, undefined), answer: { positions: false, done } },
       writer,

@@ -6,7 +6,7 @@ import type { NodeService } from "../service/index.ts";
 import { permit } from "./access.ts";
 import { type ApiHandler, Call, type Route } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
-import { onceOf, refuseConditions } from "./headers.ts";
+import { parseIdempotencyToken, refuseConditions } from "./headers.ts";
 import { ProblemError } from "./problem.ts";
 import { answerOf } from "./reads.ts";
 import { decodeStrictly, parametersOf, pathOf, queryOf } from "./target.ts";
@@ -28,10 +28,10 @@ function hitHandler(writer: NodeAccess): ApiHandler {
     const key = keyIn(pathOf(call.target));
     const look = lookOf(parametersOf(queryOf(call.target), ["label", "color"]));
     refuseConditions(call);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     if (call.method === "HEAD" || isPrefetch(call)) {
       // Whoever may count here sees the value with each count.
-      permit(call, () => [{ right: "count", start: key }]);
+      permit(call, () => [{ permission: "count", start: key }]);
       return badge(call, { value: await currentValue(writer.service, key), replayed: false }, look);
     }
     const done: WriteAnswer["done"] = (from, { results, replayed }) => {

@@ -31,7 +31,7 @@ import { mayReadAll, ofAccess } from "./access.ts";
 import { changedText, type DoneOutcome, type Position } from "./answers.ts";
 import { type ApiHandler, Call, type Route, untypedJsonTextOf } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
-import { namesJson, onceOf, refuseConditions } from "./headers.ts";
+import { namesJson, parseIdempotencyToken, refuseConditions } from "./headers.ts";
 import { parseJson } from "./json.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
 import { ask, cursorOf, freshnessOf, PAGE_MAX, READING, readHeaders } from "./reads.ts";
@@ -283,7 +283,10 @@ function write(
     positions: !isOne,
     done: (from, outcome, at) => new Response(how.done(outcome, at), { headers: headersOf(from, outcome) }),
   };
-  return perform({ call, command: commandOf(operation, onceOf(call, true)), answer }, how.writer);
+  return perform(
+    { call, command: commandOf(operation, parseIdempotencyToken(call, true)), answer },
+    how.writer,
+  );
 }
 
 function onlyResult({ results }: DoneOutcome): DoneOutcome["results"][number] {

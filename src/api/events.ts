@@ -1,6 +1,6 @@
 /** `GET /v1/cluster/events`: the events of this node as they happen, and its full state at intervals. */
 
-import type { LiveNews, LiveSource, NodeLimits, NodeService } from "../service/index.ts";
+import type { NodeLimits, NodeService, TelemetrySource, TelemetryUpdate } from "../service/index.ts";
 import { mayReadAll } from "./access.ts";
 import { type ApiHandler, Call, type Route } from "./call.ts";
 import { ProblemError } from "./problem.ts";
@@ -18,7 +18,7 @@ interface EventRoutesOptions {
 }
 
 export function eventRoutes(
-  { live }: NodeService,
+  { telemetry: live }: NodeService,
   limits: NodeLimits,
   options: EventRoutesOptions = {},
 ): readonly Route[] {
@@ -27,7 +27,7 @@ export function eventRoutes(
 }
 
 function eventsHandler(
-  live: LiveSource,
+  live: TelemetrySource,
   limits: NodeLimits,
   { heartbeatMs, streamsMax = STREAMS_MAX }: EventRoutesOptions,
 ): ApiHandler {
@@ -36,7 +36,7 @@ function eventsHandler(
     const refusal = refuseHead(call);
     if (refusal !== undefined) return refusal;
     const { pictures, after } = parametersOf(queryOf(call.target), ["pictures", "after"]);
-    const picturesMs = pictures === undefined ? undefined : intervalOf(pictures);
+    const snapshotsMs = pictures === undefined ? undefined : intervalOf(pictures);
     if (!(await limits.enter("events", streamsMax))) {
       throw new ProblemError("OVERLOADED", `${streamsMax} callers watch this node already`);
     }
@@ -49,15 +49,16 @@ function eventsHandler(
     if (stream.isOver) return stream.response;
     const lastId = call.header("last-event-id") ?? after;
     // Checked for each message, because a starting node identifies the caller only after the stream has begun.
-    const send = (news: LiveNews): void => void stream.send(textOf(news, mayReadAll(new Call(context))));
-    stop = live.follow({ lastId, picturesMs }, send);
+    const send = (news: TelemetryUpdate): void =>
+      void stream.send(textOf(news, mayReadAll(new Call(context))));
+    stop = live.follow({ lastId, snapshotsMs }, send);
     // Cut off by its first events.
     if (stream.isOver) stop();
     return stream.response;
   };
 }
 
-function textOf(news: LiveNews, withDigests: boolean): string {
+function textOf(news: TelemetryUpdate, withDigests: boolean): string {
   switch (news.kind) {
     case "event":
       return eventText({ event: "event", id: news.id, data: JSON.stringify(news.event) });

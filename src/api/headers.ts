@@ -1,6 +1,6 @@
 /** Request headers that affect the request. Each is either fully understood or refused. */
 
-import { type ExpectedRevision, idempotencyKeyProblem, type Once } from "../counter/index.ts";
+import { type ExpectedRevision, type IdempotencyToken, idempotencyKeyProblem } from "../counter/index.ts";
 import type { Call } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 
@@ -9,7 +9,7 @@ import { ProblemError } from "./problem.ts";
  * @param sessions whether a place in a session is allowed on this route.
  * @throws {ProblemError} INVALID_HEADER.
  */
-export function onceOf(call: Call, sessions: boolean): Once | undefined {
+export function parseIdempotencyToken(call: Call, sessions: boolean): IdempotencyToken | undefined {
   const key = call.header("idempotency-key");
   const session = call.header("raftally-session");
   if (key === undefined && session === undefined) return undefined;
@@ -111,7 +111,7 @@ const SESSION_MEMBERS = ["id", "seq", "first"] as const;
  * The value of `Raftally-Session`: an RFC 8941 dictionary of three integers (at most 15 digits each, as there).
  * @throws {ProblemError} INVALID_HEADER.
  */
-export function parseSession(text: string): Once {
+export function parseSession(text: string): IdempotencyToken {
   const found = new Map<string, number>();
   for (const part of text.split(",")) {
     const match = /^[ \t]*([a-z]+)=([0-9]{1,15})[ \t]*$/.exec(part);

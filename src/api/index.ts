@@ -23,7 +23,7 @@ export type { BackupWriter } from "./backup.ts";
 export { type Api, BODY_BYTES_MAX } from "./call.ts";
 export type { PageControl } from "./control.ts";
 
-export { endOf } from "./expiry.ts";
+export { parseExpiry } from "./expiry.ts";
 export { FORWARDED_BY } from "./forward.ts";
 export { Metrics } from "./metrics.ts";
 export type { HttpUse } from "./metrics-node.ts";

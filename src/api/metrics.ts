@@ -104,7 +104,7 @@ export class Metrics {
     const counters = this.#exportCounters && withCounters ? await this.#countersText() : "";
     const droppedLogLines = await this.#droppedLogLines();
     const http = [...(await this.#others()), this.use()];
-    const measures = await this.#service.live.measures();
+    const measures = await this.#service.telemetry.measures();
     const certificateEndsMs = this.#certificateEndsMs();
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },

@@ -17,7 +17,7 @@ import {
 import { UpgradeGate } from "../service/index.ts";
 import { type ApiHandler, Call, jsonTextOf, type Route } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
-import { onceOf, refuseConditions } from "./headers.ts";
+import { parseIdempotencyToken, refuseConditions } from "./headers.ts";
 import { parseJson } from "./json.ts";
 import { ProblemError } from "./problem.ts";
 import { check, operationBody } from "./schemas.ts";
@@ -34,7 +34,7 @@ function operationHandler(writer: WriteAccess): ApiHandler {
     const call = new Call(context);
     refuseParameters(call.target);
     refuseConditions(call);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     const text = call.announcesBody() ? await jsonTextOf(call) : undefined;
     const { operation } = check(operationBody, parseJson(text ?? "{}"), "operation");
     const command = commandOf(operationOf(operation), once);
@@ -84,7 +84,7 @@ function notOfRedis(): ProblemError {
 function isOfRedis(change: Change): boolean {
   return change.kind === "add"
     ? change.once === undefined && change.per === undefined
-    : ["set", "delete", "end"].includes(change.kind);
+    : ["set", "delete", "expire"].includes(change.kind);
 }
 
 function keysOf({ operations, watched = [] }: Operation & { readonly kind: "list" }): readonly string[] {

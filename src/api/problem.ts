@@ -1,7 +1,7 @@
 /** Errors: every one becomes an RFC 9457 problem document here. */
 
 import { ERRORS, type ErrorCode } from "../base/index.ts";
-import { momentText } from "./answers.ts";
+import { formatTimestamp } from "./answers.ts";
 
 /** The details of one error, beyond its row in the error table. */
 interface Particulars {
@@ -31,7 +31,7 @@ export interface LimitFields {
   /** How much of it could still be added. */
   readonly remaining: bigint;
   /** When the counter ends, and how long that is, ms. */
-  readonly ends?: { readonly at: number; readonly inMs: number };
+  readonly expiry?: { readonly at: number; readonly inMs: number };
 }
 
 /** Thrown for an invalid request. It becomes the answer, and nothing changes. */
@@ -74,7 +74,7 @@ export function problemText(
   about: { readonly requestId: string; readonly status?: number },
 ): string {
   const info = ERRORS[code];
-  const limitEnds = particulars.limit?.ends;
+  const limitEnds = particulars.limit?.expiry;
   const text = JSON.stringify({
     type: problemType(code),
     title: info.title,
@@ -87,7 +87,7 @@ export function problemText(
     position: particulars.position,
     leader: particulars.leader,
     prefixes: particulars.prefixes,
-    expiresAt: limitEnds === undefined ? undefined : momentText(limitEnds.at),
+    expiresAt: limitEnds === undefined ? undefined : formatTimestamp(limitEnds.at),
   });
   if (particulars.limit === undefined) return text;
   // JSON.stringify takes no bigint.
@@ -118,7 +118,7 @@ export function problemResponse(code: ErrorCode, particulars: Particulars, reque
  */
 function retryAfterMs(code: ErrorCode, particulars: Particulars): number | undefined {
   if (particulars.limit !== undefined) {
-    const { ends } = particulars.limit;
+    const { expiry: ends } = particulars.limit;
     return ends === undefined ? undefined : Math.max(0, ends.inMs);
   }
   if (!ERRORS[code].retry || code === "NOT_LEADER") return undefined;

@@ -6,7 +6,7 @@
  * claim that its requests were forwarded. Behind a proxy all clients without a token have the proxy's address.
  */
 
-import { type AccessDesk, validTokenName } from "../access/index.ts";
+import { type Authenticator, validTokenName } from "../access/index.ts";
 import { type Charge, type NodeLimits, networkOf, type RateLimit } from "../service/index.ts";
 import { tokenOf } from "./access.ts";
 import type { ApiContext } from "./call.ts";
@@ -18,7 +18,7 @@ export class RateLimiter {
   readonly #limit: RateLimit;
   readonly #limits: NodeLimits;
   readonly #peers: MemberAddresses;
-  readonly #access: Pick<AccessDesk, "identify">;
+  readonly #access: Pick<Authenticator, "identify">;
   readonly #allowances = new WeakMap<ApiContext, Charge>();
 
   /** @param limits where requests are counted. */
@@ -26,7 +26,7 @@ export class RateLimiter {
     limit: RateLimit,
     limits: NodeLimits,
     peers: MemberAddresses,
-    access: Pick<AccessDesk, "identify">,
+    access: Pick<Authenticator, "identify">,
   ) {
     this.#access = access;
     this.#limit = limit;

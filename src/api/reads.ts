@@ -1,6 +1,6 @@
 /** Routes that read counters. */
 
-import { type AccessDesk, needsOfQuery } from "../access/index.ts";
+import { type Authenticator, needsOfQuery } from "../access/index.ts";
 import { assert, compileGlob, GLOB_BYTES_MAX } from "../base/index.ts";
 import { INT64_MAX, INT64_MIN, keyProblem } from "../counter/index.ts";
 import type { Consistency, NodeService, ReadResult } from "../service/index.ts";
@@ -31,7 +31,7 @@ const DEPTH_MAX = 8;
 /** Groups of one sum. */
 const GROUPS_MAX = 1_000;
 
-export function readRoutes(service: NodeService, access: Pick<AccessDesk, "isOpen">): readonly Route[] {
+export function readRoutes(service: NodeService, access: Pick<Authenticator, "isOpen">): readonly Route[] {
   return [
     { method: "GET", path: "/v1/counters/:key", handler: counterHandler(service) },
     { method: "GET", path: "/v1/counters", handler: listHandler(service) },
@@ -126,7 +126,7 @@ function queryHandler(service: NodeService): ApiHandler {
 }
 
 /** GET /v1/cluster */
-function clusterHandler(service: NodeService, access: Pick<AccessDesk, "isOpen">): ApiHandler {
+function clusterHandler(service: NodeService, access: Pick<Authenticator, "isOpen">): ApiHandler {
   return async function readCluster(context): Promise<Response> {
     const call = new Call(context);
     refuseParameters(call.target);

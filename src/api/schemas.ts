@@ -4,22 +4,22 @@
  */
 
 import { z } from "zod";
-import { type Rights, tokenNameProblem } from "../access/index.ts";
+import { type Permissions, tokenNameProblem } from "../access/index.ts";
 import {
   BATCH_MAX,
-  type End,
   type ExpectedRevision,
+  type Expiry,
   INT64_MAX,
   INT64_MIN,
+  idProblem,
   KEY_BYTES_MAX,
   keyProblem,
-  memberProblem,
   PERIOD_UNITS,
   type PeriodUnit,
 } from "../counter/index.ts";
 import { isNodeId } from "../service/index.ts";
 import { baseUrlOf, NODE_ID_FORM, peerAddressOf } from "./address.ts";
-import { EXPIRY_FORM, endOf } from "./expiry.ts";
+import { EXPIRY_FORM, parseExpiry } from "./expiry.ts";
 import { describeJson, NumberToken } from "./json.ts";
 import { ZONE_FORM, zoneOf } from "./period.ts";
 import { ProblemError } from "./problem.ts";
@@ -32,9 +32,9 @@ export interface IncrementBody {
   /** What becomes of an add that would pass a bound: refused, as without it, or only as much as fits. */
   readonly onLimit?: "reject" | "saturate" | undefined;
   readonly once?: string | undefined;
-  readonly expires?: End | undefined;
+  readonly expires?: Expiry | undefined;
   /** When the `once` member goes, and what it added is taken back. */
-  readonly hold?: End | undefined;
+  readonly hold?: Expiry | undefined;
   /** Whether `expires` or `hold` replaces an end that is there. */
   readonly renew?: boolean | undefined;
   /** Counts in the counter of the current period. */
@@ -47,12 +47,12 @@ export interface IncrementBody {
 export interface SetBody {
   readonly value: bigint;
   /** "keep": the end that it has. */
-  readonly expires?: End | "keep" | undefined;
+  readonly expires?: Expiry | "keep" | undefined;
 }
 
 /** When a counter is to end. */
 interface ExpiryBody {
-  readonly expires: End | "never";
+  readonly expires: Expiry | "never";
 }
 
 /** What handing out a range of numbers takes. */
@@ -172,15 +172,15 @@ function oneOf<const Word extends string>(words: readonly Word[]): z.ZodType<Wor
 }
 
 const key = ruled(keyProblem, "INVALID_KEY").meta({ description: "1 to 512 bytes of UTF-8" });
-const member = ruled(memberProblem, "INVALID_BODY").meta({ description: "1 to 512 bytes of UTF-8" });
+const member = ruled(idProblem, "INVALID_BODY").meta({ description: "1 to 512 bytes of UTF-8" });
 
 /** When something ends. @param word what may be said instead. */
 function expiry<const Word extends string = never>(
   word?: Word,
   what = "When the counter ends",
-): z.ZodType<End | Word> {
+): z.ZodType<Expiry | Word> {
   const wanted = word === undefined ? EXPIRY_FORM : `${EXPIRY_FORM}, or ${JSON.stringify(word)}`;
-  const read = (text: string): End | Word | undefined => (text === word ? word : endOf(text));
+  const read = (text: string): Expiry | Word | undefined => (text === word ? word : parseExpiry(text));
   return written(read, wanted).meta({ description: `${what}: ${wanted}` });
 }
 
@@ -269,15 +269,15 @@ export const batchBody: z.ZodType<BatchBody> = z.strictObject({
 });
 
 /** Of PUT /v1/backup. */
-export const backupBody: z.ZodType<{ readonly next: End }> = z.strictObject({
+export const backupBody: z.ZodType<{ readonly next: Expiry }> = z.strictObject({
   next: expiry<never>(undefined, "When the next backup has to be there"),
 });
 
 /** A token to be made. */
 interface TokenBody {
   readonly name: string;
-  readonly may: Rights;
-  readonly expires?: End | undefined;
+  readonly may: Permissions;
+  readonly expires?: Expiry | undefined;
 }
 
 /** Longer lists are of no use. */
@@ -295,7 +295,7 @@ const rights = {
   operate: prefixes.meta({ description: 'Must be [""], because it covers the whole cluster' }).optional(),
 };
 
-const may: z.ZodType<Rights> = z.strictObject(rights).transform((given) => {
+const may: z.ZodType<Permissions> = z.strictObject(rights).transform((given) => {
   return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
 });
 
@@ -309,7 +309,7 @@ const token = {
 export const tokenBody: z.ZodType<TokenBody> = z.strictObject(token);
 
 /** Of PUT /v1/access. */
-export const accessBody: z.ZodType<{ readonly anyone: Rights | "everything" }> = z.strictObject({
+export const accessBody: z.ZodType<{ readonly anyone: Permissions | "everything" }> = z.strictObject({
   anyone: z.union([z.literal("everything"), may]),
 });
 
@@ -340,7 +340,7 @@ const itemId: z.ZodType<string> = z
     const text = typeof value === "string" ? value : exactInteger(value)?.toString();
     const got =
       value === undefined ? "is missing" : `must be a string or an integer; got ${describeJson(value)}`;
-    const message = text === undefined ? got : memberProblem(text);
+    const message = text === undefined ? got : idProblem(text);
     if (text !== undefined && message === undefined) return text;
     context.issues.push({ code: "custom", input: value, message: message ?? got });
     return z.NEVER;

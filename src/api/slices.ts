@@ -33,8 +33,8 @@ export class Slices {
   }
 
   #continue(): void {
-    const endsMs = this.#now() + SLICE_MS;
-    while (this.#next < this.#waiting.length && this.#now() < endsMs) {
+    const expiresMs = this.#now() + SLICE_MS;
+    while (this.#next < this.#waiting.length && this.#now() < expiresMs) {
       const handler = this.#waiting[this.#next++];
       handler?.();
     }

@@ -2,19 +2,19 @@
 
 import {
   ACCESS_SETTING,
-  type AccessDesk,
   type AccessList,
+  type Authenticator,
   accessOf,
+  encodePermissions,
+  encodeToken,
   hashOfToken,
   newToken,
-  type Rights,
-  settingOfRights,
-  settingOfToken,
+  type Permissions,
   TOKEN_SETTING,
   tokenNameProblem,
 } from "../access/index.ts";
 import { type NodeService, UpgradeGate } from "../service/index.ts";
-import { momentText } from "./answers.ts";
+import { formatTimestamp } from "./answers.ts";
 import { type ApiHandler, BODY_BYTES_MAX, Call, jsonTextOf, type Route } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
 import { refuseConditions, refuseRetries } from "./headers.ts";
@@ -28,10 +28,13 @@ import { headersOf, perform, type WriteAccess } from "./writes.ts";
 const TOKENS_PATH = "/v1/tokens/";
 const READING = { consistency: "linearizable", minIndex: undefined } as const;
 
-export function tokenRoutes({ service, toLeader }: NodeAccess, desk: AccessDesk): readonly Route[] {
+export function tokenRoutes(
+  { service, toLeader }: NodeAccess,
+  authenticator: Authenticator,
+): readonly Route[] {
   const writer = { service: new UpgradeGate(service), toLeader };
   return [
-    { method: "GET", path: "/v1/tokens", handler: listHandler(service, desk) },
+    { method: "GET", path: "/v1/tokens", handler: listHandler(service, authenticator) },
     { method: "POST", path: "/v1/tokens", handler: createHandler(writer) },
     { method: "DELETE", path: `${TOKENS_PATH}:name`, handler: revokeHandler(service, writer) },
     { method: "PUT", path: "/v1/access", handler: accessHandler(writer) },
@@ -44,17 +47,17 @@ async function listOf(service: NodeService): Promise<AccessList> {
 }
 
 /** GET /v1/tokens: `lastUsed` is what this node knows of, and is forgotten when it stops. */
-function listHandler(service: NodeService, desk: AccessDesk): ApiHandler {
+function listHandler(service: NodeService, authenticator: Authenticator): ApiHandler {
   return async function listTokens(context): Promise<Response> {
     const call = new Call(context);
     refuseParameters(call.target);
-    const [{ anyone, tokens }, used] = await Promise.all([listOf(service), desk.usedAtNode()]);
+    const [{ anyone, tokens }, used] = await Promise.all([listOf(service), authenticator.usedAtNode()]);
     const body = {
-      tokens: [...tokens.values()].map(({ name, may, createdMs, endsMs }) => ({
+      tokens: [...tokens.values()].map(({ name, may, createdMs, expiresMs }) => ({
         name,
         may,
-        created: momentText(createdMs),
-        ...(endsMs === undefined ? {} : { expiresAt: momentText(endsMs) }),
+        created: formatTimestamp(createdMs),
+        ...(expiresMs === undefined ? {} : { expiresAt: formatTimestamp(expiresMs) }),
         ...lastUsed(used.get(name), createdMs),
       })),
       anyone: anyone ?? "everything",
@@ -65,7 +68,7 @@ function listHandler(service: NodeService, desk: AccessDesk): ApiHandler {
 
 /** An earlier use was that of a token of the same name, which was revoked. */
 function lastUsed(usedMs: number | undefined, createdMs: number): { readonly lastUsed?: string } {
-  return usedMs === undefined || usedMs < createdMs ? {} : { lastUsed: momentText(usedMs) };
+  return usedMs === undefined || usedMs < createdMs ? {} : { lastUsed: formatTimestamp(usedMs) };
 }
 
 /** POST /v1/tokens: the only answer that has the token itself. */
@@ -86,8 +89,8 @@ function createHandler(writer: WriteAccess): ApiHandler {
     const createdMs = Date.now();
     const end =
       expires === undefined ? undefined : "at" in expires ? expires.at : createdMs + expires.afterMs;
-    const ends = end === undefined ? {} : { endsMs: end };
-    const value = settingOfToken({ name, hash: hashOfToken(token), may, createdMs, ...ends });
+    const ends = end === undefined ? {} : { expiresMs: end };
+    const value = encodeToken({ name, hash: hashOfToken(token), may, createdMs, ...ends });
     const operation = { kind: "setting", name: TOKEN_SETTING + name, value, ifAbsent: true } as const;
     const response = await perform(
       {
@@ -101,7 +104,12 @@ function createHandler(writer: WriteAccess): ApiHandler {
               "Cache-Control": "no-store",
               Location: TOKENS_PATH + name,
             };
-            const body = { name, token, may, ...(end === undefined ? {} : { expiresAt: momentText(end) }) };
+            const body = {
+              name,
+              token,
+              may,
+              ...(end === undefined ? {} : { expiresAt: formatTimestamp(end) }),
+            };
             return new Response(JSON.stringify(body), { status: 201, headers });
           },
         },
@@ -158,7 +166,7 @@ function accessHandler(writer: WriteAccess): ApiHandler {
     }
     const { anyone } = check(accessBody, parseJson(text), "access");
     if (anyone !== "everything") refuseLimitedOperate(anyone, "anyone");
-    const value = anyone === "everything" ? undefined : settingOfRights(anyone);
+    const value = anyone === "everything" ? undefined : encodePermissions(anyone);
     const operation = { kind: "setting", name: ACCESS_SETTING, value } as const;
     const done = (from: Call): Response => json(from, { anyone });
     return perform({ call, command: { operation }, answer: { positions: false, done } }, writer);
@@ -166,7 +174,7 @@ function accessHandler(writer: WriteAccess): ApiHandler {
 }
 
 /** @throws {ProblemError} INVALID_BODY if `operate` has a prefix, which would suggest a limit that does not exist. */
-function refuseLimitedOperate({ operate = [] }: Rights, field: string): void {
+function refuseLimitedOperate({ operate = [] }: Permissions, field: string): void {
   if (operate.every((prefix) => prefix === "")) return;
   const detail = `${field}.operate must be [""]: it covers the whole cluster, and a prefix cannot limit it`;
   throw new ProblemError("INVALID_BODY", detail);

@@ -27,7 +27,7 @@ function watchHandler(service: NodeService, node: NodeLimits, hub: WatchHub): Ap
     const given = parametersOf(queryOf(call.target), ["key", "prefix", "after", "consistency"]);
     const filter = filterOf(given);
     const reading = freshnessOf(given);
-    permit(call, () => [{ right: "read", start: filter.kind === "key" ? filter.key : filter.prefix }]);
+    permit(call, () => [{ permission: "read", start: filter.kind === "key" ? filter.key : filter.prefix }]);
     const after = afterOf(call, given.after);
     const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
     if (!(await node.enter("watch", watchersMax))) {

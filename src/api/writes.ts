@@ -9,12 +9,12 @@ import {
   type Change,
   type Command,
   changesOf,
-  type End,
   type ExpectedRevision,
-  type Once,
+  type Expiry,
+  type IdempotencyToken,
   type Operation,
   type Outcome,
-  type SetEnd,
+  type SetExpiry,
   type SetValue,
 } from "../counter/index.ts";
 import { type NodeRefusal, type NodeService, UpgradeGate, type WriteResult } from "../service/index.ts";
@@ -29,7 +29,7 @@ import {
 } from "./answers.ts";
 import { type ApiHandler, BODY_BYTES_MAX, Call, jsonTextOf, type Route } from "./call.ts";
 import type { LeaderRedirect, NodeAccess } from "./forward.ts";
-import { expectedRevision, onceOf, prefersText, refuseConditions } from "./headers.ts";
+import { expectedRevision, parseIdempotencyToken, prefersText, refuseConditions } from "./headers.ts";
 import { parseJson } from "./json.ts";
 import { perFor } from "./period.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
@@ -76,7 +76,7 @@ function incrementHandler(writer: WriteAccess): ApiHandler {
     const key = keyOf(pathOf(call.target));
     refuseParameters(call.target);
     refuseConditions(call);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     const operation = parseIncrement(key, call.announcesBody() ? await jsonTextOf(call) : undefined);
     return perform({ call, command: commandOf(operation, once), answer: CHANGE_ANSWER }, writer);
   };
@@ -89,7 +89,7 @@ function setHandler(writer: WriteAccess): ApiHandler {
     const key = keyOf(pathOf(call.target));
     refuseParameters(call.target);
     const expected = expectedRevision(call, true);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     const set = parseSet(key, call.announcesBody() ? await jsonTextOf(call) : undefined);
     const operation = expected === undefined ? set : { ...set, ifRevision: expected };
     return perform({ call, command: commandOf(operation, once), answer: CHANGE_ANSWER }, writer);
@@ -103,7 +103,7 @@ function deleteHandler(writer: WriteAccess): ApiHandler {
     const key = keyOf(pathOf(call.target));
     refuseParameters(call.target);
     const expected = expectedRevision(call, false);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     if (call.announcesBody() && (await call.body(BODY_BYTES_MAX)).length > 0) {
       throw new ProblemError("INVALID_BODY", "deleting a counter takes no body");
     }
@@ -120,27 +120,27 @@ function expiryHandler(writer: WriteAccess): ApiHandler {
     const key = keyOf(pathOf(call.target));
     refuseParameters(call.target);
     const expected = expectedRevision(call, false);
-    const once = onceOf(call, true);
-    const end = parseExpiry(key, call.announcesBody() ? await jsonTextOf(call) : undefined);
-    const operation = expected === undefined ? end : { ...end, ifRevision: expected };
+    const once = parseIdempotencyToken(call, true);
+    const expiry = parseExpiryBody(key, call.announcesBody() ? await jsonTextOf(call) : undefined);
+    const operation = expected === undefined ? expiry : { ...expiry, ifRevision: expected };
     return perform({ call, command: commandOf(operation, once), answer: CHANGE_ANSWER }, writer);
   };
 }
 
 /** POST /v1/counters/{key}/confirm and /release: end a hold. @param keeps whether what it added stays. */
-function settleHandler(writer: WriteAccess, keeps: boolean): ApiHandler {
+function settleHandler(writer: WriteAccess, confirms: boolean): ApiHandler {
   return async function settleHold(context): Promise<Response> {
     const call = new Call(context);
     const key = keyOf(pathOf(call.target));
     refuseParameters(call.target);
     refuseConditions(call);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     const text = call.announcesBody() ? await jsonTextOf(call) : undefined;
     if (text === undefined) {
       throw new ProblemError("INVALID_BODY", 'a hold is named by a body such as {"once":"order-17"}');
     }
-    const { once: member } = check(memberBody, parseJson(text), "member");
-    const operation = { kind: "settle", key, member, keeps } as const;
+    const { once: id } = check(memberBody, parseJson(text), "member");
+    const operation = { kind: "resolveHold", key, id, confirms } as const;
     return perform({ call, command: commandOf(operation, once), answer: CHANGE_ANSWER }, writer);
   };
 }
@@ -152,7 +152,7 @@ function allocateHandler(writer: WriteAccess): ApiHandler {
     const key = keyOf(pathOf(call.target));
     refuseParameters(call.target);
     refuseConditions(call);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     const operation = parseAllocate(key, call.announcesBody() ? await jsonTextOf(call) : undefined);
     const done = (from: Call, outcome: DoneOutcome, at: Position): Response => {
       const changed = defined(outcome.results[0], "allocate: one change has one result");
@@ -171,7 +171,7 @@ function batchHandler(writer: WriteAccess): ApiHandler {
     const call = new Call(context);
     refuseParameters(call.target);
     refuseConditions(call);
-    const once = onceOf(call, true);
+    const once = parseIdempotencyToken(call, true);
     const operation = parseBatch(call.announcesBody() ? await jsonTextOf(call) : undefined);
     return perform({ call, command: commandOf(operation, once), answer: BATCH_ANSWER }, writer);
   };
@@ -183,7 +183,7 @@ function sessionHandler(writer: WriteAccess): ApiHandler {
     const call = new Call(context);
     refuseParameters(call.target);
     refuseConditions(call);
-    const once = onceOf(call, false);
+    const once = parseIdempotencyToken(call, false);
     if (call.announcesBody() && (await jsonTextOf(call)) !== undefined) {
       throw new ProblemError("INVALID_BODY", "opening a session takes no body");
     }
@@ -256,13 +256,14 @@ export function perform(
   const { caller } = call;
   const undecided = caller !== undefined && "kind" in caller ? caller : undefined;
   if (undecided === undefined) permit(call, () => needsOfOperation(command.operation), answer.positions);
-  if (command.once?.kind === "session" || command.operation.kind === "openSession") refuseStrangers(call);
+  if (command.idempotency?.kind === "session" || command.operation.kind === "openSession")
+    refuseStrangers(call);
   return toLeader({
     call,
     // A node that cannot judge a write leaves it to the leader.
     ask: () => (undecided === undefined ? service.write(command) : leaderOr(undecided, service)),
     answer: (result) => answerWrite({ call, command, answer }, result),
-    repeatable: command.once !== undefined,
+    repeatable: command.idempotency !== undefined,
   });
 }
 
@@ -276,8 +277,8 @@ async function leaderOr(
   return isElsewhere ? { kind: "redirect", leader: leader.id, url: leader.url } : refusal;
 }
 
-export function commandOf(operation: Operation, once: Once | undefined): Command {
-  return once === undefined ? { operation } : { operation, once };
+export function commandOf(operation: Operation, once: IdempotencyToken | undefined): Command {
+  return once === undefined ? { operation } : { operation, idempotency: once };
 }
 
 /** The headers of every successful write. */
@@ -358,22 +359,22 @@ function parseSet(key: string, text: string | undefined): SetValue {
 function toSet(key: string, { value, expires }: SetBody): SetValue {
   const set = { kind: "set", key, value } as const;
   if (expires === undefined) return set;
-  return expires === "keep" ? { ...set, keepEnd: true } : { ...set, end: expires };
+  return expires === "keep" ? { ...set, keepExpiry: true } : { ...set, expiry: expires };
 }
 
 /**
  * The end that a body gives a counter.
  * @throws {ProblemError} INVALID_JSON, INVALID_BODY.
  */
-function parseExpiry(key: string, text: string | undefined): SetEnd {
+function parseExpiryBody(key: string, text: string | undefined): SetExpiry {
   if (text === undefined) {
     throw new ProblemError("INVALID_BODY", 'an end needs a body such as {"expires":"1h"}');
   }
   return toEnd(key, check(expiryBody, parseJson(text), "expiry").expires);
 }
 
-function toEnd(key: string, expires: End | "never"): SetEnd {
-  return { kind: "end", key, end: expires === "never" ? undefined : expires };
+function toEnd(key: string, expires: Expiry | "never"): SetExpiry {
+  return { kind: "expire", key, expiry: expires === "never" ? undefined : expires };
 }
 
 /**
@@ -421,10 +422,10 @@ function toChange(operation: BatchBody["operations"][number], position: number):
     case "confirm":
     case "release":
       return {
-        kind: "settle",
+        kind: "resolveHold",
         key: operation.key,
-        member: operation.once,
-        keeps: operation.op === "confirm",
+        id: operation.once,
+        confirms: operation.op === "confirm",
       };
     case "expire":
       return { ...toEnd(operation.key, operation.expires), ...conditionOf(operation) };
@@ -458,11 +459,11 @@ function toAdd(key: string, body: IncrementBody, particulars?: { readonly positi
   };
 }
 
-function endFor({ expires, hold, renew }: IncrementBody): Pick<Add, "end"> {
-  const end = hold ?? expires;
-  if (end === undefined) return {};
+function endFor({ expires, hold, renew }: IncrementBody): Pick<Add, "expiry"> {
+  const expiry = hold ?? expires;
+  if (expiry === undefined) return {};
   const renews = renew === true ? { renews: true as const } : {};
-  return { end: { ...end, ...renews, ...(hold === undefined ? {} : { holds: true as const }) } };
+  return { expiry: { ...expiry, ...renews, ...(hold === undefined ? {} : { holds: true as const }) } };
 }
 
 /* The fast path for the batches that nearly all clients send: plain adds, as JSON libraries write them. */
@@ -480,7 +481,7 @@ export function parseCommonBatch(text: string): Batch | undefined {
   HEAD.lastIndex = 0;
   if (!HEAD.test(text)) return undefined;
   const changes: Add[] = [];
-  const places = new Uint16Array(BATCH_MAX);
+  const order = new Uint16Array(BATCH_MAX);
   let size = 0;
   /** The positions in `changes` by key and amount. */
   const known = new Map<string, number>();
@@ -498,11 +499,11 @@ export function parseCommonBatch(text: string): Batch | undefined {
       known.set(said, place);
       changes.push({ kind: "add", key, by: by === "1" ? 1n : BigInt(by) });
     }
-    places[size++] = place;
+    order[size++] = place;
     if (next === "]") break;
   }
   TAIL.lastIndex = OPERATION.lastIndex;
   if (!TAIL.test(text)) return undefined;
   if (changes.length === size) return { kind: "batch", changes };
-  return { kind: "batch", changes, places: places.slice(0, size) };
+  return { kind: "batch", changes, order: order.slice(0, size) };
 }

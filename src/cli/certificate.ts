@@ -26,9 +26,11 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
         "were made together, with the certificate of this node before those of its authority",
     );
   }
-  const [beginsMs, endsMs] = [Date.parse(x509.validFrom), Date.parse(x509.validTo)];
-  if (endsMs <= nowMs) {
-    throw new StartRefusal(`the certificate in ${files.cert} has expired at ${momentOf(endsMs)}: renew it`);
+  const [beginsMs, expiresMs] = [Date.parse(x509.validFrom), Date.parse(x509.validTo)];
+  if (expiresMs <= nowMs) {
+    throw new StartRefusal(
+      `the certificate in ${files.cert} has expired at ${momentOf(expiresMs)}: renew it`,
+    );
   }
   if (beginsMs > nowMs) {
     throw new StartRefusal(
@@ -39,7 +41,7 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
     () => createSecureContext({ cert, key }),
     (why) => `the certificate in ${files.cert} cannot be used: ${why}`,
   );
-  return { cert, key, endsMs };
+  return { cert, key, expiresMs };
 }
 
 /** Returns a warning if a client that connects to `url` would reject the certificate because of its names. */

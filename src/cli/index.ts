@@ -4,7 +4,7 @@
  *     commands.ts   the table of subcommands, from which help is made
  *     options.ts    the table of options; its comment says how to add one
  *     values.ts     how the text of an option becomes a value
- *     parse.ts      argv and environment to values, with suggestions (habits.ts) for what is refused
+ *     parse.ts      argv and environment to values, with suggestions (aliases.ts) for what is refused
  *     run.ts        starts the function of a subcommand
  *
  * The functions:

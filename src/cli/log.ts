@@ -1,8 +1,8 @@
 /** The log of a node: JSON lines for programs, plain lines on a terminal. */
 
 import { type Logger, pino } from "pino";
+import { LogWriter } from "./log-writer.ts";
 import type { LogFormat, LogLevel } from "./options.ts";
-import { Outlet } from "./outlet.ts";
 import { printable } from "./output.ts";
 
 interface LogOptions {
@@ -43,7 +43,7 @@ export function openLog({ level, format, node, about = () => ({}) }: LogOptions)
     );
     return text;
   };
-  const outlet = new Outlet(1, gap);
+  const outlet = new LogWriter(1, gap);
   const logger = pino(options, { write: (line: string) => outlet.write(shown(line)) });
   return { logger, dropped: () => outlet.dropped };
 }

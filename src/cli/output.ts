@@ -4,7 +4,7 @@ import { createInterface } from "node:readline/promises";
 import { certificateReason, visible } from "../base/index.ts";
 import { distrust, OutcomeUnknown, RaftallyError, Refused } from "../client/index.ts";
 import { EXIT, KEY_RULE } from "./commands.ts";
-import { Outlet } from "./outlet.ts";
+import { LogWriter } from "./log-writer.ts";
 
 /** Where a command prints. */
 export interface Terminal {
@@ -33,7 +33,7 @@ export const CONSOLE: Terminal = {
   lasting: () => {
     const gap = (lines: number): string =>
       `raftally: ${lines} lines are missing here: they were dropped because nothing read them\n`;
-    const [out, error] = [new Outlet(1, gap), new Outlet(2, gap)];
+    const [out, error] = [new LogWriter(1, gap), new LogWriter(2, gap)];
     return { out: (line) => out.write(`${line}\n`), error: (line) => error.write(`${line}\n`) };
   },
   get screen() {

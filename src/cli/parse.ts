@@ -2,9 +2,9 @@
 
 import { parseArgs } from "node:util";
 import { suggest, visible } from "../base/index.ts";
+import { FORMAT_FLAGS, habitualFlag, habitualLine, lineWithUrl, withoutCommand } from "./aliases.ts";
 import type { Command, CommandGroup } from "./commands.ts";
 import { COMMANDS, GROUPS } from "./commands.ts";
-import { FORMAT_FLAGS, habitualFlag, habitualLine, lineWithUrl, withoutCommand } from "./habits.ts";
 import { OPTIONS, type Option, type OptionName, type OptionValues } from "./options.ts";
 import { bare, misreadSentence, readValue } from "./values.ts";
 

@@ -4,16 +4,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import type { Logger } from "pino";
 import { accessOf, operatorToken } from "../access/index.ts";
-import { type Door, type DoorOptions, listenForProbes, openDoor } from "../door/index.ts";
+import { type FrontEnd, type FrontEndOptions, listenForProbes, startFrontEnd } from "../front-end/index.ts";
 import {
   holdsNothing,
-  type Live,
   LocalService,
   loadIdentity,
   type NodeNotice,
   type NodeOptions,
   type RunningNode,
   startNode,
+  type Telemetry,
   TICK_MS,
 } from "../node/index.ts";
 import type { Certificate } from "../service/index.ts";
@@ -128,7 +128,7 @@ class Server {
   /** The first thing that broke, also while stopping. */
   #broken: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
-  #live: Live | undefined;
+  #live: Telemetry | undefined;
 
   constructor(
     config: ServeConfig,
@@ -151,17 +151,17 @@ class Server {
   }
 
   /** What the node is, for every line of the log. */
-  get standing(): Live["roleAndTerm"] {
+  get standing(): Telemetry["roleAndTerm"] {
     return this.#live?.roleAndTerm;
   }
 
   async run(): Promise<number> {
     const ignore = this.#watch();
     let node: RunningNode | undefined;
-    let api: Door | undefined;
+    let api: FrontEnd | undefined;
     try {
       const service = new LocalService({ ...this.#config, version: version() });
-      this.#live = service.live;
+      this.#live = service.telemetry;
       // It listens before the data directory is touched, so that a port in use leaves nothing behind.
       api = await this.#listen(service);
       await this.#listenForProbes(service, api);
@@ -217,19 +217,19 @@ class Server {
     };
   }
 
-  async #listen(service: LocalService): Promise<Door> {
+  async #listen(service: LocalService): Promise<FrontEnd> {
     const { tls: files } = this.#config;
     const certificate = files && (await readCertificate(files, Date.now()));
     const { tlsCa } = this.#values;
     const authorities = tlsCa === undefined ? undefined : await readAuthorities(tlsCa);
     const tls = certificate && { certificate, only: files?.only === true };
-    const door = await openDoor(service, { ...this.#doorOptions(), tls, authorities });
-    if (files !== undefined && certificate !== undefined) this.#renewing(files, certificate, door);
-    return door;
+    const frontEnd = await startFrontEnd(service, { ...this.#doorOptions(), tls, authorities });
+    if (files !== undefined && certificate !== undefined) this.#renewing(files, certificate, frontEnd);
+    return frontEnd;
   }
 
   /** Takes a new certificate over while the node runs. */
-  #renewing(files: CertificateFiles, current: Certificate, door: Door): void {
+  #renewing(files: CertificateFiles, current: Certificate, frontEnd: FrontEnd): void {
     const log = this.#log;
     const url = this.#ownUrl();
     const warnIfMisnamed = (certificate: Certificate): void => {
@@ -241,8 +241,8 @@ class Server {
       current,
       everyMs: CERTIFICATE_MS,
       onChange: (certificate) => {
-        door.renew(certificate);
-        log.info({ ends: momentOf(certificate.endsMs) }, "uses the new certificate");
+        frontEnd.renew(certificate);
+        log.info({ ends: momentOf(certificate.expiresMs) }, "uses the new certificate");
         warnIfMisnamed(certificate);
       },
       onProblem: (reason) =>
@@ -251,14 +251,14 @@ class Server {
   }
 
   /** Follows the files with the secrets while the node runs. */
-  #secrets(door: Door): () => readonly string[] {
+  #secrets(frontEnd: FrontEnd): () => readonly string[] {
     const { secret, nextSecret } = this.#config;
     const log = this.#log;
     return watchSecrets(this.#values, {
       current: secretsAfter([], secret, nextSecret),
       everyMs: SECRETS_MS,
       onChange: (secrets) => {
-        door.trust(secrets.map(operatorToken));
+        frontEnd.trust(secrets.map(operatorToken));
         const { length } = secrets;
         log.info(`read the secret again: accepts ${length === 1 ? "one secret" : `${length} secrets`}`);
       },
@@ -266,7 +266,7 @@ class Server {
     });
   }
 
-  #doorOptions(): DoorOptions {
+  #doorOptions(): FrontEndOptions {
     const { writes, writeTimeout, badges, allowOrigin, rateLimit, exportCounters, httpThreads } =
       this.#values;
     const log = this.#log;
@@ -308,10 +308,10 @@ class Server {
   }
 
   /** Listens until the process ends, so that a node that is stopping still answers. */
-  async #listenForProbes(service: LocalService, door: Door): Promise<void> {
+  async #listenForProbes(service: LocalService, frontEnd: FrontEnd): Promise<void> {
     const { listenProbes } = this.#values;
     if (listenProbes === undefined) return;
-    await listenForProbes(service, { ...listenProbes, silentMs: () => door.silentMs() });
+    await listenForProbes(service, { ...listenProbes, silentMs: () => frontEnd.silentMs() });
   }
 
   async #checkFounding(): Promise<void> {
@@ -336,7 +336,7 @@ class Server {
     }
   }
 
-  #startNode(service: LocalService, door: Door): Promise<RunningNode> {
+  #startNode(service: LocalService, frontEnd: FrontEnd): Promise<RunningNode> {
     const { id, clusterId, members, join, autoremoveMs, wantedVoters, data, listenPeer, detours } =
       this.#config;
     const { foundingWait, heartbeatInterval, electionTimeout, writeTimeout, readTimeout } = this.#values;
@@ -346,11 +346,11 @@ class Server {
       members,
       ...(join === undefined ? {} : { join: { as: join.as, seeds: join.seeds } }),
       ...(autoremoveMs === undefined ? {} : { autoremoveMs, wantedVoters }),
-      foundingMs: foundingWait,
+      bootstrapMs: foundingWait,
       directory: data,
       listenPeer,
       detours,
-      secret: this.#secrets(door),
+      secret: this.#secrets(frontEnd),
       version: version(),
       settings: {
         raft: {
@@ -382,7 +382,7 @@ class Server {
   }
 
   /** Becomes unready, hands leadership over, answers the requests in flight, and closes. */
-  async #stopGracefully(why: string, node: RunningNode, api: Door): Promise<number> {
+  async #stopGracefully(why: string, node: RunningNode, api: FrontEnd): Promise<number> {
     const { stopTimeout } = this.#values;
     this.#log.info({ why }, "stopping");
     // Half of the time is for handing over, a quarter for the last answers, and the rest for closing files.
@@ -395,14 +395,14 @@ class Server {
   }
 
   /** Asked to stop before it took part. */
-  async #stopEarly(api: Door | undefined): Promise<number> {
+  async #stopEarly(api: FrontEnd | undefined): Promise<number> {
     this.#log.info("stopped before it had started");
     await api?.close(0);
     return EXIT.done;
   }
 
   /** Does not clean up: the next start recovers from the disk anyway. */
-  async #breakDown(error: unknown, api: Door | undefined): Promise<number> {
+  async #breakDown(error: unknown, api: FrontEnd | undefined): Promise<number> {
     const err = error instanceof Error ? error : new Error(String(error));
     // A removed node has no defect: one sentence, no stack.
     if (isFarewell(err)) this.#log.warn(err.message);

@@ -6,7 +6,7 @@
 import { FIRST_VERSION, TIMED_VERSION } from "../base/index.ts";
 import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
 import type { Batch, Change, Command, List, ListedOperation, Operation } from "./types.ts";
-import { BATCH_MAX, hasLoneSurrogate, keyProblem, memberProblem, utf8Bytes } from "./validate.ts";
+import { BATCH_MAX, hasLoneSurrogate, idProblem, keyProblem, utf8Bytes } from "./validate.ts";
 
 /** Maximum size of a list, as {@link listBytes} counts it. A larger entry would delay the leader's heartbeats. */
 export const LIST_BYTES_MAX = 700_000;
@@ -45,14 +45,16 @@ export function listLength(operations: List["operations"]): number {
   return length;
 }
 
-function batchLength({ changes, places }: Batch): number {
-  return (places ?? changes).length;
+function batchLength({ changes, order }: Batch): number {
+  return (order ?? changes).length;
 }
 
 /** `INCREX … PERSIST` is one operation for its client, and a batch of two changes in the log. */
 function isAddAndExpire(batch: Batch): boolean {
   const [add, expire] = batch.changes;
-  return batchLength(batch) === 2 && add?.kind === "add" && expire?.kind === "end" && add.key === expire.key;
+  return (
+    batchLength(batch) === 2 && add?.kind === "add" && expire?.kind === "expire" && add.key === expire.key
+  );
 }
 
 /** The approximate number of bytes that the operations take in a list. */
@@ -84,8 +86,8 @@ function textProblem(operation: Operation): string | undefined {
       return firstProblem(operation.operations, textProblem) ?? firstProblem(operation.watched ?? [], badKey);
     case "add":
       return badKey(operation) ?? badId(operation.once);
-    case "settle":
-      return badKey(operation) ?? badId(operation.member);
+    case "resolveHold":
+      return badKey(operation) ?? badId(operation.id);
     default:
       return badKey(operation);
   }
@@ -97,7 +99,7 @@ function badKey({ key }: { readonly key: string }): string | undefined {
 }
 
 function badId(id: string | undefined): string | undefined {
-  const problem = id === undefined ? undefined : memberProblem(id);
+  const problem = id === undefined ? undefined : idProblem(id);
   return problem === undefined ? undefined : `the once ID ${problem}`;
 }
 
@@ -111,7 +113,7 @@ function firstProblem<T>(parts: readonly T[], check: (part: T) => string | undef
 
 /** The oldest cluster version whose nodes all understand the operation. */
 export function requiredVersion(operation: Operation): number {
-  if (operation.kind === "list" || operation.kind === "look" || operation.kind === "setting")
+  if (operation.kind === "list" || operation.kind === "read" || operation.kind === "setting")
     return TIMED_VERSION;
   return distinctChanges(operation).every(isInFirstVersion) ? FIRST_VERSION : TIMED_VERSION;
 }
@@ -119,9 +121,9 @@ export function requiredVersion(operation: Operation): number {
 function isInFirstVersion(change: Change): boolean {
   switch (change.kind) {
     case "add":
-      return change.end === undefined && change.per === undefined && change.strict === undefined;
+      return change.expiry === undefined && change.per === undefined && change.strict === undefined;
     case "set":
-      return change.end === undefined && change.keepEnd === undefined;
+      return change.expiry === undefined && change.keepExpiry === undefined;
     case "delete":
       return true;
     default:

@@ -51,19 +51,19 @@ import type {
   Command,
   DecodedPayload,
   Delete,
-  End,
   ExpectedRevision,
+  Expiry,
+  IdempotencyToken,
   InvalidItem,
   Item,
   List,
   ListedOperation,
-  Look,
-  Once,
   OpenSession,
   Operation,
   Outcome,
   Payload,
   Period,
+  Read,
   RefusalCode,
   SetSetting,
   SetValue,
@@ -89,15 +89,15 @@ const OPEN_SESSION = 4;
 const SATURATING_ADD = 5;
 const REPEATING_BATCH = 6;
 const LATER_ADD = 7;
-const ENDING_SET = 8;
-const END = 9;
-const SETTLE = 10;
+const SET_WITH_EXPIRY = 8;
+const EXPIRY = 9;
+const RESOLVE_HOLD = 10;
 const LIST = 11;
-const LOOK = 12;
+const READ = 12;
 const SETTING = 13;
 
-const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, LATER_ADD, ENDING_SET, END, SETTLE];
-const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, LOOK];
+const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, LATER_ADD, SET_WITH_EXPIRY, EXPIRY, RESOLVE_HOLD];
+const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, READ];
 const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING];
 
 /* Flags of such an add. */
@@ -106,11 +106,11 @@ const RENEWS = 2;
 const HOLDS = 4;
 const STRICT = 8;
 
-const END_CONDITIONS = ["none", "some", "later", "earlier", "sooner"] as const;
+const EXPIRY_CONDITIONS = ["none", "some", "later", "earlier", "sooner"] as const;
 /** Operations of a list. */
 export const LIST_MAX = 10_000;
 /** For moments and durations: their sum is still a date of JavaScript (ECMA-262, "Time Values and Time Range"). */
-export const END_MS_MAX = 4_000_000_000_000_000;
+export const EXPIRY_MS_MAX = 4_000_000_000_000_000;
 
 /** Changes that one byte can number. */
 const BYTE_VALUES = 256;
@@ -248,7 +248,7 @@ function periodsOf(value: unknown): ReadonlyMap<string, Period> {
 
 function encodeItem(item: Item): Wire {
   if (item.kind === "run") return [RUN, wire.wireString(item.key), wire.wireInt64(item.by), item.count];
-  const { operation, once } = item.command;
+  const { operation, idempotency: once } = item.command;
   if (once === undefined) return [COMMAND, encodeOperation(operation)];
   return [COMMAND, encodeOperation(operation), encodeOnce(once)];
 }
@@ -266,7 +266,7 @@ function decodeItem(value: unknown): Item {
 function decodeCommand(operation: unknown, once: unknown): Command {
   const decoded = decodeOperation(operation);
   if (once === undefined || once === null) return { operation: decoded };
-  return { operation: decoded, once: decodeOnce(once) };
+  return { operation: decoded, idempotency: decodeOnce(once) };
 }
 
 /** An operation on its way from one node to another. */
@@ -285,8 +285,8 @@ function encodeOperation(operation: Operation): Wire {
       return encodeBatch(operation);
     case "openSession":
       return [OPEN_SESSION];
-    case "look":
-      return [LOOK, wire.wireString(operation.key)];
+    case "read":
+      return [READ, wire.wireString(operation.key)];
     case "setting": {
       const value = operation.value === undefined ? undefined : wire.wireString(operation.value);
       return wire.wireTuple([SETTING, wire.wireString(operation.name), value, operation.ifAbsent]);
@@ -300,12 +300,12 @@ function encodeOperation(operation: Operation): Wire {
   }
 }
 
-function encodeBatch({ changes, places }: Batch): Wire {
+function encodeBatch({ changes, order }: Batch): Wire {
   const encoded = changes.map(encodeChange);
-  if (places === undefined) return [BATCH, encoded];
-  if (changes.length <= BYTE_VALUES) return [REPEATING_BATCH, encoded, Uint8Array.from(places)];
-  const bytes = new Uint8Array(2 * places.length);
-  for (const [at, place] of places.entries()) {
+  if (order === undefined) return [BATCH, encoded];
+  if (changes.length <= BYTE_VALUES) return [REPEATING_BATCH, encoded, Uint8Array.from(order)];
+  const bytes = new Uint8Array(2 * order.length);
+  for (const [at, place] of order.entries()) {
     bytes[2 * at] = place % BYTE_VALUES;
     bytes[2 * at + 1] = Math.floor(place / BYTE_VALUES);
   }
@@ -323,32 +323,33 @@ function encodeChange(change: Change): Wire {
         change.max === undefined ? undefined : wire.wireInt64(change.max),
         change.once === undefined ? undefined : wire.wireString(change.once),
       ];
-      const { end, per, strict } = change;
-      if (end === undefined && per === undefined && strict === undefined)
+      const { expiry, per, strict } = change;
+      if (expiry === undefined && per === undefined && strict === undefined)
         return wire.wireTuple([change.saturate === true ? SATURATING_ADD : ADD, ...fields]);
-      const { renews, holds } = end ?? {};
+      const { renews, holds } = expiry ?? {};
       const flags =
         (change.saturate === true ? SATURATES : 0) +
         (renews === true ? RENEWS : 0) +
         (holds === true ? HOLDS : 0) +
         (strict === true ? STRICT : 0);
-      return wire.wireTuple([LATER_ADD, ...fields, wireEnd(end), flags, per]);
+      return wire.wireTuple([LATER_ADD, ...fields, wireEnd(expiry), flags, per]);
     }
     case "set": {
       const fields = [key, wire.wireInt64(change.value), wireExpected(change.ifRevision)];
-      if (change.end === undefined && change.keepEnd === undefined) return wire.wireTuple([SET, ...fields]);
-      return wire.wireTuple([ENDING_SET, ...fields, wireEnd(change.end), change.keepEnd]);
+      if (change.expiry === undefined && change.keepExpiry === undefined)
+        return wire.wireTuple([SET, ...fields]);
+      return wire.wireTuple([SET_WITH_EXPIRY, ...fields, wireEnd(change.expiry), change.keepExpiry]);
     }
-    case "end":
+    case "expire":
       return wire.wireTuple([
-        END,
+        EXPIRY,
         key,
-        wireEnd(change.end),
+        wireEnd(change.expiry),
         wireExpected(change.ifRevision),
-        change.ifEnd === undefined ? undefined : END_CONDITIONS.indexOf(change.ifEnd),
+        change.ifExpiry === undefined ? undefined : EXPIRY_CONDITIONS.indexOf(change.ifExpiry),
       ]);
-    case "settle":
-      return [SETTLE, key, wire.wireString(change.member), change.keeps];
+    case "resolveHold":
+      return [RESOLVE_HOLD, key, wire.wireString(change.id), change.confirms];
     case "delete":
       return wire.wireTuple([DELETE, key, wireExpected(change.ifRevision)]);
     default:
@@ -356,15 +357,15 @@ function encodeChange(change: Change): Wire {
   }
 }
 
-function wireEnd(end: End | undefined): Wire | undefined {
-  if (end === undefined) return undefined;
-  return "at" in end ? end.at : [end.afterMs];
+function wireEnd(expiry: Expiry | undefined): Wire | undefined {
+  if (expiry === undefined) return undefined;
+  return "at" in expiry ? expiry.at : [expiry.afterMs];
 }
 
-function endOf(value: unknown): End {
+function endOf(value: unknown): Expiry {
   const ms: unknown = Array.isArray(value) ? value[0] : value;
-  if (typeof ms === "number" && (ms < 0 || ms > END_MS_MAX))
-    throw new MalformedBytes(`an expiry must be between 0 and ${END_MS_MAX} ms`);
+  if (typeof ms === "number" && (ms < 0 || ms > EXPIRY_MS_MAX))
+    throw new MalformedBytes(`an expiry must be between 0 and ${EXPIRY_MS_MAX} ms`);
   return Array.isArray(value) ? { afterMs: wire.countOf(ms) } : { at: wire.countOf(ms) };
 }
 
@@ -404,7 +405,7 @@ function decodeSetting([, name, value, ifAbsent]: readonly unknown[]): SetSettin
 }
 
 function decodeListed(fields: readonly unknown[]): ListedOperation {
-  if (fields[0] === LOOK) return { kind: "look", key: wire.stringOf(fields[1]) };
+  if (fields[0] === READ) return { kind: "read", key: wire.stringOf(fields[1]) };
   if (fields[0] === BATCH) return decodeBatch(fields[1]);
   if (fields[0] === REPEATING_BATCH) return decodeRepeatingBatch(fields[1], fields[2]);
   return decodeChange(fields);
@@ -422,26 +423,26 @@ function decodeRepeatingBatch(list: unknown, written: unknown): Batch {
   const width = changes.length <= BYTE_VALUES ? 1 : 2;
   const size = bytes.length / width;
   if (!Number.isInteger(size) || size > BATCH_MAX) throw new MalformedBytes("a batch of a wrong size");
-  const places = new Uint16Array(size);
+  const order = new Uint16Array(size);
   for (let at = 0; at < size; at++) {
     const low = bytes[at * width] ?? 0;
-    places[at] = width === 1 ? low : low + BYTE_VALUES * (bytes[at * width + 1] ?? 0);
+    order[at] = width === 1 ? low : low + BYTE_VALUES * (bytes[at * width + 1] ?? 0);
   }
-  if (!arePlaces(places, changes.length)) throw new MalformedBytes("a batch repeats what it does not hold");
-  return { kind: "batch", changes, places };
+  if (!arePlaces(order, changes.length)) throw new MalformedBytes("a batch repeats what it does not hold");
+  return { kind: "batch", changes, order };
 }
 
 /**
  * Whether `places` uses all changes, in the order of their first use, and one of them twice. So each batch has only one
  * encoding.
  */
-function arePlaces(places: Uint16Array<ArrayBuffer>, changes: number): boolean {
+function arePlaces(order: Uint16Array<ArrayBuffer>, changes: number): boolean {
   let used = 0;
-  for (const place of places) {
+  for (const place of order) {
     if (place > used) return false;
     if (place === used) used++;
   }
-  return used === changes && places.length > changes;
+  return used === changes && order.length > changes;
 }
 
 function decodeChange(value: unknown): Change {
@@ -449,22 +450,22 @@ function decodeChange(value: unknown): Change {
   switch (tag) {
     case LATER_ADD:
       return decodeLaterAdd([key, number, third, fourth, fifth], later);
-    case ENDING_SET:
+    case SET_WITH_EXPIRY:
       return decodeEndingSet([key, number, third, fourth, fifth]);
-    case END: {
+    case EXPIRY: {
       const ifRevision = wire.optionalOf(third, expectedOf);
-      const ifEnd = wire.optionalOf(fourth, (at) => END_CONDITIONS[wire.countOf(at)]);
+      const ifExpiry = wire.optionalOf(fourth, (at) => EXPIRY_CONDITIONS[wire.countOf(at)]);
       return {
-        kind: "end",
+        kind: "expire",
         key: wire.stringOf(key),
-        end: wire.optionalOf(number, endOf),
+        expiry: wire.optionalOf(number, endOf),
         ...(ifRevision === undefined ? {} : { ifRevision }),
-        ...(ifEnd === undefined ? {} : { ifEnd }),
+        ...(ifExpiry === undefined ? {} : { ifExpiry }),
       };
     }
-    case SETTLE:
+    case RESOLVE_HOLD:
       if (typeof third !== "boolean") throw new MalformedBytes("a hold is kept or not");
-      return { kind: "settle", key: wire.stringOf(key), member: wire.stringOf(number), keeps: third };
+      return { kind: "resolveHold", key: wire.stringOf(key), id: wire.stringOf(number), confirms: third };
     case ADD:
       return decodeAdd([key, number, third, fourth, fifth]);
     case SATURATING_ADD:
@@ -481,10 +482,10 @@ function decodeChange(value: unknown): Change {
   }
 }
 
-function decodeAdd([key, by, lowest, highest, member]: readonly unknown[]): Add {
+function decodeAdd([key, by, lowest, highest, id]: readonly unknown[]): Add {
   const min = wire.optionalOf(lowest, wire.int64Of);
   const max = wire.optionalOf(highest, wire.int64Of);
-  const once = wire.optionalOf(member, wire.stringOf);
+  const once = wire.optionalOf(id, wire.stringOf);
   return {
     kind: "add",
     key: wire.stringOf(key),
@@ -502,10 +503,14 @@ function decodeSet([key, value, expected]: readonly unknown[]): SetValue {
 }
 
 function decodeEndingSet(fields: readonly unknown[]): SetValue {
-  const end = wire.optionalOf(fields[3], endOf);
-  const keeps = fields[4] === true;
-  if (end === undefined && !keeps) throw new MalformedBytes("a set that gives an end has one");
-  return { ...decodeSet(fields), ...(end === undefined ? {} : { end }), ...(keeps ? { keepEnd: true } : {}) };
+  const expiry = wire.optionalOf(fields[3], endOf);
+  const confirms = fields[4] === true;
+  if (expiry === undefined && !confirms) throw new MalformedBytes("a set that gives an end has one");
+  return {
+    ...decodeSet(fields),
+    ...(expiry === undefined ? {} : { expiry }),
+    ...(confirms ? { keepExpiry: true } : {}),
+  };
 }
 
 function decodeLaterAdd(fields: readonly unknown[], later: readonly unknown[]): Add {
@@ -519,8 +524,8 @@ function decodeLaterAdd(fields: readonly unknown[], later: readonly unknown[]): 
     ...(per === undefined ? {} : { per }),
     ...(strict ? { strict } : {}),
   };
-  const end = wire.optionalOf(later[0], endOf);
-  if (end === undefined) {
+  const expiry = wire.optionalOf(later[0], endOf);
+  if (expiry === undefined) {
     const isOther = per !== undefined || strict;
     if (!isOther || (flags & (RENEWS | HOLDS)) !== 0) throw new MalformedBytes("an add lacks its end");
     return add;
@@ -529,8 +534,8 @@ function decodeLaterAdd(fields: readonly unknown[], later: readonly unknown[]): 
   if (holds && add.once === undefined) throw new MalformedBytes("an add that holds has a member");
   return {
     ...add,
-    end: {
-      ...end,
+    expiry: {
+      ...expiry,
       ...((flags & RENEWS) === 0 ? {} : { renews: true }),
       ...(holds ? { holds } : {}),
     },
@@ -545,12 +550,12 @@ function decodeSaturatingAdd(fields: readonly unknown[]): Add {
   return { ...add, saturate: true };
 }
 
-function encodeOnce(once: Once): Wire {
+function encodeOnce(once: IdempotencyToken): Wire {
   if (once.kind === "key") return wire.wireString(once.key);
   return [once.session, once.seq, once.firstUnanswered];
 }
 
-function decodeOnce(value: unknown): Once {
+function decodeOnce(value: unknown): IdempotencyToken {
   // wire.ts wraps some strings in an array.
   if (!Array.isArray(value) || typeof value[0] === "string")
     return { kind: "key", key: wire.stringOf(value) };
@@ -595,7 +600,7 @@ export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Arra
 function outcomeWire(outcome: Outcome, operation: Operation): Wire {
   if (outcome.kind === "refused") {
     const { code, detail, position, limit } = outcome;
-    const met = limit === undefined ? [] : [wire.wireInt64(limit.value), limit.ends?.at];
+    const met = limit === undefined ? [] : [wire.wireInt64(limit.value), limit.expiry?.at];
     return wire.wireTuple([OUTCOME_FORMAT, REFUSED, CODE_NUMBERS[code], detail, position, ...met]);
   }
   if (operation.kind === "list") {
@@ -606,8 +611,8 @@ function outcomeWire(outcome: Outcome, operation: Operation): Wire {
   }
   const results: Wire[] = [];
   const amounts: Wire[] = [];
-  const hasEnds = outcome.results.some(({ ends }) => ends !== undefined);
-  const ends = hasEnds ? outcome.results.map((result) => result.ends ?? null) : undefined;
+  const hasEnds = outcome.results.some(({ expiresAt: ends }) => ends !== undefined);
+  const ends = hasEnds ? outcome.results.map((result) => result.expiresAt ?? null) : undefined;
   for (const { value, revision, changed, applied } of outcome.results) {
     results.push(wire.wireInt64(value), revision, changed);
     if (applied !== undefined) amounts.push(wire.wireInt64(applied));
@@ -661,7 +666,7 @@ function outcomeOf(fields: readonly unknown[], operation: Operation, time: numbe
   const value = wire.optionalOf(fourth, wire.int64Of);
   if (value === undefined) return { kind: "refused", ...refusal };
   const at = wire.optionalOf(fifth, wire.countOf);
-  const limit = at === undefined ? { value } : { value, ends: { at, inMs: at - time } };
+  const limit = at === undefined ? { value } : { value, expiry: { at, inMs: at - time } };
   return { kind: "refused", ...refusal, limit };
 }
 
@@ -681,7 +686,7 @@ function decodeDone(
   session: unknown,
   { operation, amounts, ends, keys }: Extras,
 ): Outcome {
-  const changes: readonly (Change | Look)[] = operation.kind === "look" ? [operation] : changesOf(operation);
+  const changes: readonly (Change | Read)[] = operation.kind === "read" ? [operation] : changesOf(operation);
   const saturating = changes.filter(isSaturating);
   const fits = amounts.length === saturating.length && keys.length === changes.filter(isInPeriod).length;
   const opened = wire.optionalOf(session, wire.countOf);
@@ -693,32 +698,32 @@ function decodeDone(
     if (typeof changed !== "boolean") throw new MalformedBytes("a boolean was expected");
     const value = wire.int64Of(fields[at * 3]);
     const revision = wire.countOf(fields[at * 3 + 1]);
-    const end = wire.optionalOf(ends[at], wire.countOf);
+    const expiry = wire.optionalOf(ends[at], wire.countOf);
     const key = isInPeriod(change) ? wire.stringOf(named.next().value) : change.key;
-    const result = { key, value, revision, changed, ...(end === undefined ? {} : { ends: end }) };
+    const result = { key, value, revision, changed, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
     return isSaturating(change) ? { ...result, applied: wire.int64Of(left.next().value) } : result;
   });
   if (opened === undefined) return { kind: "done", results, replayed: true };
   return { kind: "done", results, session: opened, replayed: true };
 }
 
-function isSaturating(change: Change | Look): boolean {
+function isSaturating(change: Change | Read): boolean {
   return change.kind === "add" && change.saturate === true;
 }
 
-function isInPeriod(change: Change | Look): boolean {
+function isInPeriod(change: Change | Read): boolean {
   return change.kind === "add" && change.per !== undefined;
 }
 
 /** All changes of an operation in order. Repeated ones are the same object. */
 export function changesOf(operation: Operation): readonly Change[] {
-  if (operation.kind === "openSession" || operation.kind === "look" || operation.kind === "setting")
+  if (operation.kind === "openSession" || operation.kind === "read" || operation.kind === "setting")
     return [];
   if (operation.kind === "list") return operation.operations.flatMap(changesOf);
   if (operation.kind !== "batch") return [operation];
-  const { changes, places } = operation;
-  if (places === undefined) return changes;
-  return Array.from(places, (place) => defined(changes[place], "batch: each place is that of a change"));
+  const { changes, order } = operation;
+  if (order === undefined) return changes;
+  return Array.from(order, (place) => defined(changes[place], "batch: each place is that of a change"));
 }
 
 /** The changes of an operation. One that a batch repeats comes once. */

@@ -53,7 +53,7 @@ export class Combiner {
     const problem = commandProblem(command);
     if (problem !== undefined) throw new InvalidCommand(problem);
     this.#commands += times;
-    const { operation, once } = command;
+    const { operation, idempotency: once } = command;
     if (once === undefined && operation.kind === "add" && isPlain(operation)) {
       const ticket = this.#addToRun(operation.key, operation.by, times);
       if (ticket.offset === 0) this.#bytes += ITEM_BYTES + utf8Bytes(operation.key);
@@ -182,25 +182,25 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
 
 /** The keys that an operation looks at without a change. */
 function keysRead(operation: Operation): readonly string[] {
-  if (operation.kind === "look") return [operation.key];
+  if (operation.kind === "read") return [operation.key];
   if (operation.kind !== "list") return [];
   return [...operation.operations.flatMap(keysRead), ...(operation.watched ?? []).map(({ key }) => key)];
 }
 
-function commandBytes({ operation, once }: Command): number {
+function commandBytes({ operation, idempotency: once }: Command): number {
   let bytes = ITEM_BYTES + (once?.kind === "key" ? utf8Bytes(once.key) : 0);
   for (const change of distinctChanges(operation)) bytes += changeBytes(change);
-  if (operation.kind === "batch") bytes += 2 * (operation.places?.length ?? 0);
+  if (operation.kind === "batch") bytes += 2 * (operation.order?.length ?? 0);
   if (operation.kind === "setting") bytes += utf8Bytes(operation.name) + utf8Bytes(operation.value ?? "");
   if (operation.kind === "list") {
-    for (const one of operation.operations) if (one.kind === "look") bytes += ITEM_BYTES + utf8Bytes(one.key);
+    for (const one of operation.operations) if (one.kind === "read") bytes += ITEM_BYTES + utf8Bytes(one.key);
     for (const { key } of operation.watched ?? []) bytes += ITEM_BYTES + utf8Bytes(key);
   }
   return bytes;
 }
 
 function changeBytes(change: Change): number {
-  if (change.kind === "settle") return ITEM_BYTES + utf8Bytes(change.key) + utf8Bytes(change.member);
+  if (change.kind === "resolveHold") return ITEM_BYTES + utf8Bytes(change.key) + utf8Bytes(change.id);
   if (change.kind !== "add") return ITEM_BYTES + utf8Bytes(change.key);
   const { key, once = "", per } = change;
   // The name of a time zone is ASCII, and so are the names of its periods, which the entry has once for all.

@@ -144,6 +144,8 @@ class Generation {
 
 /** Most keys differ at their ends. */
 function shardOf(key: string): number {
-  const end = key.length - 1;
-  return (key.charCodeAt(end) + 10 * key.charCodeAt(end - 1) + 7 * key.charCodeAt(end >> 1)) % SHARDS;
+  const expiry = key.length - 1;
+  return (
+    (key.charCodeAt(expiry) + 10 * key.charCodeAt(expiry - 1) + 7 * key.charCodeAt(expiry >> 1)) % SHARDS
+  );
 }

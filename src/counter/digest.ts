@@ -6,7 +6,7 @@
 import { crc32c, digestAdd, HASH_MODULUS, type Hash52, hash52 } from "../base/index.ts";
 import type {
   CounterRow,
-  EndRow,
+  ExpiryRow,
   RememberedOutcome,
   SessionResponse,
   SessionRow,
@@ -18,7 +18,7 @@ const COUNTER = 1;
 const MEMBER = 2;
 const OUTCOME = 3;
 const SESSION = 4;
-const END = 5;
+const EXPIRY = 5;
 const HOLD = 6;
 const GENERATION = 7;
 const SETTING = 8;
@@ -32,14 +32,14 @@ export function counterRowHash(row: CounterRow): Hash52 {
   return hash52([COUNTER, key, value.toString(), revision]);
 }
 
-export function memberRowHash(key: string, member: string): Hash52 {
-  return hash52([MEMBER, key, member]);
+export function idRowHash(key: string, id: string): Hash52 {
+  return hash52([MEMBER, key, id]);
 }
 
-export function endRowHash({ key, at, hold, generation }: EndRow): Hash52 {
+export function expiryRowHash({ key, at, hold, generation }: ExpiryRow): Hash52 {
   if (generation !== undefined) return hash52([GENERATION, key, at, generation.since]);
-  if (hold === undefined) return hash52([END, key, at]);
-  return hash52([HOLD, key, at, hold.member, hold.by.toString()]);
+  if (hold === undefined) return hash52([EXPIRY, key, at]);
+  return hash52([HOLD, key, at, hold.id, hold.by.toString()]);
 }
 
 export function settingRowHash({ name, value }: SettingRow): Hash52 {
@@ -67,8 +67,8 @@ export function sessionRowHash(row: SessionRow): Hash52 {
 interface AllRows {
   readonly counters: Iterable<CounterRow>;
   /** Pairs of key and member. */
-  readonly members: Iterable<readonly [key: string, member: string]>;
-  readonly ends: Iterable<EndRow>;
+  readonly ids: Iterable<readonly [key: string, id: string]>;
+  readonly ends: Iterable<ExpiryRow>;
   readonly outcomes: Iterable<RememberedOutcome>;
   readonly sessions: Iterable<SessionRow>;
   readonly settings: Iterable<SettingRow>;
@@ -78,8 +78,8 @@ interface AllRows {
 export function digestOfRows(rows: AllRows): Hash52 {
   let digest: Hash52 = 0;
   for (const row of rows.counters) digest = digestAdd(digest, counterRowHash(row));
-  for (const [key, member] of rows.members) digest = digestAdd(digest, memberRowHash(key, member));
-  for (const row of rows.ends) digest = digestAdd(digest, endRowHash(row));
+  for (const [key, id] of rows.ids) digest = digestAdd(digest, idRowHash(key, id));
+  for (const row of rows.ends) digest = digestAdd(digest, expiryRowHash(row));
   for (const row of rows.outcomes) digest = digestAdd(digest, outcomeRowHash(row));
   for (const row of rows.sessions) digest = digestAdd(digest, sessionRowHash(row));
   for (const row of rows.settings) digest = digestAdd(digest, settingRowHash(row));

@@ -8,9 +8,9 @@
 
 import { assert, defined } from "../base/index.ts";
 import { applyRun } from "./apply.ts";
-import type { Cells, CounterCell } from "./cells.ts";
 import { changesOf, unpackItem } from "./codec.ts";
 import { CounterCache } from "./counter-cache.ts";
+import type { OpenCounter, WriteSet } from "./transaction.ts";
 import type { Bundle, Changed, ItemOutcome, Outcome, Totals } from "./types.ts";
 
 /** For the values of counters that were used recently: 600,000 with keys of usual length. */
@@ -67,20 +67,20 @@ export class Foresight {
    */
   foretell(items: Bundle["items"], time = 0): readonly ItemOutcome[] | undefined {
     if (this.#revision === undefined || Math.max(time, this.#time) >= this.#nextEnd) return undefined;
-    const cells = new KnownCells();
+    const writeSet = new KnownCells();
     for (const item of items) {
       if (item.kind !== "run") return undefined;
-      if (cells.has(item.key)) continue;
+      if (writeSet.has(item.key)) continue;
       const value = this.#values.value(item.key);
       if (value === undefined) return undefined;
-      cells.add(item.key, value);
+      writeSet.add(item.key, value);
     }
     const totals = { revision: this.#revision };
     const outcomes = items.map((item) => {
       assert(item.kind === "run", "foresight: all items are runs");
-      return applyRun({ cells, totals }, item.key, item.by, item.count);
+      return applyRun({ writeSet, totals }, item.key, item.by, item.count);
     });
-    for (const { key, value } of cells.all()) this.#values.set(key, value);
+    for (const { key, value } of writeSet.all()) this.#values.set(key, value);
     this.#revision = totals.revision;
     return outcomes;
   }
@@ -149,17 +149,17 @@ export class Foresight {
   }
 
   /** A counter with an end is never known: it may have ended by the next entry. */
-  #know({ key, ends }: Changed, value: bigint): void {
+  #know({ key, expiresAt: ends }: Changed, value: bigint): void {
     if (ends === undefined) this.#values.set(key, value);
     else this.#values.delete(key);
   }
 }
 
 /** The counters of one predicted entry. */
-class KnownCells implements Pick<Cells, "at" | "write"> {
-  readonly #cells: Map<string, CounterCell> = new Map();
+class KnownCells implements Pick<WriteSet, "at" | "write"> {
+  readonly #cells: Map<string, OpenCounter> = new Map();
 
-  all(): Iterable<CounterCell> {
+  all(): Iterable<OpenCounter> {
     return this.#cells.values();
   }
 
@@ -171,8 +171,8 @@ class KnownCells implements Pick<Cells, "at" | "write"> {
     const nothing = {
       stored: undefined,
       storedEnd: undefined,
-      end: undefined,
-      members: undefined,
+      expiry: undefined,
+      ids: undefined,
       set: undefined,
     };
     this.#cells.set(key, {
@@ -186,12 +186,12 @@ class KnownCells implements Pick<Cells, "at" | "write"> {
     });
   }
 
-  at(key: string): CounterCell {
+  at(key: string): OpenCounter {
     return defined(this.#cells.get(key), "foresight: the value is known");
   }
 
-  write(cell: CounterCell, value: bigint, revision: number): void {
-    cell.value = value;
-    cell.revision = revision;
+  write(counter: OpenCounter, value: bigint, revision: number): void {
+    counter.value = value;
+    counter.revision = revision;
   }
 }

@@ -1,12 +1,12 @@
 /** A table in memory, for the simulator and tests. */
 
 import { assert, digestAdd, type Hash52 } from "../base/index.ts";
-import { digestOfRows, endRowHash, memberRowHash } from "./digest.ts";
+import { digestOfRows, expiryRowHash, idRowHash } from "./digest.ts";
 import {
   type CounterRow,
-  type DeletedMembers,
+  type DeletedIds,
   EMPTY_TOTALS,
-  type EndRow,
+  type ExpiryRow,
   type RememberedOutcome,
   type SessionRow,
   type SettingRow,
@@ -44,9 +44,9 @@ class SharedMap<K, V> {
 }
 
 /** No key holds a zero byte, and no member begins with a control character. */
-function endKey({ key, hold, generation }: Omit<EndRow, "at">): string {
+function endKey({ key, hold, generation }: Omit<ExpiryRow, "at">): string {
   if (generation !== undefined) return `${key}\0\u0001`;
-  return hold === undefined ? key : `${key}\0${hold.member}`;
+  return hold === undefined ? key : `${key}\0${hold.id}`;
 }
 
 /** Whether the UTF-8 bytes of `a` come before those of `b`, or are the same. */
@@ -59,7 +59,7 @@ function inOrder(a: string, b: string): boolean {
 /** One set of members. Only the owner may add to the set; other tables copy it first. */
 interface MemberSet {
   readonly owner: object;
-  readonly members: Set<string>;
+  readonly ids: Set<string>;
 }
 
 /** Copies are cheap: each kind of row is copied at the first write. */
@@ -68,7 +68,7 @@ export class MemoryTable implements Table {
   #members: SharedMap<string, MemberSet> = new SharedMap();
   /** Marks member sets that no copy shares. */
   #owner: object = {};
-  #ends: SharedMap<string, EndRow> = new SharedMap();
+  #ends: SharedMap<string, ExpiryRow> = new SharedMap();
   /** Ordered by serial, since serials only rise. */
   #outcomes: SharedMap<string, RememberedOutcome> = new SharedMap();
   /** Ordered by latest use, since log time only rises. */
@@ -106,84 +106,84 @@ export class MemoryTable implements Table {
   }
 
   /** A counter as readers see it: with its end, and not if it has ended. */
-  look(key: string): CounterRow | undefined {
-    const [row, ends] = [this.counter(key), this.end(key)];
+  read(key: string): CounterRow | undefined {
+    const [row, ends] = [this.counter(key), this.expiry(key)];
     if (row === undefined || ends === undefined) return row;
-    return ends <= this.#totals.time ? undefined : { ...row, ends };
+    return ends <= this.#totals.time ? undefined : { ...row, expiresAt: ends };
   }
 
   /** All counters as readers see them. */
   *shown(): Generator<CounterRow> {
     for (const key of this.#counters.read.keys()) {
-      const row = this.look(key);
+      const row = this.read(key);
       if (row !== undefined) yield row;
     }
   }
 
-  hasMember(set: string, member: string): boolean {
-    return this.#members.read.get(set)?.members.has(member) === true;
+  hasId(set: string, id: string): boolean {
+    return this.#members.read.get(set)?.ids.has(id) === true;
   }
 
-  addMember(set: string, member: string): void {
-    assert(!this.hasMember(set, member), "table: a member is added once");
+  addId(set: string, id: string): void {
+    assert(!this.hasId(set, id), "table: a member is added once");
     const present = this.#members.read.get(set);
-    if (present?.owner === this.#owner) present.members.add(member);
-    else this.#members.write.set(set, { owner: this.#owner, members: new Set(present?.members).add(member) });
+    if (present?.owner === this.#owner) present.ids.add(id);
+    else this.#members.write.set(set, { owner: this.#owner, ids: new Set(present?.ids).add(id) });
   }
 
-  deleteMember(set: string, member: string): void {
-    const members = new Set(this.#members.read.get(set)?.members);
-    members.delete(member);
-    if (members.size === 0) this.#members.write.delete(set);
-    else this.#members.write.set(set, { owner: this.#owner, members });
+  deleteId(set: string, id: string): void {
+    const ids = new Set(this.#members.read.get(set)?.ids);
+    ids.delete(id);
+    if (ids.size === 0) this.#members.write.delete(set);
+    else this.#members.write.set(set, { owner: this.#owner, ids });
   }
 
-  deleteMembers(from: string, to: string, limit: number): DeletedMembers {
+  deleteIds(from: string, to: string, limit: number): DeletedIds {
     const rows = [...this.#members.read]
       .filter(([set]) => inOrder(from, set) && !inOrder(to, set))
-      .flatMap(([set, { members }]) => [...members].map((member) => ({ set, member })));
-    rows.sort((a, b) => (inOrder(`${a.set}\0${a.member}`, `${b.set}\0${b.member}`) ? -1 : 1));
+      .flatMap(([set, { ids }]) => [...ids].map((id) => ({ set, id })));
+    rows.sort((a, b) => (inOrder(`${a.set}\0${a.id}`, `${b.set}\0${b.id}`) ? -1 : 1));
     let [hash, holds] = [0, 0];
     const removed = rows.slice(0, limit);
-    for (const { set, member } of removed) {
-      const hold = this.hold(set, member);
+    for (const { set, id } of removed) {
+      const hold = this.hold(set, id);
       if (hold !== undefined) {
-        this.deleteEnd(hold);
-        hash = digestAdd(hash, endRowHash(hold));
+        this.deleteExpiry(hold);
+        hash = digestAdd(hash, expiryRowHash(hold));
         holds++;
       }
-      this.deleteMember(set, member);
-      hash = digestAdd(hash, memberRowHash(set, member));
+      this.deleteId(set, id);
+      hash = digestAdd(hash, idRowHash(set, id));
     }
-    return { members: removed.length, holds, hash };
+    return { ids: removed.length, holds, hash };
   }
 
-  end(key: string): number | undefined {
+  expiry(key: string): number | undefined {
     return this.#ends.read.get(endKey({ key }))?.at;
   }
 
-  hold(set: string, member: string): EndRow | undefined {
-    return this.#ends.read.get(endKey({ key: set, hold: { member, by: 0n } }));
+  hold(set: string, id: string): ExpiryRow | undefined {
+    return this.#ends.read.get(endKey({ key: set, hold: { id, by: 0n } }));
   }
 
-  generation(key: string): EndRow | undefined {
+  generation(key: string): ExpiryRow | undefined {
     return this.#ends.read.get(endKey({ key, generation: { since: 0 } }));
   }
 
-  putEnd(row: EndRow): void {
+  putExpiry(row: ExpiryRow): void {
     this.#ends.write.set(endKey(row), row);
   }
 
-  deleteEnd(row: EndRow): void {
+  deleteExpiry(row: ExpiryRow): void {
     this.#ends.write.delete(endKey(row));
   }
 
-  endsUpTo(time: number, limit: number): readonly EndRow[] {
+  expiriesUpTo(time: number, limit: number): readonly ExpiryRow[] {
     const due = [...this.#ends.read.values()].filter(({ at }) => at <= time);
-    return due.sort((a, b) => a.at - b.at || endRowHash(a) - endRowHash(b)).slice(0, limit);
+    return due.sort((a, b) => a.at - b.at || expiryRowHash(a) - expiryRowHash(b)).slice(0, limit);
   }
 
-  firstEnd(): number | undefined {
+  firstExpiry(): number | undefined {
     let first: number | undefined;
     for (const { at } of this.#ends.read.values()) if (first === undefined || at < first) first = at;
     return first;
@@ -264,7 +264,7 @@ export class MemoryTable implements Table {
   digestOfRows(): Hash52 {
     return digestOfRows({
       counters: this.counters(),
-      members: this.#allMembers(),
+      ids: this.#allMembers(),
       ends: this.#ends.read.values(),
       outcomes: this.#outcomes.read.values(),
       sessions: this.#sessions.read.values(),
@@ -273,8 +273,8 @@ export class MemoryTable implements Table {
   }
 
   *#allMembers(): Generator<readonly [string, string]> {
-    for (const [key, { members }] of this.#members.read) {
-      for (const member of members) yield [key, member];
+    for (const [key, { ids }] of this.#members.read) {
+      for (const id of ids) yield [key, id];
     }
   }
 }

@@ -79,12 +79,12 @@ function isPlain(item: Extract<ItemOutcome, { kind: "command" }>): item is typeo
   const { outcome } = item;
   if (outcome.kind !== "done" || outcome.replayed) return false;
   if (outcome.session !== undefined || outcome.parts !== undefined) return false;
-  return outcome.results.every(({ applied, ends }) => applied === undefined && ends === undefined);
+  return outcome.results.every(({ applied, expiresAt: ends }) => applied === undefined && ends === undefined);
 }
 
 /** Whether a run was applied whole, to a counter without an end. */
 function isWhole({ refusal, first }: Extract<ItemOutcome, { kind: "run" }>): boolean {
-  return refusal === undefined && first.ends === undefined;
+  return refusal === undefined && first.expiresAt === undefined;
 }
 
 class Packer {

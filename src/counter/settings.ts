@@ -1,15 +1,15 @@
 /** What a command does to the settings of the cluster. */
 
 import { digestAdd, digestRemove } from "../base/index.ts";
-import { type EntryWork, refused } from "./cells.ts";
 import { settingRowHash } from "./digest.ts";
+import { refused, type Transaction } from "./transaction.ts";
 import type { Outcome, SetSetting } from "./types.ts";
 import { settingTooLong } from "./validate.ts";
 
 /** Replicated state, as those of `settingTooLong`. */
 const SETTINGS_MAX = 1_000;
 
-export function applySetting({ table, totals }: EntryWork, operation: SetSetting): Outcome {
+export function applySetting({ table, totals }: Transaction, operation: SetSetting): Outcome {
   const { name, value, ifAbsent } = operation;
   const before = table.setting(name);
   if (ifAbsent === true && before !== undefined) {

@@ -6,7 +6,7 @@ import { assert, type ErrorCode, type Hash52 } from "../base/index.ts";
  * When a counter ends, by the cluster's time: at a moment (ms since 1970), or so long after the entry that says so. From then on
  * there is no such counter, and the next change begins a new one.
  */
-export type End = { readonly at: number } | { readonly afterMs: number };
+export type Expiry = { readonly at: number } | { readonly afterMs: number };
 
 /** Add `by` to a counter; an absent counter counts as 0. */
 export interface Add {
@@ -33,7 +33,7 @@ export interface Add {
    * of the `once` member instead: then the member goes, and what it added is taken back. If the member exists, `renews` moves
    * that end.
    */
-  readonly end?: End & { readonly renews?: true; readonly holds?: true };
+  readonly expiry?: Expiry & { readonly renews?: true; readonly holds?: true };
   /**
    * Adds to the counter of the current hour, day or month (`perOf`), whose key is longer by the name of the period. An end
    * after a duration then counts from the end of the period.
@@ -60,9 +60,9 @@ export interface SetValue {
   readonly key: string;
   readonly value: bigint;
   /** The new end. */
-  readonly end?: End;
+  readonly expiry?: Expiry;
   /** Keeps the end that there is. */
-  readonly keepEnd?: true;
+  readonly keepExpiry?: true;
   /** REVISION_MISMATCH if the counter has another revision. */
   readonly ifRevision?: ExpectedRevision;
 }
@@ -75,31 +75,31 @@ export interface Delete {
 }
 
 /** Changes when a counter ends, and not its value. COUNTER_NOT_FOUND if there is none. */
-export interface SetEnd {
-  readonly kind: "end";
+export interface SetExpiry {
+  readonly kind: "expire";
   readonly key: string;
   /** Undefined: never. */
-  readonly end: End | undefined;
+  readonly expiry: Expiry | undefined;
   readonly ifRevision?: ExpectedRevision;
   /**
    * REVISION_MISMATCH unless the counter has no end, or any; or unless the new end is later or earlier than the one that it has,
    * where no end is later than all others. `sooner`: it has an end, and a later one.
    */
-  readonly ifEnd?: "none" | "some" | "later" | "earlier" | "sooner";
+  readonly ifExpiry?: "none" | "some" | "later" | "earlier" | "sooner";
 }
 
 /** Ends the hold of a member before its time: what it added stays, or is taken back. HOLD_NOT_FOUND if there is none. */
-export interface Settle {
-  readonly kind: "settle";
+export interface ResolveHold {
+  readonly kind: "resolveHold";
   readonly key: string;
-  readonly member: string;
-  readonly keeps: boolean;
+  readonly id: string;
+  readonly confirms: boolean;
 }
 
 /** 0: the counter must not exist. "any": it must exist. */
 export type ExpectedRevision = number | "any";
 
-export type Change = Add | SetValue | Delete | SetEnd | Settle;
+export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold;
 
 /** 1 to 1,000 changes that are applied in order, all or none. `changesOf` lists them one by one. */
 export interface Batch {
@@ -107,7 +107,7 @@ export interface Batch {
   /** The changes in order. With `places`, the distinct changes in the order of their first use. */
   readonly changes: readonly Change[];
   /** For each change in order, its index in `changes`. Only if a change repeats. */
-  readonly places?: Uint16Array<ArrayBuffer>;
+  readonly order?: Uint16Array<ArrayBuffer>;
 }
 
 /** Opens a client session. The outcome has its id, or IDEMPOTENCY_CAPACITY if there are too many. */
@@ -116,8 +116,8 @@ export interface OpenSession {
 }
 
 /** Reads a counter between the other operations of a list. */
-export interface Look {
-  readonly kind: "look";
+export interface Read {
+  readonly kind: "read";
   readonly key: string;
 }
 
@@ -129,7 +129,7 @@ export interface List {
   readonly watched?: readonly Watched[];
 }
 
-export type ListedOperation = Change | Batch | Look;
+export type ListedOperation = Change | Batch | Read;
 
 export interface Watched {
   readonly key: string;
@@ -152,7 +152,7 @@ export interface SetSetting {
 export type Operation = ListedOperation | List | OpenSession | SetSetting;
 
 /** Makes retries safe: the outcome is remembered for a window of log time, and returned again. */
-export type Once =
+export type IdempotencyToken =
   /** Chosen by the client: 1 to 255 characters. */
   | { readonly kind: "key"; readonly key: string }
   /**
@@ -168,7 +168,7 @@ export type Once =
 
 export interface Command {
   readonly operation: Operation;
-  readonly once?: Once;
+  readonly idempotency?: IdempotencyToken;
 }
 
 /**
@@ -228,7 +228,7 @@ export interface Bundle {
   /** Every `per` in the items; absent if there is none. */
   readonly periods?: readonly string[];
   /** Whether it is refused while no leader is known, in place of being held. */
-  readonly isImpatient?: true;
+  readonly failFast?: true;
 }
 
 export interface Changed {
@@ -242,7 +242,7 @@ export interface Changed {
   /** For saturating adds: how much was added. */
   readonly applied?: bigint;
   /** When the counter ends, ms since 1970; absent if it does not. */
-  readonly ends?: number;
+  readonly expiresAt?: number;
 }
 
 /**
@@ -269,11 +269,11 @@ export interface MetLimit {
   /**
    * When it ends, or its period does. The refusal is remembered only until then, so that a retry may succeed.
    */
-  readonly ends?: CounterEnd;
+  readonly expiry?: CounterExpiry;
 }
 
 /** A moment, ms since 1970, and how long that is after the entry with this outcome. */
-export interface CounterEnd {
+export interface CounterExpiry {
   readonly at: number;
   readonly inMs: number;
 }
@@ -344,11 +344,11 @@ export interface CounterRow {
   /** The revision of its latest change. */
   readonly revision: number;
   /** When it ends, ms since 1970. Only in answers to readers: a table has ends apart. */
-  readonly ends?: number;
+  readonly expiresAt?: number;
 }
 
 /** When a counter ends, or one of its members; or a {@link Generation}. */
-export interface EndRow {
+export interface ExpiryRow {
   /** For a hold, the set of members that it is in: see {@link Generation}. */
   readonly key: string;
   /** Cluster time, ms since 1970. */
@@ -368,7 +368,7 @@ export interface Generation {
 
 /** A member that ends. */
 export interface Hold {
-  readonly member: string;
+  readonly id: string;
   /** What it added, which is taken back. */
   readonly by: bigint;
 }
@@ -434,8 +434,8 @@ export interface Totals {
   readonly settingsChanged: number;
 }
 
-export interface DeletedMembers {
-  readonly members: number;
+export interface DeletedIds {
+  readonly ids: number;
   readonly holds: number;
   /** The sum of the hashes of all these rows, for the digest. */
   readonly hash: Hash52;
@@ -455,29 +455,29 @@ export interface Table {
    */
   deleteCounter(key: string, revision: number, expired: boolean): void;
   /** @param set of members: see `setOfMembers`. */
-  hasMember(set: string, member: string): boolean;
+  hasId(set: string, id: string): boolean;
   /** Only called for a new member. */
-  addMember(set: string, member: string): void;
+  addId(set: string, id: string): void;
   /** Only called for a member that exists. */
-  deleteMember(set: string, member: string): void;
+  deleteId(set: string, id: string): void;
   /**
    * Removes the members in the sets from `from` on and before `to`, and their holds: at most `limit`, the lowest first, in the
    * order of their bytes. There may be millions of them.
    */
-  deleteMembers(from: string, to: string, limit: number): DeletedMembers;
+  deleteIds(from: string, to: string, limit: number): DeletedIds;
   /** When a counter ends; undefined if it does not. */
-  end(key: string): number | undefined;
+  expiry(key: string): number | undefined;
   /** The end of a member; undefined if it has none. */
-  hold(set: string, member: string): EndRow | undefined;
+  hold(set: string, id: string): ExpiryRow | undefined;
   /** Undefined if the counter was never deleted with very many members. */
-  generation(key: string): EndRow | undefined;
+  generation(key: string): ExpiryRow | undefined;
   /** Replaces the row of the same kind. */
-  putEnd(row: EndRow): void;
-  deleteEnd(row: EndRow): void;
+  putExpiry(row: ExpiryRow): void;
+  deleteExpiry(row: ExpiryRow): void;
   /** The ends up to `time`, at most `limit`, in the order of their moments and then of their hashes ({@link endRowHash}). */
-  endsUpTo(time: number, limit: number): readonly EndRow[];
+  expiriesUpTo(time: number, limit: number): readonly ExpiryRow[];
   /** The first end; undefined if there is none. */
-  firstEnd(): number | undefined;
+  firstExpiry(): number | undefined;
   outcome(key: string): RememberedOutcome | undefined;
   putOutcome(row: RememberedOutcome): void;
   /** The remembered outcome with the lowest serial. */
@@ -519,7 +519,7 @@ export interface Limits {
    */
   readonly sessionBytesMax: number;
   /** Members of deleted counters that one entry removes. Those that are left have no effect. */
-  readonly membersRemoved: number;
+  readonly idsRemoved: number;
   /**
    * Expired rows of each kind that one entry removes, so that the first entry after a long pause does not remove a million rows
    * while everyone waits. Larger entries remove twice their number of items, so that removal keeps up.
@@ -538,7 +538,7 @@ export const LIMITS: Limits = {
   sessionsMax: 100_000,
   sessionPendingMax: 256,
   sessionBytesMax: 4_194_304,
-  membersRemoved: 250,
+  idsRemoved: 250,
   expiredRemoved: 1_000,
 };
 

@@ -26,8 +26,8 @@ export function keyProblem(key: string): string | undefined {
  * Returns the end of a sentence that begins with "The member", or undefined if the member is valid. Unlike a key it is
  * never part of a URL, so "." and ".." are allowed.
  */
-export function memberProblem(member: string): string | undefined {
-  return textProblem(member);
+export function idProblem(id: string): string | undefined {
+  return textProblem(id);
 }
 
 /**

@@ -31,9 +31,9 @@ import type { NodeReducer } from "./decide/reducer.ts";
 import { diverged, NOTHING_YET, noRoom, STOPPED } from "./decide/refusals.ts";
 import { asError, RemovedFromCluster, removedSentence } from "./errors.ts";
 import { LagTrend } from "./lag-trend.ts";
-import type { Live } from "./live.ts";
 import { Peers } from "./peers.ts";
 import { SnapshotKeeper, SnapshotTransfers } from "./snapshots.ts";
+import type { Telemetry } from "./telemetry.ts";
 
 export interface DriverOptions {
   readonly clusterId: string;
@@ -54,7 +54,7 @@ export interface DriverOptions {
   /** The cluster has a later version than the first; resolves when the data directory says so. */
   readonly onLaterVersion: (version: number) => Promise<void>;
   /** Hears what the driver does. */
-  readonly live: Live;
+  readonly telemetry: Telemetry;
   readonly onTrace: (trace: NodeTrace) => void;
   readonly onResponse: (response: Response) => void;
   /** The node has ended: the disk failed, an invariant broke, or the node was removed. Called at most once. */
@@ -85,7 +85,7 @@ export class NodeDriver {
   readonly #reducer: NodeReducer;
   readonly #store: NodeStore;
   readonly #transport: Transport;
-  readonly #live: Live;
+  readonly #live: Telemetry;
   readonly #transfers: SnapshotTransfers;
   readonly #keeper: SnapshotKeeper;
   readonly #peers: Peers;
@@ -123,7 +123,7 @@ export class NodeDriver {
     this.#reducer = reducer;
     this.#store = store;
     this.#transport = transport;
-    this.#live = options.live;
+    this.#live = options.telemetry;
     this.#totals = options.totals;
     const taken = (manifest: SnapshotManifest): void => {
       this.#live.snapshotTaken(manifest);

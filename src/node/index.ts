@@ -60,7 +60,6 @@ export {
 } from "./decide/events.ts";
 export { NodeReducer, type ReducerOptions } from "./decide/reducer.ts";
 export { RemovedFromCluster } from "./errors.ts";
-export { Live, type LiveParts } from "./live.ts";
 export { LOOP_WATCHED_MS } from "./loop-delay.ts";
 export type { NodeNotice } from "./notices.ts";
 export {
@@ -70,3 +69,4 @@ export {
 } from "./options.ts";
 export { LocalService } from "./service.ts";
 export { RAFT_SETTINGS, type RunningNode, startNode, TICK_MS } from "./start.ts";
+export { Telemetry, type TelemetryParts } from "./telemetry.ts";

@@ -97,7 +97,7 @@ async function pause(ms: number, signal: AbortSignal): Promise<void> {
   await sleep(ms * (0.75 + Math.random() / 2), undefined, { signal }).catch(() => undefined);
 }
 
-interface JoinDeskOptions {
+interface JoinHandlerOptions {
   readonly clusterId: string;
   readonly self: NodeId;
   /** What this node knows now. */
@@ -113,10 +113,10 @@ interface JoinDeskOptions {
 const RETRY_MS = 1_000;
 
 /** Answers the nodes that ask to become members. A retry gets the same answer. */
-export class JoinDesk {
-  readonly #options: JoinDeskOptions;
+export class JoinHandler {
+  readonly #options: JoinHandlerOptions;
 
-  constructor(options: JoinDeskOptions) {
+  constructor(options: JoinHandlerOptions) {
     this.#options = options;
   }
 

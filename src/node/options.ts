@@ -43,7 +43,7 @@ export interface NodeOptions {
    * How long the first start of a new cluster listens for members that already belong to a cluster of the same id, ms. 0
    * by default, which suits a new random id.
    */
-  readonly foundingMs?: number;
+  readonly bootstrapMs?: number;
   /** While this node leads, it removes members that were silent for this long, ms. Never by default. */
   readonly autoremoveMs?: number;
   /** Voters are not removed automatically below this number; 3 by default. */

@@ -27,13 +27,13 @@ import type {
 import { Bundler } from "../service/index.ts";
 import type { Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
+import { sizeText } from "./cluster-events.ts";
 import type { NodeEvent, RequestId, Response } from "./decide/events.ts";
 import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
-import { Live, type LiveParts, type NodeView } from "./live.ts";
-import { sizeText } from "./live-events.ts";
 import type { NodeOptions } from "./options.ts";
+import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
 /** What is known of a node that does not take part yet. */
 interface Beginning {
@@ -44,7 +44,7 @@ interface Beginning {
 }
 
 /** The parts of a node that takes part. */
-interface Running extends LiveParts {
+interface Running extends TelemetryParts {
   readonly driver: NodeDriver;
   readonly reducer: NodeReducer;
   readonly transport: Transport;
@@ -59,10 +59,10 @@ const BACKUP_READS = 10;
 export class LocalService implements NodeService, NodeView {
   readonly id: NodeId;
   readonly version: string;
-  readonly live: Live;
+  readonly telemetry: Telemetry;
   readonly #bundler = new Bundler((bundle, answer) => this.writeBundle(bundle, answer));
-  readonly #impatient = new Bundler((bundle, answer) =>
-    this.writeBundle({ ...bundle, isImpatient: true }, answer),
+  readonly #failFast = new Bundler((bundle, answer) =>
+    this.writeBundle({ ...bundle, failFast: true }, answer),
   );
   readonly #options: Pick<NodeOptions, "id" | "clusterId" | "members" | "version">;
   readonly #startedMs: number = performance.now();
@@ -78,7 +78,7 @@ export class LocalService implements NodeService, NodeView {
     this.#options = options;
     this.id = nodeId(options.id);
     this.version = options.version;
-    this.live = new Live(this.id, this);
+    this.telemetry = new Telemetry(this.id, this);
   }
 
   write(command: Command): Promise<WriteResult> {
@@ -86,7 +86,7 @@ export class LocalService implements NodeService, NodeView {
   }
 
   writeNow(bundle: Bundle): Promise<BundleResult> {
-    return this.#impatient.writeAll(bundle);
+    return this.#failFast.writeAll(bundle);
   }
 
   /** For writes that were gathered elsewhere. Calls `answer` once. */
@@ -147,7 +147,7 @@ export class LocalService implements NodeService, NodeView {
 
   /** Ends a request. */
   respond(response: Response): void {
-    this.live.answered(response);
+    this.telemetry.answered(response);
     const resolve = this.#callers.get(response.id);
     this.#callers.delete(response.id);
     resolve?.(response.result as never);
@@ -162,7 +162,7 @@ export class LocalService implements NodeService, NodeView {
   run(running: Running): void {
     this.#running = running;
     this.#isNew = running.reducer.status().applied === 0;
-    this.live.attach(running);
+    this.telemetry.attach(running);
   }
 
   #notYet(): NodeRefusal {
@@ -286,7 +286,7 @@ export class LocalService implements NodeService, NodeView {
       },
       appliedCheck(reducer.lag(performance.now())),
       catchUpCheck(driver.catchUpProblem),
-      diskCheck(this.live),
+      diskCheck(this.telemetry),
       {
         name: "state",
         ok: !reducer.diverged,

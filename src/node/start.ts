@@ -14,6 +14,7 @@ import {
   StorageFailure,
 } from "../store/index.ts";
 import type { Packet, Peer, Transport } from "../transport/index.ts";
+import { TraceFilter } from "./cluster-events.ts";
 import { NODE_SETTINGS } from "./decide/events.ts";
 import { NodeReducer } from "./decide/reducer.ts";
 import { type DriverOptions, NodeDriver } from "./driver.ts";
@@ -24,13 +25,12 @@ import {
   refusalError,
   removedSentence,
 } from "./errors.ts";
-import { JoinDesk, joinCluster } from "./join.ts";
-import type { Live } from "./live.ts";
-import { TraceFilter } from "./live-events.ts";
+import { JoinHandler, joinCluster } from "./join.ts";
 import { type NodeNotice, NoticeFilter, noticeOf } from "./notices.ts";
 import { type MemberAddress, type NodeOptions, type NodeParts, REAL_PARTS } from "./options.ts";
 import { decidesAlone, wantedPeers } from "./peers.ts";
 import { LocalService } from "./service.ts";
+import type { Telemetry } from "./telemetry.ts";
 
 /** Length of a tick, the core's unit of time, ms. */
 export const TICK_MS = 10;
@@ -149,13 +149,13 @@ class Start {
   readonly #directory: DataDirectory;
   readonly #self: NodeId;
   readonly #parts: NodeParts;
-  readonly #live: Live;
+  readonly #live: Telemetry;
   readonly #formation: Formation;
   #transport: Transport | undefined;
   #store: NodeStore | undefined;
   #reducer: NodeReducer | undefined;
   #driver: NodeDriver | undefined;
-  #desk: JoinDesk | undefined;
+  #desk: JoinHandler | undefined;
   /** The version that is spoken with each peer whose link stands. */
   readonly #linked = new Map<NodeId, number>();
   /** The latest digest of each peer from before the driver was started. */
@@ -166,11 +166,11 @@ class Start {
     this.#directory = directory;
     this.#self = self;
     this.#parts = options.parts ?? REAL_PARTS;
-    this.#live = options.service.live;
+    this.#live = options.service.telemetry;
     const others = directory.identity.members.map(({ id }) => id).filter((id) => id !== self);
     this.#formation = directory.identity.formed
       ? new Formation([])
-      : new Formation(others, options.foundingMs);
+      : new Formation(others, options.bootstrapMs);
   }
 
   async run(): Promise<RunningNode> {
@@ -223,7 +223,7 @@ class Start {
       clusterId: identity.clusterId,
       self: { id: this.#self, incarnation: identity.incarnation, address: rowOf(this.#options)?.peer },
       // The cluster may have changed while this node was down.
-      guests: identity.formed,
+      unknownPeers: identity.formed,
       listen: listenPeer,
       peers,
       secret,
@@ -344,7 +344,7 @@ class Start {
   ): RunningNode {
     const { join, members, onNotice, onTrace, onFatal, service, directory } = this.#options;
     const { clusterId, incarnation } = this.#directory.identity;
-    const live = this.#live;
+    const telemetry = this.#live;
     const own = this.#ownMember(reducer);
     const filter = new TraceFilter();
     const driver = new NodeDriver({
@@ -356,10 +356,10 @@ class Start {
       reducer,
       tickMs: TICK_MS,
       onLaterVersion: (version) => this.#directory.recordClusterVersion(version),
-      live,
+      telemetry,
       onTrace: (trace) => {
         const isNews = filter.isNews(trace, performance.now());
-        live.trace(trace, isNews);
+        telemetry.trace(trace, isNews);
         const notice = isNews ? noticeOf(trace) : undefined;
         if (notice !== undefined) onNotice(notice);
         onTrace?.(trace);
@@ -369,7 +369,7 @@ class Start {
     });
     this.#driver = driver;
     service.run({ ...parts, driver, reducer, clusterId, own, directory, tickMs: TICK_MS });
-    this.#desk = new JoinDesk({
+    this.#desk = new JoinHandler({
       clusterId,
       self: this.#self,
       known: () => ({
@@ -386,11 +386,11 @@ class Start {
       service,
       incarnation,
       drain: async (graceMs) => {
-        live.stopping();
+        telemetry.stopping();
         await driver.drain(graceMs);
       },
       close: async () => {
-        live.close();
+        telemetry.close();
         driver.close();
         await parts.transport.close();
         await parts.store.close();

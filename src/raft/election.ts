@@ -33,10 +33,10 @@ const ROUNDS_MAX = 3;
  * snapshot, and its disk works.
  */
 export function mayCampaign(state: State): boolean {
-  const { log, ledger, self } = state;
+  const { log, durability, self } = state;
   return (
     (isVoter(log.configuration, self) || isVoter(log.committedConfiguration, self)) &&
-    !ledger.installing &&
+    !durability.installing &&
     !hasStalled(state)
   );
 }
@@ -246,10 +246,11 @@ export function maybeVoteForSelf(state: State): void {
  * Whether this node is still writing its vote, or as a candidate its log. The vote cannot take effect before, so the
  * election timer stands still.
  */
-export function isRecordingVote({ role, ledger, log, term, vote }: State): boolean {
+export function isRecordingVote({ role, durability, log, term, vote }: State): boolean {
   if (vote === undefined) return false;
   return (
-    !ledger.hasRecorded({ term, vote }) || (role.kind === "candidate" && ledger.durable < log.last.index)
+    !durability.hasRecorded({ term, vote }) ||
+    (role.kind === "candidate" && durability.durable < log.last.index)
   );
 }
 

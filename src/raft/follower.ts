@@ -58,13 +58,13 @@ function assertContiguous(previous: Index, entries: readonly Entry[]): void {
 
 /** Skips entries that are already here, drops a conflicting tail, and appends the rest (§5.3). */
 function appendNew(state: State, entries: readonly Entry[]): void {
-  const { log, ledger } = state;
+  const { log, durability } = state;
   const fresh = entries.findIndex((entry) => !log.matches(entry));
   if (fresh === -1) return;
   const first = entries[fresh] as Entry;
   if (first.index <= log.last.index) {
     log.truncateFrom(first.index);
-    ledger.truncated(first.index);
+    durability.truncated(first.index);
     state.trace.push({ kind: "truncate", from: first.index });
   }
   log.append(entries.slice(fresh));
@@ -88,7 +88,7 @@ function followerCommitTo(state: State, to: Index): void {
  * whoever sent the snapshot (T50).
  */
 export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): void {
-  const { log, ledger } = state;
+  const { log, durability } = state;
   if (state.role.kind === "leader" || snapshot.index <= log.committed) return answerSnapshot(state);
   if (log.matches(snapshot)) {
     assert(log.chainAt(snapshot.index) === snapshot.chain, "follower: the snapshot comes from another log");
@@ -103,7 +103,7 @@ export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): vo
     becomeFollower(state, { term: state.term, leader: undefined, why: "a snapshot replaced its log" });
   }
   log.install(snapshot);
-  ledger.installed(snapshot);
+  durability.installed(snapshot);
   state.snapshot = snapshot;
   state.trace.push({ kind: "install", index: snapshot.index });
   state.trace.push({ kind: "commit", index: snapshot.index, term: state.term, byLeader: false });

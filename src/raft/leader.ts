@@ -56,11 +56,14 @@ import {
 
 /** Appends the first entry of the term. Reads and membership changes wait until it is committed (§5.4.2, §8). */
 export function becomeLeader(state: State): void {
-  const { log, ledger, self } = state;
+  const { log, durability, self } = state;
   assert(state.role.kind === "candidate", "leader: only a candidate takes office");
   assert(state.vote === self, "leader: a leader voted for itself");
-  assert(ledger.durableTerm === state.term, "leader: the own vote is durable before office is taken (P3)");
-  assert(ledger.durable === log.last.index, "leader: the own log is durable before office is taken (P3)");
+  assert(
+    durability.durableTerm === state.term,
+    "leader: the own vote is durable before office is taken (P3)",
+  );
+  assert(durability.durable === log.last.index, "leader: the own log is durable before office is taken (P3)");
   const progress = new Map(
     peersOf(log.configuration, self).map((id) => [id, initialProgress(log.last.index)]),
   );
@@ -110,13 +113,13 @@ const OUTPACED_TIMES = 3;
 
 /** Counts a tick. Returns true if a voter's disk is much faster than this leader's own. */
 function isOutpaced(state: State): boolean {
-  const { role, ledger, log, diskBackoff, uptimeTicks } = state;
+  const { role, durability, log, diskBackoff, uptimeTicks } = state;
   if (role.kind !== "leader") return false;
   const isAhead = [...role.progress].some(
-    ([id, { match }]) => match > ledger.durable && isVoter(log.configuration, id),
+    ([id, { match }]) => match > durability.durable && isVoter(log.configuration, id),
   );
   role.outpacedTicks = isAhead ? role.outpacedTicks + 1 : 0;
-  const { waitingTicks } = ledger;
+  const { waitingTicks } = durability;
   const itsTicks = waitingTicks - role.outpacedTicks;
   return waitingTicks >= diskBackoff.delay(uptimeTicks) && waitingTicks >= OUTPACED_TIMES * itsTicks;
 }
@@ -130,7 +133,7 @@ function abandonStalledDisk(state: State): void {
   const match = successor === undefined ? undefined : leaderRole(state).progress.get(successor)?.match;
   if (successor !== undefined && match === state.log.last.index)
     send(state, successor, { kind: "timeoutNow" });
-  state.ledger.giveUp();
+  state.durability.giveUp();
   state.diskBackoff.record(state.uptimeTicks);
   becomeFollower(state, { term: state.term, leader: undefined, why: "its own disk has stalled" });
 }
@@ -406,10 +409,10 @@ export function handleOwnProgress(state: State): void {
  * the followers can commit without it (P7).
  */
 function maybeCommit(state: State): boolean {
-  const { log, ledger, self } = state;
+  const { log, durability, self } = state;
   const role = leaderRole(state);
   const reached = quorumIndex(log.configuration, (id) =>
-    id === self ? ledger.durable : (role.progress.get(id)?.match ?? index(0)),
+    id === self ? durability.durable : (role.progress.get(id)?.match ?? index(0)),
   );
   if (reached <= log.committed || log.termAt(reached) !== state.term) return false;
   const from = log.committed;

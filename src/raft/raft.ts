@@ -7,6 +7,7 @@ import { assert, hash52, Prng } from "../base/index.ts";
 import { firstRetained, retainForPeers } from "./backlog.ts";
 import { Backoff } from "./backoff.ts";
 import { isNoConfiguration, isVoter } from "./configuration.ts";
+import { DurabilityTracker, Outbox } from "./durability.ts";
 import {
   campaignSoon,
   handlePreVoteResponse,
@@ -55,7 +56,6 @@ import {
   tickLeader,
   transfer,
 } from "./leader.ts";
-import { Ledger, Outbox } from "./ledger.ts";
 import { RaftLog } from "./log.ts";
 import type { Progress } from "./progress.ts";
 import { Proposals } from "./proposals.ts";
@@ -118,7 +118,7 @@ export class Raft {
       settings: options.settings,
       prng: new Prng(options.seed),
       log,
-      ledger: new Ledger(hardState, log.last.index),
+      durability: new DurabilityTracker(hardState, log.last.index),
       outbox: new Outbox(),
       proposals: new Proposals(),
       diskBackoff: new Backoff(options.settings.electionTicks),
@@ -174,7 +174,7 @@ export class Raft {
         if (state.role.kind === "leader") transfer(state, event.to);
         break;
       case "persisted":
-        state.ledger.persisted(event.seq);
+        state.durability.persisted(event.seq);
         maybeVoteForSelf(state);
         if (state.role.kind === "leader") handleOwnProgress(state);
         break;
@@ -219,8 +219,8 @@ export class Raft {
       sendFirstEntry(state);
       maybeBeginReads(state);
     }
-    const write = state.ledger.take(state);
-    const send = state.outbox.take(state.ledger);
+    const write = state.durability.take(state);
+    const send = state.outbox.take(state.durability);
     const settled = state.proposals.takeSettled(state.log, state.log.committed);
     const outcomes = [...this.#outcomes, ...settled];
     this.#outcomes = [];
@@ -228,8 +228,8 @@ export class Raft {
     return {
       write,
       send,
-      restore: state.ledger.takeInstalled(),
-      apply: state.log.takeUnapplied(state.ledger.durable, applyBytesMax),
+      restore: state.durability.takeInstalled(),
+      apply: state.log.takeUnapplied(state.durability.durable, applyBytesMax),
       reads: state.reads.splice(0),
       readsFailed: state.readsFailed.splice(0),
       outcomes,
@@ -264,7 +264,7 @@ export class Raft {
 
   /** The number of the latest write that is durable. */
   get persistedSeq(): number {
-    return this.#state.ledger.persistedSeq;
+    return this.#state.durability.persistedSeq;
   }
 
   get applied(): Index {
@@ -322,7 +322,7 @@ export class Raft {
     const state = this.#state;
     const { role } = state;
     state.uptimeTicks++;
-    state.ledger.tick();
+    state.durability.tick();
     if (state.support !== undefined) state.support.ticks++;
     if (role.kind === "leader") return tickLeader(state);
     // A node that has voted waits for the result. Its clock stands still until the vote is on disk and can leave.
@@ -489,7 +489,7 @@ export interface RaftStatus {
 }
 
 function statusOf(state: State): RaftStatus {
-  const { self, term, vote, role, log, ledger, snapshot } = state;
+  const { self, term, vote, role, log, durability, snapshot } = state;
   return {
     self,
     role: roleKind(state),
@@ -500,7 +500,7 @@ function statusOf(state: State): RaftStatus {
     last: log.last.index,
     committed: log.committed,
     applied: log.applied,
-    durable: ledger.durable,
+    durable: durability.durable,
     snapshot: snapshot?.index,
     configuration: log.configuration,
     configurationIndex: log.configurationIndex,
@@ -539,7 +539,7 @@ function compact(state: State, snapshot: SnapshotMeta): void {
   if (isNoConfiguration(log.metaAt(at).configuration)) return;
   if (role.kind === "leader") retainForPeers(state, role, at);
   log.compactTo(at);
-  state.ledger.compacted(log.base);
+  state.durability.compacted(log.base);
   state.trace.push({ kind: "compact", index: at });
 }
 
@@ -547,15 +547,15 @@ function compact(state: State, snapshot: SnapshotMeta): void {
  * Runs after every event, in production too.
  * @throws {InvariantViolation} if the state of the core contradicts itself.
  */
-function checkInvariants({ log, ledger, role, term, vote, self, snapshot }: State): void {
+function checkInvariants({ log, durability, role, term, vote, self, snapshot }: State): void {
   // Not `applied`: between the install of a snapshot and its restore the state machine is behind the log's base.
   assert(log.base.index <= log.applying, "invariant: only what was handed out is compacted away (I10)");
   assert(log.applied <= log.applying, "invariant: nothing is applied that was not handed out");
   assert(log.applying <= log.committed, "invariant: only committed entries are applied");
   assert(log.committed <= log.last.index, "invariant: committed entries exist");
   assert(log.last.term <= term, "invariant: no entry comes from a future term");
-  assert(ledger.durable <= log.last.index, "invariant: what is durable is in the log");
-  assert(ledger.durableTerm <= term, "invariant: terms reach the disk after memory");
+  assert(durability.durable <= log.last.index, "invariant: what is durable is in the log");
+  assert(durability.durableTerm <= term, "invariant: terms reach the disk after memory");
   if (log.base.index > 0) {
     assert(snapshot !== undefined, "invariant: a compacted log has a snapshot (P11)");
     assert(snapshot.index >= log.base.index, "invariant: the snapshot covers what was compacted (P11)");
@@ -563,7 +563,7 @@ function checkInvariants({ log, ledger, role, term, vote, self, snapshot }: Stat
   if (role.kind === "leader") {
     assert(log.last.term === term, "invariant: a leader starts its term with an entry of it");
     assert(vote === self, "invariant: a leader voted for itself");
-    assert(ledger.durableTerm === term, "invariant: a leader's vote is durable (P3)");
+    assert(durability.durableTerm === term, "invariant: a leader's vote is durable (P3)");
   }
   if (role.kind === "candidate") assert(vote === self, "invariant: a candidate voted for itself");
 }

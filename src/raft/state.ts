@@ -4,8 +4,8 @@ import { assert, type Prng } from "../base/index.ts";
 import type { Backlog } from "./backlog.ts";
 import type { Backoff } from "./backoff.ts";
 import { isVoter } from "./configuration.ts";
+import type { DurabilityTracker, Outbox } from "./durability.ts";
 import type { ConfirmedRead, EntriesToLoad, RaftSettings, RoleKind, TraceEvent } from "./events.ts";
-import type { Ledger, Outbox } from "./ledger.ts";
 import type { RaftLog } from "./log.ts";
 import type { Progress } from "./progress.ts";
 import type { Proposals } from "./proposals.ts";
@@ -17,7 +17,7 @@ export interface State {
   readonly settings: RaftSettings;
   readonly prng: Prng;
   readonly log: RaftLog;
-  readonly ledger: Ledger;
+  readonly durability: DurabilityTracker;
   readonly outbox: Outbox;
   readonly proposals: Proposals;
   /** How many ticks this node, as leader, waits for a disk that a voter's disk outpaces. */
@@ -189,6 +189,6 @@ export function traceRole(state: State, why: string): void {
  */
 const STALL_TIMEOUTS = 10;
 
-export function hasStalled({ ledger, settings }: State): boolean {
-  return ledger.isGivenUp || ledger.waitingTicks >= STALL_TIMEOUTS * settings.electionTicks;
+export function hasStalled({ durability, settings }: State): boolean {
+  return durability.isGivenUp || durability.waitingTicks >= STALL_TIMEOUTS * settings.electionTicks;
 }

@@ -3,7 +3,7 @@
  * in docs/redis.md.
  */
 
-import type { Right } from "../access/index.ts";
+import type { Permission } from "../access/index.ts";
 import * as counting from "./counting.ts";
 import { type Asked, CommandError, type Plan } from "./plan.ts";
 import { array, bulk, bytesOf, integer, map, OK, type Protocol, simple } from "./replies.ts";
@@ -18,7 +18,7 @@ export interface CommandRow {
   /** Places of the keys: the first, the last (from the end if negative), and the distance between two. */
   readonly keys: readonly [first: number, last: number, step: number];
   /** The rights to its keys that it needs once access is required; more with some options, as `SET` with `GET`. */
-  readonly needs: readonly Right[];
+  readonly needs: readonly Permission[];
   /** For people. */
   readonly does: string;
   readonly plan: (asked: Asked, session: Session) => Plan;

@@ -333,7 +333,7 @@ export class Connection {
   #withIdentity(): readonly Counting[] {
     const group: Counting[] = [];
     for (const plan of this.#plans) {
-      if (typeof plan === "string" || plan.kind !== "count" || plan.once === undefined) break;
+      if (typeof plan === "string" || plan.kind !== "count" || plan.idempotency === undefined) break;
       if (group.length === EACH_MAX) break;
       group.push(plan);
       this.#waiting -= weightOf(plan);
@@ -400,5 +400,5 @@ function replyBytesOf(plan: Plan): number {
 }
 
 function isShared(plan: Plan): plan is Together {
-  return typeof plan === "string" || (plan.kind === "count" && plan.once === undefined);
+  return typeof plan === "string" || (plan.kind === "count" && plan.idempotency === undefined);
 }

@@ -5,22 +5,22 @@ import {
   type Add,
   BATCH_MAX,
   type Delete,
-  type End,
+  type Expiry,
+  type IdempotencyToken,
   type ListedOperation,
-  type Look,
-  type Once,
   type Outcome,
-  type SetEnd,
+  type Read,
+  type SetExpiry,
   type SetValue,
 } from "../counter/index.ts";
-import { anyEndOf, endOf, inSeconds, isUnit, leftMs } from "./ends.ts";
+import { inSeconds, isUnit, leftMs, parseAnyExpiry, parseExpiry } from "./expiry.ts";
 import { type Asked, CommandError, type Counting, int64Of, keyOf, resultOf, SYNTAX } from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol, simple } from "./replies.ts";
 
 const OVERFLOW = error("ERR increment or decrement would overflow");
 
-function look(key: string): Look {
-  return { kind: "look", key };
+function look(key: string): Read {
+  return { kind: "read", key };
 }
 
 /** Why an operation was refused, where that is no part of the command's meaning. */
@@ -67,7 +67,7 @@ export function decrby({ args }: Asked): Counting {
 }
 
 /** Printable and short, whatever the two are: other nodes get it in a header. */
-function onceOf(producer: string, id: string): Once {
+function onceOf(producer: string, id: string): IdempotencyToken {
   const hash = createHash("sha256").update(`${producer.length} ${producer}${id}`, "latin1");
   return { kind: "key", key: `idmp-${hash.digest("base64url")}` };
 }
@@ -76,8 +76,8 @@ function onceOf(producer: string, id: string): Once {
 export function increx({ args }: Asked): Counting {
   const key = keyOf(args[0]);
   const said = new Map<string, string>();
-  let end: End | undefined;
-  let once: Counting["once"];
+  let expiry: Expiry | undefined;
+  let idempotency: Counting["idempotency"];
   const say = (name: string, value: string): void => {
     if (said.has(name)) throw new CommandError(SYNTAX);
     said.set(name, value);
@@ -93,17 +93,17 @@ export function increx({ args }: Asked): Counting {
       at++;
     } else if (isUnit(word)) {
       say("end", word);
-      end = anyEndOf(word, value, "increx");
+      expiry = parseAnyExpiry(word, value, "increx");
       at++;
     } else if (word === "IDMP" && args[at + 2] !== undefined) {
       say(word, value);
-      once = onceOf(value, args[at + 2] ?? "");
+      idempotency = onceOf(value, args[at + 2] ?? "");
       at += 2;
     } else throw new CommandError(SYNTAX);
   }
   const [isPersisting, isNew] = [said.get("end") === "PERSIST", said.has("ENX")];
   if (isNew && isPersisting) throw new CommandError(SYNTAX);
-  if (isNew && end === undefined) throw new CommandError("ERR ENX flag requires an expiration");
+  if (isNew && expiry === undefined) throw new CommandError("ERR ENX flag requires an expiration");
   const bound = (name: string): bigint | undefined => (said.has(name) ? int64Of(said.get(name)) : undefined);
   const [min, max] = [bound("LBOUND"), bound("UBOUND")];
   if (min !== undefined && max !== undefined && min > max)
@@ -117,9 +117,9 @@ export function increx({ args }: Asked): Counting {
     ...(min === undefined ? {} : { min }),
     ...(max === undefined ? {} : { max }),
     ...(said.has("SATURATE") ? { saturate: true as const } : {}),
-    ...(end === undefined ? {} : { end: isNew ? end : { ...end, renews: true as const } }),
+    ...(expiry === undefined ? {} : { expiry: isNew ? expiry : { ...expiry, renews: true as const } }),
   };
-  const forever: SetEnd = { kind: "end", key, end: undefined };
+  const forever: SetExpiry = { kind: "expire", key, expiry: undefined };
   const plan = count([isPersisting ? { kind: "batch", changes: [add, forever] } : add], ([outcome]) => {
     const result = resultOf(outcome);
     if (result !== undefined) return array([integer(result.value), integer(result.applied ?? by)]);
@@ -129,45 +129,52 @@ export function increx({ args }: Asked): Counting {
       ? error("ERR applied increment would overflow")
       : refusalOf(outcome);
   });
-  return once === undefined ? plan : { ...plan, once };
+  return idempotency === undefined ? plan : { ...plan, idempotency };
 }
 
 /* Setting. */
 
 interface SetOptions {
   readonly ifRevision?: SetValue["ifRevision"];
-  readonly end?: End | undefined;
-  readonly keepEnd?: boolean;
+  readonly expiry?: Expiry | undefined;
+  readonly keepExpiry?: boolean;
 }
 
-function setOf(key: string, value: bigint, { ifRevision, end, keepEnd }: SetOptions = {}): SetValue {
+function setOf(key: string, value: bigint, { ifRevision, expiry, keepExpiry }: SetOptions = {}): SetValue {
   return {
     kind: "set",
     key,
     value,
     ...(ifRevision === undefined ? {} : { ifRevision }),
-    ...(end === undefined ? {} : { end }),
-    ...(keepEnd === true ? { keepEnd } : {}),
+    ...(expiry === undefined ? {} : { expiry }),
+    ...(keepExpiry === true ? { keepExpiry } : {}),
   };
 }
 
 export function set({ args, protocol }: Asked): Counting {
   const key = keyOf(args[0]);
-  let [condition, isGet, keepEnd]: [SetOptions["ifRevision"], boolean, boolean] = [undefined, false, false];
-  let [unit, end]: [Parameters<typeof endOf>[0] | undefined, string | undefined] = [undefined, undefined];
+  let [condition, isGet, keepExpiry]: [SetOptions["ifRevision"], boolean, boolean] = [
+    undefined,
+    false,
+    false,
+  ];
+  let [unit, expiry]: [Parameters<typeof parseExpiry>[0] | undefined, string | undefined] = [
+    undefined,
+    undefined,
+  ];
   for (let at = 2; at < args.length; at++) {
     const word = (args[at] ?? "").toUpperCase();
     const wanted = word === "NX" ? 0 : "any";
     if ((word === "NX" || word === "XX") && (condition ?? wanted) === wanted) condition = wanted;
     else if (word === "GET") isGet = true;
-    else if (word === "KEEPTTL" && unit === undefined) keepEnd = true;
-    else if (isUnit(word) && !keepEnd && (unit ?? word) === word && at + 1 < args.length) {
+    else if (word === "KEEPTTL" && unit === undefined) keepExpiry = true;
+    else if (isUnit(word) && !keepExpiry && (unit ?? word) === word && at + 1 < args.length) {
       unit = word;
-      end = args[++at];
+      expiry = args[++at];
     } else throw new CommandError(SYNTAX);
   }
-  const ends = unit === undefined ? undefined : endOf(unit, end, "set");
-  const change = setOf(key, int64Of(args[1]), { ifRevision: condition, end: ends, keepEnd });
+  const ends = unit === undefined ? undefined : parseExpiry(unit, expiry, "set");
+  const change = setOf(key, int64Of(args[1]), { ifRevision: condition, expiry: ends, keepExpiry });
   if (!isGet) return count([change], ([outcome]) => (resultOf(outcome) === undefined ? nil(protocol) : OK));
   return count([look(key), change], ([before]) => digits(before, protocol));
 }
@@ -179,8 +186,8 @@ export function setnx({ args }: Asked): Counting {
 
 function settingWithEnd(unit: "EX" | "PX", command: string): (asked: Asked) => Counting {
   return ({ args }) => {
-    const end = endOf(unit, args[1], command);
-    return count([setOf(keyOf(args[0]), int64Of(args[2]), { end })], ([outcome]) =>
+    const expiry = parseExpiry(unit, args[1], command);
+    return count([setOf(keyOf(args[0]), int64Of(args[2]), { expiry })], ([outcome]) =>
       resultOf(outcome) === undefined ? refusalOf(outcome) : OK,
     );
   };
@@ -241,10 +248,10 @@ export function getex({ args, protocol }: Asked): Counting {
   const answer: Counting["answer"] = ([before]) => digits(before, protocol);
   if (args.length === 1) return count([look(key)], answer);
   if (word === "PERSIST" && args.length === 2)
-    return count([look(key), { kind: "end", key, end: undefined }], answer);
+    return count([look(key), { kind: "expire", key, expiry: undefined }], answer);
   if (!isUnit(word) || args.length !== 3) throw new CommandError(SYNTAX);
   try {
-    return count([look(key), { kind: "end", key, end: endOf(word, args[2], "getex") }], answer);
+    return count([look(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex") }], answer);
   } catch (refusal) {
     if (!(refusal instanceof CommandError)) throw refusal;
     // Redis looks for the counter first.
@@ -286,7 +293,7 @@ export function type({ args }: Asked): Counting {
 
 /* Ends. */
 
-const CONDITIONS: Readonly<Record<string, NonNullable<SetEnd["ifEnd"]>>> = {
+const CONDITIONS: Readonly<Record<string, NonNullable<SetExpiry["ifExpiry"]>>> = {
   NX: "none",
   XX: "some",
   GT: "later",
@@ -305,18 +312,23 @@ export function ending(unit: "EX" | "PX" | "EXAT" | "PXAT", command: string): (a
       throw new CommandError("ERR NX and XX, GT or LT options at the same time are not compatible");
     if (said.has("GT") && said.has("LT"))
       throw new CommandError("ERR GT and LT options at the same time are not compatible");
-    const end = anyEndOf(unit, args[1], command);
-    const ifEnd =
+    const expiry = parseAnyExpiry(unit, args[1], command);
+    const ifExpiry =
       said.has("XX") && said.has("LT")
         ? "sooner"
         : CONDITIONS[words.find((word) => word !== "XX") ?? words[0] ?? ""];
-    const change: SetEnd = { kind: "end", key, end, ...(ifEnd === undefined ? {} : { ifEnd }) };
+    const change: SetExpiry = {
+      kind: "expire",
+      key,
+      expiry,
+      ...(ifExpiry === undefined ? {} : { ifExpiry }),
+    };
     return count([change], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));
   };
 }
 
 export function persist({ args }: Asked): Counting {
-  return count([{ kind: "end", key: keyOf(args[0]), end: undefined }], ([outcome]) =>
+  return count([{ kind: "expire", key: keyOf(args[0]), expiry: undefined }], ([outcome]) =>
     integer(resultOf(outcome)?.changed === true ? 1 : 0),
   );
 }
@@ -335,8 +347,8 @@ function tellingMoment(unitMs: number): (asked: Asked) => Counting {
   return ({ args }) =>
     count([look(keyOf(args[0]))], ([outcome]) => {
       const result = resultOf(outcome);
-      if (result?.ends === undefined) return integer(leftMs(result, 0));
-      return integer(Math.floor((result.ends + (unitMs === 1 ? 0 : unitMs / 2)) / unitMs));
+      if (result?.expiresAt === undefined) return integer(leftMs(result, 0));
+      return integer(Math.floor((result.expiresAt + (unitMs === 1 ? 0 : unitMs / 2)) / unitMs));
     });
 }
 

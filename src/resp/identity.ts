@@ -1,7 +1,7 @@
 /** Who a connection belongs to, and what that one may not do. */
 
 import {
-  type AccessDesk,
+  type Authenticator,
   type Caller,
   EVERYTHING,
   type Identified,
@@ -19,15 +19,15 @@ const NOT_YET = "CLUSTERDOWN This node cannot say now whether it knows the token
 const NO_PASSWORD =
   "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
-type Desk = Pick<AccessDesk, "identify" | "find" | "refusals">;
+type Desk = Pick<Authenticator, "identify" | "find" | "refusals">;
 
 export class Identity {
   readonly #desk: Desk;
   #token: string | undefined;
   #needsAuth = false;
 
-  constructor(desk: Desk) {
-    this.#desk = desk;
+  constructor(authenticator: Desk) {
+    this.#desk = authenticator;
   }
 
   /** From here on the connection is that of whoever has the token. @throws {CommandError} if nobody has it. */
@@ -61,7 +61,7 @@ export class Identity {
     // A node that cannot read the tokens keeps its latest result. Commands on counters are checked again when they run.
     else if (!("kind" in caller))
       this.#needsAuth =
-        caller.token === undefined && Object.values(caller.rights).every(({ length }) => length === 0);
+        caller.token === undefined && Object.values(caller.permissions).every(({ length }) => length === 0);
   }
 
   /** Counts a command that is refused because of {@link needsAuth}. */
@@ -83,7 +83,7 @@ export class Identity {
   #restrictionsOf(caller: Identified): Restricted {
     if (caller !== "unknown") {
       if ("kind" in caller) return caller;
-      if (caller.rights === EVERYTHING) return undefined;
+      if (caller.permissions === EVERYTHING) return undefined;
     }
     return new Restrictions(caller, this.#desk.refusals);
   }
@@ -97,9 +97,9 @@ const REFUSAL_CHARACTERS_MAX = 300;
 
 export class Restrictions {
   readonly #caller: Caller | "unknown";
-  readonly #refusals: AccessDesk["refusals"];
+  readonly #refusals: Authenticator["refusals"];
 
-  constructor(caller: Caller | "unknown", refusals: AccessDesk["refusals"]) {
+  constructor(caller: Caller | "unknown", refusals: Authenticator["refusals"]) {
     this.#caller = caller;
     this.#refusals = refusals;
   }
@@ -112,7 +112,7 @@ export class Restrictions {
   problemWith(needs: readonly Need[]): string | undefined {
     const caller = this.#caller;
     if (caller === "unknown") return this.#refuseStranger();
-    const missing = unmet(caller.rights, needs);
+    const missing = unmet(caller.permissions, needs);
     if (missing === undefined) return undefined;
     if (caller.token === undefined) return this.#refuseStranger();
     this.#refusals.count("notAllowed");

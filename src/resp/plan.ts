@@ -1,11 +1,11 @@
 /** What a command comes to: a reply, or operations on counters and how their outcomes are told. */
 
 import {
+  type IdempotencyToken,
   INT64_MAX,
   INT64_MIN,
   keyProblem,
   type ListedOperation,
-  type Once,
   type Outcome,
 } from "../counter/index.ts";
 import type { Protocol } from "./replies.ts";
@@ -22,7 +22,7 @@ export interface Counting {
   /** Whether `answer` looks at the time. */
   readonly needsTime?: true;
   /** Makes it count once, however often it is sent. */
-  readonly once?: Once;
+  readonly idempotency?: IdempotencyToken;
   /** Resolves when the command before it is done. It may begin sooner where both then keep their order. */
   readonly after?: Promise<unknown>;
   /** Whether it is a transaction, whose reply is an array. */
@@ -106,5 +106,5 @@ interface CounterNow {
   readonly revision: number;
   readonly changed: boolean;
   readonly applied?: bigint;
-  readonly ends?: number;
+  readonly expiresAt?: number;
 }

@@ -5,7 +5,7 @@
  * itself. It grants no permissions: those come from `Identity`.
  */
 
-import { type AccessDesk, validTokenName } from "../access/index.ts";
+import { type Authenticator, validTokenName } from "../access/index.ts";
 import { type NodeLimits, networkOf, type RateLimit } from "../service/index.ts";
 import { error } from "./replies.ts";
 
@@ -20,7 +20,7 @@ export type Admit = (requests: readonly Request[]) => Promise<readonly (string |
 export function rateLimiter(
   remoteAddress: string | undefined,
   { limit, limits }: { readonly limit: RateLimit; readonly limits: NodeLimits },
-  access: Pick<AccessDesk, "identify" | "find">,
+  access: Pick<Authenticator, "identify" | "find">,
 ): Admit {
   const address = networkOf(remoteAddress);
   const refusal = error(`TOOMANYREQUESTS more than ${limit.requests} commands in ${limit.seconds} s`);

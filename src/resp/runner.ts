@@ -13,15 +13,15 @@ import {
   Combiner,
   type CounterRow,
   commandProblem,
+  type IdempotencyToken,
   type ItemOutcome,
   isPlain,
   type ListedOperation,
-  type Look,
-  type Once,
   type Operation,
   type Outcome,
   outcomeOf,
   partOf,
+  type Read,
   type Ticket,
   type Watched,
 } from "../counter/index.ts";
@@ -150,12 +150,15 @@ export class Runner {
     try {
       if (operations.every(isLook)) return await this.#read(plans, operations);
       const [first] = operations;
-      const { once, needsTime, after } = defined(plans[0], "resp: there is a command");
+      const { idempotency, needsTime, after } = defined(plans[0], "resp: there is a command");
       // With an identity it is a list too: that is what the leader hears from other nodes.
       const isAlone =
-        operations.length === 1 && first !== undefined && needsTime === undefined && once === undefined;
+        operations.length === 1 &&
+        first !== undefined &&
+        needsTime === undefined &&
+        idempotency === undefined;
       if (isAlone) return this.#tell(plans, [await this.#write(first)], 0);
-      const { parts, time } = listOf(await this.#write({ kind: "list", operations }, once, after));
+      const { parts, time } = listOf(await this.#write({ kind: "list", operations }, idempotency, after));
       return this.#tell(plans, parts, time);
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
@@ -193,7 +196,7 @@ export class Runner {
   }
 
   /** A transaction that changes nothing is one read, so it needs neither a log entry nor the permission to write. */
-  async #readWatched(reads: readonly Look[], watched: readonly Watched[]): Promise<ListDone | undefined> {
+  async #readWatched(reads: readonly Read[], watched: readonly Watched[]): Promise<ListDone | undefined> {
     const outcomes = await this.look([...watched, ...reads].map(({ key }) => key));
     const isUnchanged = watched.every(({ revision }, at) => {
       const outcome = outcomes[at];
@@ -216,7 +219,7 @@ export class Runner {
     return keys.map((key, at) => {
       const ends = answer.ends?.[at];
       const row = { key, value: answer.values[at] ?? 0n, revision: answer.revisions[at] ?? 0 };
-      return seen(ends === undefined ? row : { ...row, ends });
+      return seen(ends === undefined ? row : { ...row, expiresAt: ends });
     });
   }
 
@@ -240,7 +243,7 @@ export class Runner {
     });
   }
 
-  async #read(plans: readonly Counting[], looks: readonly Look[]): Promise<readonly string[]> {
+  async #read(plans: readonly Counting[], looks: readonly Read[]): Promise<readonly string[]> {
     const outcomes = await this.#look(looks.map(({ key }) => key));
     const time = plans.some(({ needsTime }) => needsTime) ? (await this.#leadership.now()).timeNow() : 0;
     return this.#tell(plans, outcomes, time);
@@ -304,8 +307,12 @@ export class Runner {
    * @param after what has to be done before a second attempt, and before another node is asked.
    * @throws {CommandError} if the cluster did not carry it out, or does not know.
    */
-  async #write(operation: Operation, once?: Once, after?: Promise<unknown>): Promise<Outcome> {
-    const command = once === undefined ? { operation } : { operation, once };
+  async #write(
+    operation: Operation,
+    idempotency?: IdempotencyToken,
+    after?: Promise<unknown>,
+  ): Promise<Outcome> {
+    const command = idempotency === undefined ? { operation } : { operation, idempotency };
     const problem = commandProblem(command);
     if (problem !== undefined) throw new Inadmissible(`ERR ${problem}`);
     const result = await this.#held(async (): Promise<WriteResult> => {
@@ -377,14 +384,14 @@ function isFailed(own: Restricted): own is NodeRefusal {
   return own !== undefined && "kind" in own;
 }
 
-function isLook(operation: ListedOperation): operation is Look {
-  return operation.kind === "look";
+function isLook(operation: ListedOperation): operation is Read {
+  return operation.kind === "read";
 }
 
 /** Whether a plan is one add that combines with equal ones. */
 export function isPlainAdd(plan: Plan): plan is Counting {
   if (typeof plan === "string" || plan.kind !== "count") return false;
-  if (plan.once !== undefined || plan.isWhole === true) return false;
+  if (plan.idempotency !== undefined || plan.isWhole === true) return false;
   const [operation] = plan.operations;
   return plan.operations.length === 1 && operation?.kind === "add" && isPlain(operation);
 }

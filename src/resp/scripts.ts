@@ -4,9 +4,9 @@
  */
 
 import { createHash } from "node:crypto";
-import type { End, ListedOperation } from "../counter/index.ts";
+import type { Expiry, ListedOperation } from "../counter/index.ts";
 import { addOf } from "./counting.ts";
-import { endOf, leftMs } from "./ends.ts";
+import { leftMs, parseExpiry } from "./expiry.ts";
 import { CommandError, type Counting, int64Of, keyOf, type Plan, resultOf } from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
@@ -18,8 +18,8 @@ function counted(operations: readonly ListedOperation[], answer: Counting["answe
   return { kind: "count", operations, answer, needsTime: true };
 }
 
-function until(unit: "EX" | "PX", argument: string | undefined): End {
-  return endOf(unit, argument, "evalsha");
+function until(unit: "EX" | "PX", argument: string | undefined): Expiry {
+  return parseExpiry(unit, argument, "evalsha");
 }
 
 const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
@@ -27,7 +27,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     // rate-limiter-flexible: adds, with an end if there is none, and tells the value and what is left.
     "a1de965f42e177aa339706bd580f049065eca79a",
     (key, [by, seconds]) =>
-      counted([{ ...addOf(key, int64Of(by)), end: until("EX", seconds) }], valueAndLeft),
+      counted([{ ...addOf(key, int64Of(by)), expiry: until("EX", seconds) }], valueAndLeft),
   ],
   [
     // rate-limit-redis, increment: a counter without an end begins anew.
@@ -35,8 +35,8 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     (key, [windowMs]) =>
       counted(
         [
-          { kind: "end", key, end: { at: 1 }, ifEnd: "none" },
-          { kind: "add", key, by: 1n, end: until("PX", windowMs) },
+          { kind: "expire", key, expiry: { at: 1 }, ifExpiry: "none" },
+          { kind: "add", key, by: 1n, expiry: until("PX", windowMs) },
         ],
         (outcomes, time) => valueAndLeft(outcomes.slice(1), time),
       ),
@@ -45,7 +45,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     // rate-limit-redis, get.
     "6aeb97ed6086dcdeafdc6fda3999a0d0e38ec96a",
     (key, _, protocol) =>
-      counted([{ kind: "look", key }], ([outcome], time) => {
+      counted([{ kind: "read", key }], ([outcome], time) => {
         const result = resultOf(outcome);
         const value = result === undefined || result.revision === 0 ? nil(protocol) : bulk(`${result.value}`);
         return array([value, integer(leftMs(result, time))]);
@@ -55,7 +55,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     // limits, for Python: a fixed window.
     "628bd136a573a06b346879695681af12ccef300f",
     (key, [seconds, by]) =>
-      counted([{ ...addOf(key, int64Of(by)), end: until("EX", seconds) }], ([outcome]) => {
+      counted([{ ...addOf(key, int64Of(by)), expiry: until("EX", seconds) }], ([outcome]) => {
         const result = resultOf(outcome);
         return result === undefined ? overflow() : integer(result.value);
       }),
@@ -65,7 +65,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     "a08c9c69b7c07ae2485190873b90d128a23e502d",
     (key, [value, seconds], protocol) =>
       counted(
-        [{ kind: "set", key, value: int64Of(value), ifRevision: 0, end: until("EX", seconds) }],
+        [{ kind: "set", key, value: int64Of(value), ifRevision: 0, expiry: until("EX", seconds) }],
         ([outcome]) => (resultOf(outcome) === undefined ? nil(protocol) : OK),
       ),
   ],

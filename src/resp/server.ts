@@ -1,7 +1,7 @@
 /** Listens for clients that speak the protocol of Redis. */
 
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import type { AccessDesk } from "../access/index.ts";
+import type { Authenticator } from "../access/index.ts";
 import { ListenError } from "../base/index.ts";
 import { RaftallyClient } from "../client/index.ts";
 import {
@@ -33,7 +33,7 @@ export interface RedisOptions {
   /** How long a client may take to authenticate where that is required, ms; 10 s by default. */
   readonly authTimeoutMs?: number;
   readonly rateLimit?: { readonly limit: RateLimit; readonly limits: NodeLimits } | undefined;
-  readonly access: Pick<AccessDesk, "identify" | "find" | "refusals">;
+  readonly access: Pick<Authenticator, "identify" | "find" | "refusals">;
   /** With which this node passes writes on; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
   readonly onError: (failure: Error) => void;

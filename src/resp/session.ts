@@ -126,7 +126,7 @@ export class Session {
       if (!(refusal instanceof CommandError) || refusal.isUnknown) throw refusal;
       plan = error(refusal.message);
     }
-    if (typeof plan === "object" && (plan.kind === "ask" || plan.once !== undefined))
+    if (typeof plan === "object" && (plan.kind === "ask" || plan.idempotency !== undefined))
       plan = error(`ERR '${name}' is not possible in a transaction`);
     this.#size += typeof plan === "object" && plan.kind === "count" ? Math.max(1, plan.operations.length) : 1;
     this.#knownBytes += typeof plan === "string" ? plan.length : 0;

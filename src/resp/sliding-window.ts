@@ -4,7 +4,7 @@
  */
 
 import { addOf } from "./counting.ts";
-import { endOf, leftMs } from "./ends.ts";
+import { leftMs, parseExpiry } from "./expiry.ts";
 import { type Counting, int64Of, keyOf, type Plan, resultOf } from "./plan.ts";
 import { bulk, integer, nil, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
@@ -51,7 +51,7 @@ export function slidingWindow(
     (count === undefined ? nil(protocol) : bulk(`${count}`)) + integer(left);
   return {
     kind: "count",
-    operations: keys.map((key) => ({ kind: "look", key: keyOf(key) })),
+    operations: keys.map((key) => ({ kind: "read", key: keyOf(key) })),
     answer: (outcomes, time) => {
       const { before, current } = windowsOf(outcomes.map(resultOf), lengthMs, time);
       return `*4\r\n${shown(before)}${shown(current)}`;
@@ -68,22 +68,22 @@ export function acquireInWindow(
 ): Plan {
   const [beforeKey, key] = [keyOf(keys[0]), keyOf(keys[1])];
   // Rejects a window that is not positive, as the script's `SET … PX` does in Redis.
-  endOf("EX", seconds, "evalsha");
+  parseExpiry("EX", seconds, "evalsha");
   const [max, by, lengthMs] = [int64Of(limit), int64Of(amount), lengthOf(seconds)];
   const attempt = async (): Promise<boolean | undefined> => {
     const seen = (await runner.look([beforeKey, key])).map(resultOf);
     const { before, isShifted } = windowsOf(seen, lengthMs, await runner.time());
     const weight = Math.floor((Number(before.count ?? 0n) * Math.max(0, before.leftMs)) / lengthMs);
     const room = max - BigInt(weight);
-    const ends = seen[1]?.ends ?? 0;
+    const ends = seen[1]?.expiresAt ?? 0;
     if (isShifted && by > room) return false;
     const done = await runner.transact(
       isShifted
         ? [
-            { kind: "set", key: beforeKey, value: before.count ?? 0n, end: { at: ends } },
-            { kind: "set", key, value: by, end: { at: ends + lengthMs } },
+            { kind: "set", key: beforeKey, value: before.count ?? 0n, expiry: { at: ends } },
+            { kind: "set", key, value: by, expiry: { at: ends + lengthMs } },
           ]
-        : [{ ...addOf(key, by), max: room, end: { afterMs: 2 * lengthMs } }],
+        : [{ ...addOf(key, by), max: room, expiry: { afterMs: 2 * lengthMs } }],
       // Others may count meanwhile, but the window must be the same.
       [beforeKey, ...(isShifted ? [key] : [])].map((name, at) => ({
         key: name,

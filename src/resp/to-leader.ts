@@ -39,11 +39,11 @@ export class ToLeader {
   }
 
   /** @throws {CommandError} */
-  async write({ operation, once }: Command): Promise<Outcome> {
+  async write({ operation, idempotency }: Command): Promise<Outcome> {
     if (operation.kind === "openSession" || operation.kind === "setting")
       throw new CommandError("ERR not here");
-    if (once !== undefined || (operation.kind === "list" && operation.watched !== undefined))
-      return await this.#send(operation, once?.kind === "key" ? once.key : undefined);
+    if (idempotency !== undefined || (operation.kind === "list" && operation.watched !== undefined))
+      return await this.#send(operation, idempotency?.kind === "key" ? idempotency.key : undefined);
     const operations = operation.kind === "list" ? operation.operations : [operation];
     return new Promise((resolve, reject) => {
       if (this.#waiting.length === 0) setImmediate(() => this.#flush());

@@ -9,7 +9,7 @@ import {
   partOf,
   type Ticket,
 } from "../counter/index.ts";
-import { Gathering } from "./gathering.ts";
+import { BatchingDelay } from "./batching-delay.ts";
 import type { BundleResult, WriteResult } from "./types.ts";
 
 /** Commands in one bundle. What takes bundles has to do other work between two of them. */
@@ -44,7 +44,7 @@ export class Bundler {
   #callers: Caller[] = [];
   /** Full bundles that were not taken yet, oldest first. */
   readonly #full: Gathered[] = [];
-  readonly #gathering = new Gathering();
+  readonly #delay = new BatchingDelay();
   /** Bundles without an answer. */
   #inFlight = 0;
   /** Commands in the latest bundle. */
@@ -116,7 +116,7 @@ export class Bundler {
     }
     if (this.#combiner.isEmpty) return;
     const waits = { waiting: this.#combiner.commands, inFlight: this.#inFlight > 0 };
-    if (this.#gathering.isOver(waits, performance.now())) void this.#send(this.#gathered(), false);
+    if (this.#delay.isOver(waits, performance.now())) void this.#send(this.#gathered(), false);
     else this.#timer ??= setTimeout(() => this.#lookLater(), LOOK_MS);
   }
 
@@ -126,7 +126,7 @@ export class Bundler {
   }
 
   async #send({ bundle, callers }: Gathered, isFull: boolean): Promise<void> {
-    this.#gathering.sent(isFull ? 0 : bundle.commands, performance.now());
+    this.#delay.sent(isFull ? 0 : bundle.commands, performance.now());
     this.#inFlight += 1;
     this.#latest = bundle.commands;
     const answer = (result: BundleResult): void => {

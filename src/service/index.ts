@@ -15,8 +15,8 @@
  */
 /** The types in which requests name members. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
+export { BatchingDelay } from "./batching-delay.ts";
 export { Bundler, type BundleTaker, resultOf } from "./bundler.ts";
-export { Gathering } from "./gathering.ts";
 export {
   type Charge,
   type NodeLimits,
@@ -40,10 +40,6 @@ export {
   type DiskSpace,
   type FaultTolerance,
   type FollowOptions,
-  type LiveCounts,
-  type LiveNews,
-  type LiveObserver,
-  type LiveSource,
   type MemberStatus,
   type MembershipPlan,
   type MembershipRefusal,
@@ -51,18 +47,22 @@ export {
   type MembershipResult,
   type MessageCount,
   type NodeMeasures,
-  type NodePicture,
   type NodeRefusal,
   type NodeService,
   type NodeStatus,
   type PeerStatus,
-  type PictureViewer,
+  type Percentiles,
   type PlanResult,
   type ReadResult,
   SLOW_WRITE_MS,
-  type Spread,
+  type StatusSnapshot,
+  type StatusViewer,
   type TailEntry,
   type Tally,
+  type TelemetryCounts,
+  type TelemetryObserver,
+  type TelemetrySource,
+  type TelemetryUpdate,
   type ThreadUse,
   type Traffic,
   type TransferResult,

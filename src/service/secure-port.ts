@@ -8,7 +8,7 @@ export interface Certificate {
   readonly cert: string;
   readonly key: string;
   /** When it ends, ms since 1970. */
-  readonly endsMs: number;
+  readonly expiresMs: number;
 }
 
 export interface SecurePortOptions {

@@ -41,7 +41,7 @@ export interface NodeService {
   members(): readonly MemberStatus[] | Promise<readonly MemberStatus[]>;
   /** The node is ready if every check is ok. */
   checks(): readonly Check[] | Promise<readonly Check[]>;
-  readonly live: LiveSource;
+  readonly telemetry: TelemetrySource;
 }
 
 /** A refusal by the node, as opposed to one by the state machine. */
@@ -258,32 +258,32 @@ export interface Check {
 }
 
 /** What a node tells of itself while it works. */
-export interface LiveSource {
+export interface TelemetrySource {
   /** Everything that is counted and measured. */
   measures(): Promise<NodeMeasures>;
   /** Calls `hear` at once with what the watcher has missed, and then with what happens. @returns ends it. */
-  follow(options: FollowOptions, hear: (news: LiveNews) => void): () => void;
+  follow(options: FollowOptions, hear: (news: TelemetryUpdate) => void): () => void;
 }
 
 export interface FollowOptions {
   /** The id of the last event that the watcher has; undefined for all that are remembered. */
   readonly lastId: string | undefined;
   /** With pictures at this interval, ms. */
-  readonly picturesMs: number | undefined;
+  readonly snapshotsMs: number | undefined;
 }
 
-export type LiveNews =
+export type TelemetryUpdate =
   | { readonly kind: "event"; readonly id: string; readonly event: ClusterEvent }
   /** Events after `lastId` are missing; continues after `id`. */
   | { readonly kind: "resync"; readonly id: string; readonly reason: string }
-  | { readonly kind: "picture"; readonly picture: NodePicture };
+  | { readonly kind: "picture"; readonly picture: StatusSnapshot };
 
 /** What `/metrics` shows of a node, taken at one moment. */
 export interface NodeMeasures {
   readonly status: NodeStatus;
   readonly checks: readonly Check[];
   readonly tally: Tally;
-  readonly counts: LiveCounts;
+  readonly counts: TelemetryCounts;
   /** Entries of this leader that are not committed yet. */
   readonly proposalsPending: number;
   /** All zero while the node is starting. */
@@ -318,12 +318,12 @@ export interface ThreadUse {
   readonly cpuSeconds: number | undefined;
 }
 
-export interface PictureViewer {
+export interface StatusViewer {
   close(): void;
 }
 
 /** Each method is called synchronously and must be quick. */
-export interface LiveObserver {
+export interface TelemetryObserver {
   event(event: ClusterEvent): void;
   /** A role changed or a leader was learnt: worth a picture at once. */
   changed(): void;
@@ -357,7 +357,7 @@ type ClusterEventKind =
   | "stopping";
 
 /** One node at one moment, for the dashboard. */
-export interface NodePicture {
+export interface StatusSnapshot {
   readonly status: NodeStatus;
   /** By the node's wall clock, Unix ms. */
   readonly atMs: number;
@@ -368,10 +368,10 @@ export interface NodePicture {
   readonly tail: readonly TailEntry[];
   /** The last entry that is on this node's disk. */
   readonly stable: number;
-  readonly commitLatency: Spread | undefined;
-  readonly fsync: Spread | undefined;
-  readonly apply: Spread | undefined;
-  readonly eventLoopDelay: Spread | undefined;
+  readonly commitLatency: Percentiles | undefined;
+  readonly fsync: Percentiles | undefined;
+  readonly apply: Percentiles | undefined;
+  readonly eventLoopDelay: Percentiles | undefined;
   readonly messages: readonly MessageCount[];
   /** Digests of this node's state at the last indexes that are compared, at most 8, newest last. */
   readonly digests: readonly StateDigest[];
@@ -387,7 +387,7 @@ export interface TailEntry {
 }
 
 /** Percentiles of one kind of duration since the last picture, ms; undefined if there was none. */
-export interface Spread {
+export interface Percentiles {
   readonly count: number;
   readonly p50: number;
   readonly p99: number;
@@ -421,7 +421,7 @@ export interface Tally {
 }
 
 /** What else is counted since the process started. */
-export interface LiveCounts {
+export interface TelemetryCounts {
   /** How often this node learnt of another leader, or of another term of the same one. */
   readonly leaderChanges: number;
   /** Elections that this node stood for; a lost pre-vote does not count. */

@@ -39,7 +39,7 @@ export class Roster {
     return this.#peers.has(node);
   }
 
-  isGuest(node: NodeId): boolean {
+  isUnknownPeer(node: NodeId): boolean {
     return this.#guests.has(node);
   }
 

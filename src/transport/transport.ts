@@ -41,7 +41,7 @@ export async function openVersioned(
   const { clusterId, self, secret, detours } = options;
   const open = { is: true };
   const handlers = whileOpen(options.handlers, open);
-  const roster = new Roster(options.peers, handlers.onFirstContact, options.guests);
+  const roster = new Roster(options.peers, handlers.onFirstContact, options.unknownPeers);
   const transport = new PeerTransport(
     { clusterId, self, secret, settings, versions, roster, detours, handlers },
     open,
@@ -208,7 +208,7 @@ class PeerTransport implements ObservableTransport {
    */
   #dialAll(peers: ReadonlyMap<NodeId, HostPort | undefined>): void {
     for (const [peer, link] of this.#links) {
-      if (peers.has(peer) || this.#context.roster.isGuest(peer)) link.review();
+      if (peers.has(peer) || this.#context.roster.isUnknownPeer(peer)) link.review();
       else this.#unlink(peer);
     }
     for (const [peer, address] of peers) {

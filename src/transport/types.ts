@@ -175,7 +175,7 @@ export interface TransportOptions {
    * then accepted from the start, and not only after the first {@link Transport.setPeers}. Default: false, for a
    * cluster that is being formed, whose list names every member.
    */
-  readonly guests?: boolean;
+  readonly unknownPeers?: boolean;
   /** Authenticates both sides of each link; empty only if every address is loopback. */
   readonly secret: Secret;
   readonly handlers: TransportHandlers;

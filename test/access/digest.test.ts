@@ -19,14 +19,14 @@ const bearer = (token: string): Headers => ({ Authorization: `Bearer ${token}` }
 async function start(access: "open" | "required"): Promise<Bench> {
   const bench = makeBench();
   const { service } = bench;
-  onTestFinished(() => service.live.close());
+  onTestFinished(() => service.telemetry.close());
   const set = (name: string, value: object): Promise<unknown> =>
     service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
   if (access === "required") await set("access", { may: {} });
   for (const [name, may] of Object.entries(TOKENS))
     await set(`token:${name}`, { hash: hashOfToken(name), may });
   await service.write({ operation: { kind: "add", key: "b:revenue", by: 4_711n } });
-  service.live.applied({ digests: [EARLIER] } as Pick<Applied, "digests"> as Applied, 1);
+  service.telemetry.applied({ digests: [EARLIER] } as Pick<Applied, "digests"> as Applied, 1);
   return bench;
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { AccessDesk, hashOfToken, RIGHTS, type Right } from "../../src/access/index.ts";
+import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../src/access/index.ts";
 import { NEEDS, type RouteNeed } from "../../src/api/access.ts";
 import { createApi } from "../../src/api/index.ts";
 import { OPERATIONS } from "../../src/api/reference/openapi.ts";
@@ -21,15 +21,15 @@ async function setting(bench: Made, name: string, value: object): Promise<void> 
 async function closedBench(anyone: object = {}): Promise<Made> {
   const bench = makeBench({ badges: true });
   await setting(bench, "access", { may: anyone });
-  for (const right of RIGHTS)
+  for (const right of PERMISSIONS)
     await setting(bench, `token:${right}`, { hash: hashOfToken(right), may: { [right]: [""] } });
   return bench;
 }
 
 /** Who may use a route, by the table. */
-function usersOf(need: RouteNeed | undefined): readonly (Right | undefined)[] {
-  if (need === undefined || need === "nothing") return [undefined, ...RIGHTS];
-  if (need === "known") return RIGHTS;
+function usersOf(need: RouteNeed | undefined): readonly (Permission | undefined)[] {
+  if (need === undefined || need === "nothing") return [undefined, ...PERMISSIONS];
+  if (need === "known") return PERMISSIONS;
   if (need === "operator") return ["operate"];
   return need === "count" ? ["count", "write"] : [need];
 }
@@ -44,7 +44,7 @@ describe("the table of what routes need is what nodes do", () => {
       const users = usersOf(NEEDS[name]);
       let bench = await closedBench();
       const before = bench.service.digest;
-      for (const caller of [undefined, ...RIGHTS]) {
+      for (const caller of [undefined, ...PERMISSIONS]) {
         if (bench.service.digest !== before) bench = await closedBench();
         const sent = requestOf(operation);
         const { Authorization: _, ...headers } = sent.headers;
@@ -77,7 +77,7 @@ describe("the table of what routes need is what nodes do", () => {
 
 it.each<[string, Operation]>([
   ["is empty", { kind: "list", operations: [] }],
-  ["only reads", { kind: "list", operations: [{ kind: "look", key: "a" }] }],
+  ["only reads", { kind: "list", operations: [{ kind: "read", key: "a" }] }],
 ])("a list that %s is logged only for a caller who may write", async (_, operation) => {
   const bench = await closedBench({ read: [""] });
   const body = JSON.stringify({ operation: Buffer.from(packOperation(operation)).toString("base64") });
@@ -227,7 +227,7 @@ it("tells who has changed the cluster, and how many were refused", async () => {
   const told: unknown[] = [];
   const refused = vi.fn();
   const api = createApi(service, {
-    access: new AccessDesk(service, [OPERATOR], refused),
+    access: new Authenticator(service, [OPERATOR], refused),
     onFatal: () => undefined,
     onOperated: ({ by, request }) => told.push([by, request]),
   });

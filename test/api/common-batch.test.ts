@@ -128,6 +128,6 @@ describe("a batch of the common form", () => {
   it("holds as many operations as a batch may", () => {
     const operations = Array.from({ length: 1_000 }, () => '{"key":"a"}').join(",");
     const batch = parseCommonBatch(`{"operations":[${operations}]}`);
-    expect(batch).toMatchObject({ changes: { length: 1 }, places: { length: 1_000 } });
+    expect(batch).toMatchObject({ changes: { length: 1 }, order: { length: 1_000 } });
   });
 });

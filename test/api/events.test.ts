@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type ApiServer, serveApi } from "../../src/api/index.ts";
 import { nodeId, term } from "../../src/raft/index.ts";
-import type { ClusterEvent, NodePicture } from "../../src/service/index.ts";
+import type { ClusterEvent, StatusSnapshot } from "../../src/service/index.ts";
 import { EventReader, type ReadEvent } from "./event-reader.ts";
 import { type Bench, expectRefusal, makeBench } from "./kit.ts";
 
@@ -19,7 +19,7 @@ beforeEach(async () => {
 afterEach(async () => {
   for (const reader of readers.splice(0)) reader.close();
   await server.close(0);
-  bench.service.live.close();
+  bench.service.telemetry.close();
 });
 
 function url(query = ""): string {
@@ -34,7 +34,7 @@ async function open(query = "", headers: Readonly<Record<string, string>> = {}):
 
 /** A link comes and goes: an event each. */
 function happen(times: number): void {
-  for (let time = 0; time < times; time++) bench.service.live.linked(N2);
+  for (let time = 0; time < times; time++) bench.service.telemetry.linked(N2);
 }
 
 function seqsOf(reader: EventReader): readonly number[] {
@@ -45,10 +45,10 @@ function isEvent({ event }: ReadEvent): boolean {
   return event === "event";
 }
 
-function picturesOf(reader: EventReader): readonly NodePicture[] {
+function picturesOf(reader: EventReader): readonly StatusSnapshot[] {
   return reader.events
     .filter(({ event }) => event === "picture")
-    .map(({ data }) => JSON.parse(data) as NodePicture);
+    .map(({ data }) => JSON.parse(data) as StatusSnapshot);
 }
 
 describe("events", () => {
@@ -56,7 +56,7 @@ describe("events", () => {
     happen(2);
     const reader = await open();
     await reader.until((seen) => seqsOf(seen).length === 2);
-    bench.service.live.unlinked(N2);
+    bench.service.telemetry.unlinked(N2);
     await reader.until((seen) => seqsOf(seen).length === 3);
     const last = reader.events.at(-1);
     expect(JSON.parse(last?.data ?? "")).toEqual({
@@ -68,7 +68,7 @@ describe("events", () => {
       peer: "n2",
       text: "n1 does not reach n2 any more",
     });
-    expect(last?.id).toBe(`${bench.service.live.run}-3`);
+    expect(last?.id).toBe(`${bench.service.telemetry.run}-3`);
   });
 
   it("resume after the last one that the caller has", async () => {
@@ -94,11 +94,11 @@ describe("events", () => {
 
   it("say so when what was missed is not remembered any more", async () => {
     happen(300);
-    const reader = await open("", { "Last-Event-ID": `${bench.service.live.run}-50` });
+    const reader = await open("", { "Last-Event-ID": `${bench.service.telemetry.run}-50` });
     await reader.until((seen) => seqsOf(seen).length === 200);
     expect(reader.events[0]?.event).toBe("resync");
     expect(seqsOf(reader)[0]).toBe(101);
-    const complete = await open("", { "Last-Event-ID": `${bench.service.live.run}-100` });
+    const complete = await open("", { "Last-Event-ID": `${bench.service.telemetry.run}-100` });
     await complete.until((seen) => seqsOf(seen).length === 200);
     expect(complete.events[0]?.event).toBe("event");
   });
@@ -133,7 +133,7 @@ describe("pictures", () => {
   it("come before their time when the role changes", async () => {
     const reader = await open("?pictures=5000");
     await reader.until((seen) => picturesOf(seen).length === 1);
-    bench.service.live.trace({ kind: "role", role: "follower", term: term(9), why: "a test" });
+    bench.service.telemetry.trace({ kind: "role", role: "follower", term: term(9), why: "a test" });
     await reader.until((seen) => picturesOf(seen).length === 2);
   });
 
@@ -141,7 +141,7 @@ describe("pictures", () => {
     const reader = await open("?pictures=60");
     await reader.until((seen) => picturesOf(seen).length === 1);
     for (const ms of [1, 2, 3, 40]) {
-      bench.service.live.applied({ outcomes: [], digests: [], ...APPLIED }, ms);
+      bench.service.telemetry.applied({ outcomes: [], digests: [], ...APPLIED }, ms);
     }
     const picture = await reader.until((seen) => picturesOf(seen).find(({ apply }) => apply !== undefined));
     expect(picture.apply?.count).toBe(4);

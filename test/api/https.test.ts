@@ -14,7 +14,10 @@ import { type Bench, INCREMENT, makeBench, RawConnection } from "./kit.ts";
 const AUTHORITY = new Authority();
 const DAY_MS = 86_400_000;
 
-const issued = (wishes?: CertificateWishes) => ({ ...AUTHORITY.issue(wishes), endsMs: Date.now() + DAY_MS });
+const issued = (wishes?: CertificateWishes) => ({
+  ...AUTHORITY.issue(wishes),
+  expiresMs: Date.now() + DAY_MS,
+});
 
 interface Served extends Bench {
   readonly server: ApiServer;

@@ -2,7 +2,7 @@
 
 import { connect, type Socket } from "node:net";
 import { expect } from "vitest";
-import { AccessDesk, operatorToken } from "../../src/access/index.ts";
+import { Authenticator, operatorToken } from "../../src/access/index.ts";
 import { type Api, type ApiOptions, createApi } from "../../src/api/index.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 import { holdToContract, problemViolations } from "./contract.ts";
@@ -23,7 +23,7 @@ export function makeBench(options: Partial<ApiOptions> = {}): Bench {
   const fatal: unknown[] = [];
   const errors: unknown[] = [];
   const api = createApi(service, {
-    access: new AccessDesk(service, [OPERATOR]),
+    access: new Authenticator(service, [OPERATOR]),
     onFatal: (error) => fatal.push(error),
     onError: (error) => errors.push(error),
     ...options,

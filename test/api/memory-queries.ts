@@ -68,7 +68,7 @@ function sumOf(
   { prefix, depth, limit }: Extract<ScanQuery, { kind: "sum" }>,
 ): QueryAnswer {
   const groups = new Map<string, GroupSum>();
-  for (const { key, value, ends } of depth === 0 ? [] : rows) {
+  for (const { key, value, expiresAt: ends } of depth === 0 ? [] : rows) {
     const segments = key.slice(prefix.length).split(":");
     const name = segments.length <= depth ? key : `${prefix}${segments.slice(0, depth).join(":")}:`;
     const { sum, counters } = groups.get(name) ?? { sum: 0n, counters: 0 };

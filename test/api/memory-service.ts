@@ -17,7 +17,7 @@ import {
   outcomeOf,
   payloadFormat,
 } from "../../src/counter/index.ts";
-import { Live } from "../../src/node/index.ts";
+import { Telemetry } from "../../src/node/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import type {
   BackupResult,
@@ -127,7 +127,7 @@ export class MemoryService implements NodeService {
   backupResult: BackupResult | undefined;
   /** Called with the bytes of each log entry, before it is applied. */
   onEntry: ((data: Uint8Array) => void) | undefined;
-  readonly live: Live = new Live(ID, this);
+  readonly telemetry: Telemetry = new Telemetry(ID, this);
 
   async write(command: Command): Promise<WriteResult> {
     if (typeof this.instead === "function") return this.instead();
@@ -173,15 +173,15 @@ export class MemoryService implements NodeService {
   #answer(query: Query): QueryAnswer {
     if (query.kind === "get" && query.per !== undefined) {
       const key = keyInPeriod(query.key, periodAt(query.per, this.time));
-      return { kind: "get", row: this.#table.look(key), key };
+      return { kind: "get", row: this.#table.read(key), key };
     }
-    if (query.kind === "get") return { kind: "get", row: this.#table.look(query.key) };
+    if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };
     if (query.kind === "changes") {
       return this.#table.history.after(query.after, query.limit, this.#table.totals().revision);
     }
     if (query.kind === "getMany") {
-      const rows = query.keys.map((key) => this.#table.look(key));
-      const [values, ends] = [rows.map((row) => row?.value), rows.map((row) => row?.ends)];
+      const rows = query.keys.map((key) => this.#table.read(key));
+      const [values, ends] = [rows.map((row) => row?.value), rows.map((row) => row?.expiresAt)];
       return { kind: "getMany", values, revisions: rows.map((row) => row?.revision ?? 0), ends };
     }
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settings() };

@@ -11,7 +11,7 @@ beforeEach(() => {
   bench = makeBench();
 });
 
-afterEach(() => bench.service.live.close());
+afterEach(() => bench.service.telemetry.close());
 
 async function scrape(of: Bench = bench): Promise<ReadonlyMap<string, Family>> {
   const response = await get(of, "/metrics");
@@ -34,7 +34,7 @@ function numberOf(
 }
 
 function benchWith(options: Partial<ApiOptions>): Bench {
-  bench.service.live.close();
+  bench.service.telemetry.close();
   bench = makeBench(options);
   return bench;
 }
@@ -66,7 +66,7 @@ it("says who leads and how far the node is, in etcd's words", async () => {
 });
 
 it("counts leaders and terms that it saw, each once", async () => {
-  const { live } = bench.service;
+  const { telemetry: live } = bench.service;
   const leads = (id: string, inTerm: number): void =>
     live.trace({ kind: "leader", leader: nodeId(id), term: term(inTerm) });
   leads("n2", 5);
@@ -114,7 +114,7 @@ it("shows each peer's lag and round trip, and forgets a peer that is gone", asyn
 
 it("counts how writes and reads ended", async () => {
   const answered = (commands: number, result: BundleResult): void =>
-    bench.service.live.answered({ kind: "write", id: 1, commands, result });
+    bench.service.telemetry.answered({ kind: "write", id: 1, commands, result });
   const done = {
     kind: "done",
     results: [{ key: "a", value: 1n, revision: 1, changed: true }],
@@ -154,7 +154,7 @@ it("counts how writes and reads ended", async () => {
 });
 
 it("measures how long a node knew no leader, but not how long it looked for its first", async () => {
-  const { live } = bench.service;
+  const { telemetry: live } = bench.service;
   const know = (leader: string | undefined): void =>
     live.trace({ kind: "leader", leader: leader === undefined ? undefined : nodeId(leader), term: term(3) });
   const name = "raftally_election_duration_seconds";
@@ -177,7 +177,7 @@ it("measures how long a node knew no leader, but not how long it looked for its 
 
 it("counts what goes to the log and to each peer", async () => {
   const { service } = bench;
-  service.live.attach({
+  service.telemetry.attach({
     reducer: { status: () => ({ role: "leader", term: 1, last: 9, committed: 9, durable: 9 }) as never },
     store: {
       recovered: { entries: [] } as never,
@@ -266,7 +266,7 @@ describe("durations", () => {
   });
 
   it("of entries on their way are counted in classes", async () => {
-    const { live } = bench.service;
+    const { telemetry: live } = bench.service;
     const applied = { index: 1, outcomes: [], digests: [], totals: { revision: 1 } } as never;
     for (const ms of [0.05, 0.3, 3, 9_000]) live.applied(applied, ms);
     const families = await scrape();

@@ -32,9 +32,9 @@ describe("POST /v1/operations", () => {
   });
 
   it("refuses keys that no counter may have, and ends after all dates", async () => {
-    await expectRefusal(await pass(makeBench(), list({ kind: "look", key: "\n" })), "INVALID_KEY");
-    const end = { afterMs: Number.MAX_SAFE_INTEGER };
-    await expectRefusal(await pass(makeBench(), list({ kind: "end", key: "a", end })), "INVALID_BODY");
+    await expectRefusal(await pass(makeBench(), list({ kind: "read", key: "\n" })), "INVALID_KEY");
+    const expiry = { afterMs: Number.MAX_SAFE_INTEGER };
+    await expectRefusal(await pass(makeBench(), list({ kind: "expire", key: "a", expiry })), "INVALID_BODY");
     await expectRefusal(await passText(makeBench(), "AAAA"), "INVALID_BODY");
   });
 

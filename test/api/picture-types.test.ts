@@ -16,7 +16,7 @@ type AsJson<T> = T extends string | number | boolean
       };
 
 it("a picture, as a client reads it", () => {
-  expectTypeOf<AsJson<node.NodePicture>>().toExtend<client.NodePicture>();
+  expectTypeOf<AsJson<node.StatusSnapshot>>().toExtend<client.NodePicture>();
 });
 
 it("an event, as a client reads it", () => {

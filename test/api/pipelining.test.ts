@@ -54,7 +54,7 @@ it("writes that follow each other on one connection are carried out and answered
 });
 
 const AUTHORITY = new Authority();
-const TLS = { certificate: { ...AUTHORITY.issue(), endsMs: 0 }, only: false };
+const TLS = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false };
 
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
 const READ = get("/v1/counters/hits");

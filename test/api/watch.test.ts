@@ -54,7 +54,7 @@ describe("a watch", () => {
   it("says of a deleted counter whether it has ended", async () => {
     const bench = await serve();
     bench.service.time = 1_000;
-    await change(bench, { kind: "add", key: "ends", by: 1n, end: { afterMs: 60_000 } });
+    await change(bench, { kind: "add", key: "ends", by: 1n, expiry: { afterMs: 60_000 } });
     await change(bench, add("stays"));
     const watcher = await watch(bench);
     bench.service.time += 60_000;

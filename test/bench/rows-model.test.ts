@@ -7,7 +7,7 @@ import { Gathering } from "../../bench/model-gathering.ts";
 import { limitOf, predictions } from "../../bench/predict.ts";
 import type { Result, Series } from "../../bench/types.ts";
 import { Prng } from "../../src/base/index.ts";
-import { Gathering as ProductGathering } from "../../src/service/gathering.ts";
+import { BatchingDelay as ProductGathering } from "../../src/service/batching-delay.ts";
 import { IS_QUICK } from "../support/cases.ts";
 
 /** Not as long in `npm run quick`. */

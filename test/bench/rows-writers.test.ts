@@ -39,11 +39,11 @@ const refused = (): Response =>
     { status: 409 },
   );
 
-function writersAt(desk: Desk, loops: number): { writers: Writers; stop: AbortController } {
+function writersAt(authenticator: Desk, loops: number): { writers: Writers; stop: AbortController } {
   const stop = new AbortController();
   const writers = new Writers(
     { urls: ["http://127.0.0.1:1"], clients: 1, loops, key: "k", signal: stop.signal },
-    { fetch: desk.fetch, discoverMs: 0, timeoutMs: 600_000, attemptTimeoutMs: 600_000 },
+    { fetch: authenticator.fetch, discoverMs: 0, timeoutMs: 600_000, attemptTimeoutMs: 600_000 },
   );
   onTestFinished(() => stop.abort());
   return { writers, stop };
@@ -51,32 +51,32 @@ function writersAt(desk: Desk, loops: number): { writers: Writers; stop: AbortCo
 
 describe("writers", () => {
   it("tell the first acknowledgement of a write that was begun after a moment, not one from before", async () => {
-    const desk = new Desk();
-    const { writers, stop } = writersAt(desk, 1);
+    const authenticator = new Desk();
+    const { writers, stop } = writersAt(authenticator, 1);
     writers.start();
-    await expect.poll(() => desk.asked, { interval: 1 }).toBe(1);
+    await expect.poll(() => authenticator.asked, { interval: 1 }).toBe(1);
     const momentMs = performance.now();
     let first: { readonly begunMs: number } | undefined;
     const heard = writers.firstBegunFrom(momentMs, stop.signal).then((one) => {
       first = one;
     });
-    await desk.answer(done);
-    await expect.poll(() => desk.asked, { interval: 1 }).toBe(2);
+    await authenticator.answer(done);
+    await expect.poll(() => authenticator.asked, { interval: 1 }).toBe(2);
     expect(writers.acknowledged).toBe(1);
     expect(first).toBeUndefined();
-    await desk.answer(done);
+    await authenticator.answer(done);
     await heard;
     expect(first?.begunMs).toBeGreaterThanOrEqual(momentMs);
   });
 
   it("know what was acknowledged, what was refused, and of what nobody knows", async () => {
-    const desk = new Desk();
-    const { writers, stop } = writersAt(desk, 1);
+    const authenticator = new Desk();
+    const { writers, stop } = writersAt(authenticator, 1);
     writers.start();
-    await desk.answer(done);
-    await desk.answer(refused);
-    await desk.answer(done);
-    await expect.poll(() => desk.asked, { interval: 1 }).toBe(4);
+    await authenticator.answer(done);
+    await authenticator.answer(refused);
+    await authenticator.answer(done);
+    await expect.poll(() => authenticator.asked, { interval: 1 }).toBe(4);
     expect([writers.acknowledged, writers.refused, writers.unknown]).toEqual([2, 1, 0]);
     // The fourth is out and will not be answered: it may count or not.
     stop.abort();
@@ -85,10 +85,10 @@ describe("writers", () => {
   });
 
   it("tell the longest time without an acknowledgement, also while it goes on", async () => {
-    const desk = new Desk();
-    const { writers } = writersAt(desk, 1);
+    const authenticator = new Desk();
+    const { writers } = writersAt(authenticator, 1);
     writers.start();
-    await desk.answer(done);
+    await authenticator.answer(done);
     await expect.poll(() => writers.acknowledged, { interval: 1 }).toBe(1);
     const fromMs = performance.now();
     await expect.poll(() => performance.now() - fromMs, { interval: 5 }).toBeGreaterThan(60);
@@ -97,8 +97,8 @@ describe("writers", () => {
   });
 
   it("wait no longer than they are allowed to", async () => {
-    const desk = new Desk();
-    const { writers, stop } = writersAt(desk, 1);
+    const authenticator = new Desk();
+    const { writers, stop } = writersAt(authenticator, 1);
     const waiting = writers.progress(1, stop.signal);
     stop.abort(new Error("enough"));
     await expect(waiting).rejects.toThrow("enough");

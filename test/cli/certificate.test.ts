@@ -43,7 +43,7 @@ describe("a certificate", () => {
     const ends = new Date(Math.ceil(Date.now() / 1_000) * 1_000 + 90_000);
     const pair = AUTHORITY.issue({ ends });
     write(pair);
-    expect(await readCertificate(files(), Date.now())).toEqual({ ...pair, endsMs: ends.getTime() });
+    expect(await readCertificate(files(), Date.now())).toEqual({ ...pair, expiresMs: ends.getTime() });
   });
 
   it("is refused with a sentence that says what to do", async () => {

@@ -11,7 +11,7 @@ const DAY_MS = 86_400_000;
 
 /** @returns the URL of a node with such a certificate. */
 async function node(wishes: CertificateWishes = {}): Promise<string> {
-  const tls = { certificate: { ...AUTHORITY.issue(wishes), endsMs: 0 }, only: true };
+  const tls = { certificate: { ...AUTHORITY.issue(wishes), expiresMs: 0 }, only: true };
   const server = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
   onTestFinished(() => server.close(0));
   return `https://localhost:${server.port}`;

@@ -11,7 +11,7 @@ const EVERY: Required<Omit<Add, "kind" | "key" | "by">> = {
   max: 9n,
   saturate: true,
   once: "member",
-  end: { afterMs: 5, renews: true },
+  expiry: { afterMs: 5, renews: true },
   per: "day utc",
   strict: true,
 };

@@ -5,7 +5,7 @@ import {
   type Command,
   commandProblem,
   decodePayload,
-  END_MS_MAX,
+  EXPIRY_MS_MAX,
   encodePayload,
   INT64_MAX,
   InvalidCommand,
@@ -16,13 +16,13 @@ import {
 import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
 
 const UNDECODABLE: readonly (readonly [string, Command])[] = [
-  ["a negative TTL", command(add("a", 1n, { end: { afterMs: -2_000 } }))],
-  ["an expiry after all dates", command(ending("a", { at: END_MS_MAX + 1 }))],
+  ["a negative TTL", command(add("a", 1n, { expiry: { afterMs: -2_000 } }))],
+  ["an expiry after all dates", command(ending("a", { at: EXPIRY_MS_MAX + 1 }))],
   ["an expiry that is not a number", command(ending("a", { at: Number.NaN }))],
   ["a maximum beyond 64 bits", command(add("a", 1n, { max: INT64_MAX + 1n }))],
   ["a revision beyond 2^53", command(set("a", 1n, 2 ** 53))],
   ["a saturating add without a limit", command(add("a", 1n, { saturate: true }))],
-  ["a hold without an ID", command(add("a", 1n, { end: { afterMs: 1, holds: true } }))],
+  ["a hold without an ID", command(add("a", 1n, { expiry: { afterMs: 1, holds: true } }))],
   ["an empty batch", command(batch())],
   ["a negative session number", command(add("a"), place(1, -1))],
   ["a fault inside a list", command({ kind: "list", operations: [add("b"), ending("a", { at: -1 })] })],

@@ -62,7 +62,7 @@ describe("an entry", () => {
       "delete a",
     ]);
     expect(table.totals()).toMatchObject({ revision: 2, counters: 0, digest: 0 });
-    expect(table.hasMember("a", "m")).toBe(false);
+    expect(table.hasId("a", "m")).toBe(false);
   });
 
   it("writes a session once, however often it is used", () => {
@@ -81,7 +81,7 @@ describe("an entry", () => {
       SMALL,
     );
     expect(table.counter("a")).toEqual({ key: "a", value: 7n, revision: 3 });
-    expect([table.hasMember("a", "old"), table.hasMember("a", "new")]).toEqual([false, true]);
+    expect([table.hasId("a", "old"), table.hasId("a", "new")]).toEqual([false, true]);
     expect(table.totals()).toMatchObject({ counters: 1, digest: table.digestOfRows() });
   });
 
@@ -108,23 +108,23 @@ describe("more ends at once than one entry clears away", () => {
   /** So many that only `last` is left. */
   function crowded(last: Operation): MemoryTable {
     const table = new MemoryTable();
-    const many = Array.from({ length: 1_000 }, (_, at) => add(`p${at}`, 1n, { end: { at: 2_000 } }));
+    const many = Array.from({ length: 1_000 }, (_, at) => add(`p${at}`, 1n, { expiry: { at: 2_000 } }));
     applyAt(table, 1_000, ...many, last);
     return table;
   }
 
   it("lose no count after a refused batch that found one of them", () => {
     const calls = (): Operation => add("calls", 1n, { max: 5n });
-    const table = crowded(add("calls", 1n, { end: { at: 2_001 } }));
+    const table = crowded(add("calls", 1n, { expiry: { at: 2_001 } }));
     const refused = batch(add("calls", 1n, { max: 5n }), add("full", 1n, { max: 0n }));
     expect(applyAt(table, 2_001, refused, calls())).toEqual([undefined, 1n]);
     expect([2_002, 2_003, 2_004].flatMap((time) => applyAt(table, time, calls()))).toEqual([2n, 3n, 4n]);
   });
 
   it("do not let an ended hold pass for one that goes on", () => {
-    const end = { afterMs: 900, holds: true } as const;
-    const seat = (): Operation => add("seats", -2n, { once: "order-1", min: -2n, end });
-    const table = crowded(add("seats", -2n, { once: "order-1", end: { at: 2_001, holds: true } }));
+    const expiry = { afterMs: 900, holds: true } as const;
+    const seat = (): Operation => add("seats", -2n, { once: "order-1", min: -2n, expiry });
+    const table = crowded(add("seats", -2n, { once: "order-1", expiry: { at: 2_001, holds: true } }));
     expect(applyAt(table, 2_001, seat())).toEqual([-2n]);
     // It was taken anew: the entries that clear away the first one leave it alone.
     for (const time of [2_002, 2_003]) applyAt(table, time);

@@ -90,7 +90,7 @@ describe("add", () => {
   it("of 0 with a new member is a change, so that members never lack their counter", () => {
     expect(apply(table, add("a", 0n, { once: "m" }))).toEqual(done("a", 0n, 1));
     expect(table.counter("a")).toEqual({ key: "a", value: 0n, revision: 1 });
-    expect(table.hasMember("a", "m")).toBe(true);
+    expect(table.hasId("a", "m")).toBe(true);
   });
 });
 
@@ -141,16 +141,16 @@ describe("an add that saturates", () => {
     apply(table, set("a", 5n));
     const once = { max: 5n, saturate: true, once: "m" } as const;
     expect(apply(table, add("a", 1n, once))).toEqual(saturated(5n, 1, 0n));
-    expect(table.hasMember("a", "m")).toBe(false);
+    expect(table.hasId("a", "m")).toBe(false);
     expect(apply(table, add("a", 2n, { ...once, max: 6n }))).toEqual(saturated(6n, 2, 1n));
-    expect(table.hasMember("a", "m")).toBe(true);
+    expect(table.hasId("a", "m")).toBe(true);
     expect(apply(table, add("a", 2n, { ...once, max: 60n }))).toEqual(saturated(6n, 2, 0n));
     // Of 0 it brings the member along, unless the counter is out of bounds.
     expect(apply(table, add("a", 0n, { ...once, once: "n" }))).toEqual(saturated(6n, 2, 0n));
     expect(apply(table, add("a", 0n, { ...once, max: 6n, once: "n" }))).toMatchObject({
       results: [{ value: 6n, revision: 3, changed: true, applied: 0n }],
     });
-    expect(table.hasMember("a", "n")).toBe(true);
+    expect(table.hasId("a", "n")).toBe(true);
   });
 
   it("is given again with what it added, and is another request than one that rejects", () => {
@@ -260,7 +260,7 @@ describe("delete", () => {
     apply(table, add("a", 1n, { once: "n" }));
     expect(apply(table, remove("a"))).toEqual(done("a", 0n, 3));
     expect(table.counter("a")).toBeUndefined();
-    expect(table.hasMember("a", "m")).toBe(false);
+    expect(table.hasId("a", "m")).toBe(false);
     expect(table.totals()).toMatchObject({ counters: 0, digest: 0, revision: 3 });
   });
 
@@ -316,8 +316,8 @@ describe("batch", () => {
       ),
     );
     expect(seen(table)).toEqual(before);
-    expect(table.hasMember("a", "m")).toBe(true);
-    expect(table.hasMember("a", "n")).toBe(false);
+    expect(table.hasId("a", "m")).toBe(true);
+    expect(table.hasId("a", "n")).toBe(false);
     expect(apply(table, add("z"))).toEqual(done("z", 1n, 2));
   });
 

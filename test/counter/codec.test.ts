@@ -35,12 +35,12 @@ function raw(value: unknown): Uint8Array {
 
 /** The places in the only item, a batch that says equal changes once. */
 function decodeRaw(bytes: Uint8Array): Uint8Array {
-  const [, , [[, [, , places]]]] = packr.unpack(bytes) as [
+  const [, , [[, [, , order]]]] = packr.unpack(bytes) as [
     number,
     number,
     [[number, [number, unknown, Uint8Array]]],
   ];
-  return places;
+  return order;
 }
 
 function roundTrip(payload: Payload): Payload {
@@ -183,8 +183,8 @@ describe("the payload codec", () => {
       [0, "b", 2],
       [2, "c"],
     ];
-    const places = Buffer.from([0, 1, 0, 2, 0]);
-    expect(encodePayload({ elapsed: 0, items })).toEqual(raw([1, 0, [[1, [6, changes, places]]]]));
+    const order = Buffer.from([0, 1, 0, 2, 0]);
+    expect(encodePayload({ elapsed: 0, items })).toEqual(raw([1, 0, [[1, [6, changes, order]]]]));
     expect(roundTrip({ elapsed: 0, items }).items).toEqual(items);
   });
 

@@ -200,7 +200,7 @@ describe("Combiner", () => {
             // The payload has `first` before `second`, which came in before it.
             const moved = commands[first] as Command;
             expect(moved.operation.kind).toBe("add");
-            expect(moved.once).toBeUndefined();
+            expect(moved.idempotency).toBeUndefined();
             expect(keysOf(commands[second] as Command)).not.toContain(keysOf(moved)[0]);
           }
         }
@@ -234,7 +234,7 @@ describe("Combiner", () => {
 
   it("ends the run of a key at a list that reads it", () => {
     const lists: readonly List[] = [
-      { kind: "list", operations: [{ kind: "look", key: "a" }] },
+      { kind: "list", operations: [{ kind: "read", key: "a" }] },
       { kind: "list", operations: [], watched: [{ key: "a", revision: 1 }] },
     ];
     for (const list of lists) {
@@ -275,7 +275,7 @@ describe("Combiner", () => {
   it("never gives two changes of different counters one revision, and revisions rise with each key", () => {
     fc.assert(
       fc.property(mixed, (all) => {
-        const commands = all.filter(({ once }) => once === undefined);
+        const commands = all.filter(({ idempotency: once }) => once === undefined);
         const { tickets, payload } = combine(commands);
         const outcomes = applyPayload(new MemoryTable(), { ...payload, ...IN_TIME }, SMALL);
         const latest = new Map<string, number>();
@@ -310,12 +310,12 @@ describe("Combiner", () => {
 
   it("ends the runs of earlier bundles at a command", () => {
     const group = new Combiner();
-    const places = [add("a"), set("a", 7n), add("a")].map((operation) => {
+    const order = [add("a"), set("a", 7n), add("a")].map((operation) => {
       const combiner = new Combiner();
       combiner.add(command(operation));
       return group.join(combiner.take());
     });
-    expect(places).toEqual([0, 1, 2].map((item) => [{ item, offset: 0 }]));
+    expect(order).toEqual([0, 1, 2].map((item) => [{ item, offset: 0 }]));
   });
 
   it("gives each item of a bundle its own part of the group, whatever the bundles hold", () => {
@@ -328,17 +328,17 @@ describe("Combiner", () => {
           const bundle = combiner.take();
           // As it crosses between threads.
           const items = unpackBundle(packBundle(bundle));
-          return { commands, tickets, items, places: group.join({ ...bundle, items }) };
+          return { commands, tickets, items, order: group.join({ ...bundle, items }) };
         });
         const payload = decodePayload(encodePayload({ ...IN_TIME, elapsed: 1, items: group.take().items }));
         const outcomes = applyPayload(new MemoryTable(), payload, SMALL);
-        const answers = joined.flatMap(({ commands, tickets, items, places }) => {
+        const answers = joined.flatMap(({ commands, tickets, items, order }) => {
           const own = items.map((item, at) =>
-            partOf(outcomes, places[at] as Ticket, item.kind === "run" ? item.count : 1),
+            partOf(outcomes, order[at] as Ticket, item.kind === "run" ? item.count : 1),
           );
           return commands.map((one, at) => {
             const ticket = tickets[at] as Ticket;
-            const { item, offset } = places[ticket.item] as Ticket;
+            const { item, offset } = order[ticket.item] as Ticket;
             return { one, outcome: outcomeOf(own, ticket), item, offset: offset + ticket.offset };
           });
         });

@@ -9,8 +9,9 @@ import {
   type Change,
   type Command,
   decodePayload,
-  type End,
   type ExpectedRevision,
+  type Expiry,
+  type IdempotencyToken,
   INT64_MAX,
   INT64_MIN,
   type Item,
@@ -18,13 +19,12 @@ import {
   type Limits,
   type List,
   type MemoryTable,
-  type Once,
   type Operation,
   type Outcome,
   outcomeOf,
   type Payload,
   type Period,
-  type SetEnd,
+  type SetExpiry,
   type SetSetting,
   type SetValue,
   type Table,
@@ -39,7 +39,7 @@ export const SMALL: Limits = {
   sessionsMax: 2,
   sessionPendingMax: 3,
   sessionBytesMax: 100,
-  membersRemoved: 1,
+  idsRemoved: 1,
   expiredRemoved: 1_000,
 };
 
@@ -61,8 +61,8 @@ export function set(key: string, value: bigint, ifRevision?: number | "any"): Ch
   return ifRevision === undefined ? { kind: "set", key, value } : { kind: "set", key, value, ifRevision };
 }
 
-export function ending(key: string, end: End | undefined, ifRevision?: ExpectedRevision): SetEnd {
-  return { kind: "end", key, end, ...(ifRevision === undefined ? {} : { ifRevision }) };
+export function ending(key: string, expiry: Expiry | undefined, ifRevision?: ExpectedRevision): SetExpiry {
+  return { kind: "expire", key, expiry, ...(ifRevision === undefined ? {} : { ifRevision }) };
 }
 
 export function remove(key: string, ifRevision?: number | "any"): Change {
@@ -83,19 +83,19 @@ export function setting(
 
 export const OPEN: Operation = { kind: "openSession" };
 
-export function keyed(key: string): Once {
+export function keyed(key: string): IdempotencyToken {
   return { kind: "key", key };
 }
 
-export function place(session: number, seq: number, firstUnanswered: number = 0): Once {
+export function place(session: number, seq: number, firstUnanswered: number = 0): IdempotencyToken {
   return { kind: "session", session, seq, firstUnanswered };
 }
 
-export function command(operation: Operation, once?: Once): Command {
-  return once === undefined ? { operation } : { operation, once };
+export function command(operation: Operation, once?: IdempotencyToken): Command {
+  return once === undefined ? { operation } : { operation, idempotency: once };
 }
 
-export function item(operation: Operation, once?: Once): Item {
+export function item(operation: Operation, once?: IdempotencyToken): Item {
   return { kind: "command", command: command(operation, once) };
 }
 
@@ -117,7 +117,7 @@ export function told<O extends Outcome>(outcome: O): O {
 export function apply(
   table: Table,
   operation: Operation,
-  rest: { readonly once?: Once; readonly elapsed?: number; readonly limits?: Limits } = {},
+  rest: { readonly once?: IdempotencyToken; readonly elapsed?: number; readonly limits?: Limits } = {},
 ): Outcome {
   const payload = { elapsed: rest.elapsed ?? 0, periods: periodsAt(0), items: [item(operation, rest.once)] };
   return outcomeOf(applyPayload(table, payload, rest.limits ?? SMALL), ticketOf(operation));
@@ -164,7 +164,7 @@ function half<T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> {
 }
 
 /** Of payloads whose times lie close together. */
-export const anyEnd: fc.Arbitrary<End> = fc.oneof(
+export const anyEnd: fc.Arbitrary<Expiry> = fc.oneof(
   fc.nat(200).map((at) => ({ at })),
   fc.nat(60).map((afterMs) => ({ afterMs })),
 );
@@ -193,14 +193,14 @@ const anyAdd: fc.Arbitrary<Add> = fc
       fc.option(fc.constantFrom("day utc", "day asia/tokyo"), { nil: undefined }),
     ),
   )
-  .map(([k, by, min, max, once, saturate, [end, renews, per]]) =>
+  .map(([k, by, min, max, once, saturate, [expiry, renews, per]]) =>
     add(k, by, {
       ...(per === undefined ? {} : { per }),
-      ...(end === undefined
+      ...(expiry === undefined
         ? {}
         : {
-            end: {
-              ...end,
+            expiry: {
+              ...expiry,
               ...(renews ? { renews } : {}),
               // Two of three members that could be held are.
               ...(once === undefined || once === "o" ? {} : { holds: true as const }),
@@ -220,8 +220,8 @@ export const anyChange: fc.Arbitrary<Change> = fc.oneof(
   { weight: 1, arbitrary: fc.tuple(key, revision).map(([k, r]) => remove(k, r)) },
   {
     weight: 1,
-    arbitrary: fc.tuple(key, value64, revision, half(anyEnd)).map(([k, v, r, end]): Change => {
-      const rest = end === undefined ? { keepEnd: true as const } : { end };
+    arbitrary: fc.tuple(key, value64, revision, half(anyEnd)).map(([k, v, r, expiry]): Change => {
+      const rest = expiry === undefined ? { keepExpiry: true as const } : { expiry };
       return { ...set(k, v, r), ...rest } as SetValue;
     }),
   },
@@ -229,20 +229,23 @@ export const anyChange: fc.Arbitrary<Change> = fc.oneof(
     weight: 1,
     arbitrary: fc
       .tuple(key, half(anyEnd), revision, half(fc.constantFrom("none", "some", "later", "earlier", "sooner")))
-      .map(([k, end, r, ifEnd]) => ({ ...ending(k, end, r), ...(ifEnd === undefined ? {} : { ifEnd }) })),
+      .map(([k, expiry, r, ifExpiry]) => ({
+        ...ending(k, expiry, r),
+        ...(ifExpiry === undefined ? {} : { ifExpiry }),
+      })),
   },
   {
     weight: 1,
-    arbitrary: anyAdd.map(({ once: _, end, ...rest }): Add => {
-      const { holds: __, ...lasting } = end ?? { afterMs: 0 };
-      return { ...rest, strict: true, ...(end === undefined ? {} : { end: lasting }) };
+    arbitrary: anyAdd.map(({ once: _, expiry, ...rest }): Add => {
+      const { holds: __, ...lasting } = expiry ?? { afterMs: 0 };
+      return { ...rest, strict: true, ...(expiry === undefined ? {} : { expiry: lasting }) };
     }),
   },
   {
     weight: 1,
     arbitrary: fc
       .tuple(key, fc.constantFrom("m", "n", "o"), fc.boolean())
-      .map(([k, member, keeps]): Change => ({ kind: "settle", key: k, member, keeps })),
+      .map(([k, id, confirms]): Change => ({ kind: "resolveHold", key: k, id, confirms })),
   },
 );
 
@@ -281,7 +284,7 @@ export const anyList: fc.Arbitrary<List> = fc
     fc.array(
       fc.oneof(
         { weight: 4, arbitrary: anyChange },
-        { weight: 2, arbitrary: key.map((k) => ({ kind: "look" as const, key: k })) },
+        { weight: 2, arbitrary: key.map((k) => ({ kind: "read" as const, key: k })) },
         {
           weight: 1,
           arbitrary: fc.array(anyChange, { minLength: 1, maxLength: 3 }).map((list) => saidOnce(list)),
@@ -297,7 +300,7 @@ export const anyList: fc.Arbitrary<List> = fc
     ...(watched === undefined ? {} : { watched }),
   }));
 
-const anyOnce: fc.Arbitrary<Once> = fc.oneof(
+const anyOnce: fc.Arbitrary<IdempotencyToken> = fc.oneof(
   fc.constantFrom("k1", "k2", "k3", "k4", "k5").map(keyed),
   fc.tuple(fc.integer({ min: 1, max: 4 }), fc.nat(6), fc.nat(4)).map(([s, n, first]) => place(s, n, first)),
 );
@@ -321,8 +324,8 @@ export const anyItem: fc.Arbitrary<Item> = fc.oneof(
 /** Entries of the first format have no time, and so no periods. */
 function withoutPeriod(one: Item): Item {
   if (one.kind === "run" || one.command.operation.kind === "openSession") return one;
-  const { operation, once } = one.command;
-  if (operation.kind === "list" || operation.kind === "look") return item(OPEN, once);
+  const { operation, idempotency: once } = one.command;
+  if (operation.kind === "list" || operation.kind === "read") return item(OPEN, once);
   if (operation.kind === "setting") return one;
   const strip = (change: Change): Change => {
     if (change.kind !== "add") return change;
@@ -330,10 +333,10 @@ function withoutPeriod(one: Item): Item {
     return rest;
   };
   if (operation.kind !== "batch") return item(strip(operation), once);
-  const { changes, places } = operation;
-  const all = places === undefined ? changes : [...places].map((at) => changes[at] as Change);
+  const { changes, order } = operation;
+  const all = order === undefined ? changes : [...order].map((at) => changes[at] as Change);
   const stripped = all.map(strip);
-  return item(places === undefined ? { kind: "batch", changes: stripped } : saidOnce(stripped), once);
+  return item(order === undefined ? { kind: "batch", changes: stripped } : saidOnce(stripped), once);
 }
 
 /** Payloads in order. Half of the items come from a small set, so that there are retries and reused keys. */
@@ -361,10 +364,10 @@ export const anyHistory: fc.Arbitrary<readonly (Payload & { items: Item[] })[]> 
 /** The same batch, with repeated changes written once. */
 export function saidOnce(changes: readonly Change[]): Batch {
   const distinct: Change[] = [];
-  const places = changes.map((change) => {
+  const order = changes.map((change) => {
     const known = distinct.findIndex((one) => isDeepStrictEqual(one, change));
     return known >= 0 ? known : distinct.push(change) - 1;
   });
   if (distinct.length === changes.length) return { kind: "batch", changes };
-  return { kind: "batch", changes: distinct, places: Uint16Array.from(places) };
+  return { kind: "batch", changes: distinct, order: Uint16Array.from(order) };
 }

@@ -4,12 +4,12 @@ import {
   counterRowHash,
   digestOfRows,
   EMPTY_TOTALS,
-  endRowHash,
+  expiryRowHash,
   INT64_MAX,
   INT64_MIN,
+  idRowHash,
   LIMITS,
   MemoryTable,
-  memberRowHash,
   outcomeRowHash,
   type RememberedOutcome,
   type SessionRow,
@@ -45,7 +45,7 @@ describe("the hash of a row", () => {
   it("never changes: the store saves it, and nodes compare digests", () => {
     expect(counterRowHash(COUNTER)).toMatchInlineSnapshot(`4473903094870314`);
     expect(counterRowHash({ ...COUNTER, value: INT64_MIN })).toMatchInlineSnapshot(`44414722173859`);
-    expect(memberRowHash("a", "m")).toMatchInlineSnapshot(`2903497993848051`);
+    expect(idRowHash("a", "m")).toMatchInlineSnapshot(`2903497993848051`);
     expect(outcomeRowHash(OUTCOME)).toMatchInlineSnapshot(`182307660889544`);
     expect(sessionRowHash(SESSION)).toMatchInlineSnapshot(`1994370796950822`);
     expect(settingRowHash({ name: "s", value: "v" })).toMatchInlineSnapshot(`3822710605633438`);
@@ -71,7 +71,7 @@ describe("the hash of a row", () => {
   });
 
   it("depends on both parts of a member, and where they part", () => {
-    expectAllDifferent([memberRowHash("ab", "c"), memberRowHash("a", "bc"), memberRowHash("c", "ab")]);
+    expectAllDifferent([idRowHash("ab", "c"), idRowHash("a", "bc"), idRowHash("c", "ab")]);
   });
 
   it("depends on every field of a remembered outcome", () => {
@@ -113,7 +113,7 @@ describe("the digest", () => {
   it("is the sum over the rows of all tables, and 0 without rows", () => {
     const rows = {
       counters: [COUNTER],
-      members: [["a", "m"]],
+      ids: [["a", "m"]],
       ends: [{ key: "a", at: 7 }],
       outcomes: [OUTCOME],
       sessions: [SESSION],
@@ -121,8 +121,8 @@ describe("the digest", () => {
     } as const;
     const sum = [
       counterRowHash(COUNTER),
-      memberRowHash("a", "m"),
-      endRowHash({ key: "a", at: 7 }),
+      idRowHash("a", "m"),
+      expiryRowHash({ key: "a", at: 7 }),
       outcomeRowHash(OUTCOME),
       sessionRowHash(SESSION),
       settingRowHash({ name: "s", value: "v" }),
@@ -130,7 +130,7 @@ describe("the digest", () => {
     expect(digestOfRows(rows)).toBe(
       Number(sum.reduce((total, hash) => total + BigInt(hash), 0n) % 2n ** 52n),
     );
-    const none = { counters: [], members: [], ends: [], outcomes: [], sessions: [], settings: [] };
+    const none = { counters: [], ids: [], ends: [], outcomes: [], sessions: [], settings: [] };
     expect(digestOfRows(none)).toBe(0);
   });
 
@@ -167,7 +167,7 @@ describe("the digest", () => {
       sessionsMax: 100_000,
       sessionPendingMax: 256,
       sessionBytesMax: 4_194_304,
-      membersRemoved: 250,
+      idsRemoved: 250,
       expiredRemoved: 1_000,
     });
   });

@@ -176,7 +176,7 @@ describe("what runs will give", () => {
     const apply = (time: number, items: readonly Item[]): ItemOutcome[] =>
       applyPayload(table, { format: 2, elapsed: 1, time, items }, LIMITS);
     const ending = Array.from({ length: 1_500 }, (_, at): Item => {
-      const operation = { kind: "add", key: `p${at}`, by: 1n, end: { at: 2_000 } } as const;
+      const operation = { kind: "add", key: `p${at}`, by: 1n, expiry: { at: 2_000 } } as const;
       return { kind: "command", command: { operation } };
     });
     apply(1_000, ending);

@@ -10,7 +10,7 @@ import {
 } from "../../src/counter/index.ts";
 import { add, item, remove, ticketOf, WIDE } from "./commands.ts";
 
-const LIMITS: Limits = { ...WIDE, membersRemoved: 10 };
+const LIMITS: Limits = { ...WIDE, idsRemoved: 10 };
 
 class Counters {
   readonly table = new MemoryTable();
@@ -29,16 +29,16 @@ class Counters {
     return operations.map((one, at) => outcomeOf(outcomes, ticketOf(one, at)));
   }
 
-  count(member: string): boolean {
-    const [outcome] = this.apply(add("a", 1n, { once: member }));
+  count(id: string): boolean {
+    const [outcome] = this.apply(add("a", 1n, { once: id }));
     return outcome?.kind === "done" && outcome.results[0]?.changed === true;
   }
 }
 
 function withMembers(count: number): Counters {
   const counters = new Counters();
-  const members = Array.from({ length: count }, (_, at) => `m${String(at).padStart(3, "0")}`);
-  counters.apply(...members.map((once) => add("a", 1n, { once })));
+  const ids = Array.from({ length: count }, (_, at) => `m${String(at).padStart(3, "0")}`);
+  counters.apply(...ids.map((once) => add("a", 1n, { once })));
   return counters;
 }
 
@@ -72,7 +72,7 @@ describe("a deleted counter with very many members", () => {
     const counters = withMembers(35);
     counters.apply(remove("a"));
     counters.apply(...Array.from({ length: 25 }, (_, at) => add("a", 1n, { once: `n${at}` })));
-    counters.apply(add("a", 1n, { end: { afterMs: 0 } }));
+    counters.apply(add("a", 1n, { expiry: { afterMs: 0 } }));
     counters.apply();
     expect(counters.count("n1")).toBe(true);
     counters.apply(remove("a"));
@@ -82,7 +82,7 @@ describe("a deleted counter with very many members", () => {
 
   it("takes the holds of its members along, and no later ones", () => {
     const counters = new Counters();
-    const hold = (once: string, afterMs: number) => add("a", 1n, { once, end: { afterMs, holds: true } });
+    const hold = (once: string, afterMs: number) => add("a", 1n, { once, expiry: { afterMs, holds: true } });
     counters.apply(...Array.from({ length: 40 }, (_, at) => hold(`m${at}`, 3)));
     counters.apply(remove("a"));
     counters.apply(hold("m39", 1_000), hold("other", 3));
@@ -100,7 +100,7 @@ describe("a deleted counter with very many members", () => {
 });
 
 describe("a counter that is deleted with very many holds that are due", () => {
-  const hold = (once: string, at: number) => add("a", 1n, { once, end: { at, holds: true } });
+  const hold = (once: string, at: number) => add("a", 1n, { once, expiry: { at, holds: true } });
 
   function deleted(): Counters {
     const counters = new Counters();
@@ -126,12 +126,12 @@ describe("a counter that is deleted with very many holds that are due", () => {
 
 it("does not hold up what ends meanwhile, however many such counters there are", () => {
   const counters = new Counters();
-  const members = Array.from({ length: 20 }, (_, at) => `m${at}`);
+  const ids = Array.from({ length: 20 }, (_, at) => `m${at}`);
   const DAYS = 1_500;
   const at = counters.time + DAYS + 10;
   for (let day = 0; day < DAYS; day++)
-    counters.apply(...members.map((once) => add(`day${day}`, 1n, { once, end: { at } })));
-  counters.apply(add("seats", 1n, { once: "ann", end: { at: at + 5, holds: true } }));
+    counters.apply(...ids.map((once) => add(`day${day}`, 1n, { once, expiry: { at } })));
+  counters.apply(add("seats", 1n, { once: "ann", expiry: { at: at + 5, holds: true } }));
   counters.time = at + 5;
   for (let entry = 0; entry < 3; entry++) counters.apply();
   expect(counters.table.counter("seats")?.value).toBe(0n);

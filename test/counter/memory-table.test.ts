@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { digestAdd } from "../../src/base/index.ts";
-import { applyPayload, MemoryTable, memberRowHash, type RememberedOutcome } from "../../src/counter/index.ts";
+import { applyPayload, idRowHash, MemoryTable, type RememberedOutcome } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, item, keyed, OPEN, place, remove, SMALL, seen, WIDE } from "./commands.ts";
 
@@ -12,8 +12,8 @@ function session(id: number, usedAt: number) {
   return { id, usedAt, firstUnanswered: 0, outcomes: new Map() };
 }
 
-function withMember(sum: number, member: string): number {
-  return digestAdd(sum, memberRowHash("a", member));
+function withMember(sum: number, id: string): number {
+  return digestAdd(sum, idRowHash("a", id));
 }
 
 describe("MemoryTable", () => {
@@ -34,8 +34,8 @@ describe("MemoryTable", () => {
       apply(writer, remove("b"));
       apply(writer, OPEN);
       expect(seen(other)).toEqual(before);
-      expect([other.hasMember("a", "m"), other.hasMember("a", "n")]).toEqual([true, false]);
-      expect([writer.hasMember("a", "m"), writer.hasMember("a", "n")]).toEqual([true, true]);
+      expect([other.hasId("a", "m"), other.hasId("a", "n")]).toEqual([true, false]);
+      expect([writer.hasId("a", "m"), writer.hasId("a", "n")]).toEqual([true, true]);
       expect(other.outcome("l")).toBeUndefined();
       expect(other.session(1)?.outcomes.size).toBe(1);
       expect(writer.totals().digest).toBe(writer.digestOfRows());
@@ -59,16 +59,16 @@ describe("MemoryTable", () => {
 
   it("removes the lowest members of a range first, and gives the sum of their hashes", () => {
     const table = new MemoryTable();
-    for (const member of ["\u{1f34e}", "\uff41", "m", "n"]) table.addMember("a", member);
-    table.addMember("b", "m");
-    const first = { members: 3, holds: 0, hash: ["m", "n", "\uff41"].reduce(withMember, 0) };
-    expect(table.deleteMembers("a", "b", 3)).toEqual(first);
+    for (const id of ["\u{1f34e}", "\uff41", "m", "n"]) table.addId("a", id);
+    table.addId("b", "m");
+    const first = { ids: 3, holds: 0, hash: ["m", "n", "\uff41"].reduce(withMember, 0) };
+    expect(table.deleteIds("a", "b", 3)).toEqual(first);
     // In UTF-8 an apple comes after a wide letter, and in UTF-16 before it.
-    expect(table.hasMember("a", "\u{1f34e}")).toBe(true);
-    expect(table.deleteMembers("a", "b", 3).members).toBe(1);
-    expect(table.deleteMembers("a", "b", 3)).toEqual({ members: 0, holds: 0, hash: 0 });
-    expect(table.hasMember("b", "m")).toBe(true);
-    expect(() => table.addMember("b", "m")).toThrow(/once/);
+    expect(table.hasId("a", "\u{1f34e}")).toBe(true);
+    expect(table.deleteIds("a", "b", 3).ids).toBe(1);
+    expect(table.deleteIds("a", "b", 3)).toEqual({ ids: 0, holds: 0, hash: 0 });
+    expect(table.hasId("b", "m")).toBe(true);
+    expect(() => table.addId("b", "m")).toThrow(/once/);
   });
 
   it("finds the outcome with the lowest serial", () => {

@@ -1,6 +1,5 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { setOfMembers } from "../../src/counter/cells.ts";
 import {
   applyPayload,
   decodePayload,
@@ -9,6 +8,7 @@ import {
   MemoryTable,
   type Payload,
 } from "../../src/counter/index.ts";
+import { idSetName } from "../../src/counter/transaction.ts";
 import { cases } from "../support/cases.ts";
 import { anyHistory, SMALL, WIDE } from "./commands.ts";
 import { bareOutcomes, NaiveModel } from "./naive-model.ts";
@@ -28,9 +28,9 @@ function compareStates(table: MemoryTable, model: NaiveModel): void {
   const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
   const counters = [...model.counters].map(([key, { value, revision }]) => ({ key, value, revision }));
   expect([...table.counters()].sort(byKey)).toEqual(counters.sort(byKey));
-  for (const [key, { members }] of model.counters) {
-    const set = setOfMembers(key, table.generation(key));
-    for (const member of ["m", "n", "o"]) expect(table.hasMember(set, member)).toBe(members.includes(member));
+  for (const [key, { ids }] of model.counters) {
+    const set = idSetName(key, table.generation(key));
+    for (const id of ["m", "n", "o"]) expect(table.hasId(set, id)).toBe(ids.includes(id));
   }
   expect(table.totals()).toMatchObject({
     revision: model.revision,
@@ -62,7 +62,7 @@ describe("applying payloads", () => {
 
   it("does what the naive model does while the members of deleted counters go in portions", () => {
     fc.assert(
-      fc.property(anyHistory, (history) => agrees({ ...WIDE, membersRemoved: 2 }, history)),
+      fc.property(anyHistory, (history) => agrees({ ...WIDE, idsRemoved: 2 }, history)),
       { numRuns: cases(1_000) },
     );
   });

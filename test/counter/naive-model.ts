@@ -9,9 +9,9 @@ import {
   type Change,
   type Changed,
   type Command,
-  type End,
-  type EndRow,
-  endRowHash,
+  type Expiry,
+  type ExpiryRow,
+  expiryRowHash,
   INT64_MAX,
   INT64_MIN,
   type Item,
@@ -33,11 +33,11 @@ import { told } from "./commands.ts";
 interface Counter {
   value: bigint;
   revision: number;
-  readonly members: string[];
+  readonly ids: string[];
   /** In the cluster's time. */
-  readonly end?: number | undefined;
+  readonly expiry?: number | undefined;
   /** Members that end. */
-  readonly holds?: readonly EndRow[];
+  readonly holds?: readonly ExpiryRow[];
 }
 
 interface Memory {
@@ -103,7 +103,7 @@ export class NaiveModel {
     });
   }
 
-  #command({ operation, once }: Command): Outcome {
+  #command({ operation, idempotency: once }: Command): Outcome {
     if (once === undefined) return this.#perform(operation);
     const text = asText(operation);
     if (once.kind === "key") return this.#keyed(once.key, text, operation);
@@ -139,8 +139,8 @@ export class NaiveModel {
 
   /** Whether the counter that refused the first attempt has ended. */
   #isOver({ outcome }: Memory): boolean {
-    if (outcome.kind === "done" || outcome.limit?.ends === undefined) return false;
-    return outcome.limit.ends.at <= this.time;
+    if (outcome.kind === "done" || outcome.limit?.expiry === undefined) return false;
+    return outcome.limit.expiry.at <= this.time;
   }
 
   #again({ outcome }: Pick<Memory, "outcome">): Outcome {
@@ -148,9 +148,9 @@ export class NaiveModel {
       const parts = outcome.parts.map((part) => this.#again({ outcome: part }));
       return { ...outcome, parts, replayed: true };
     }
-    if (outcome.kind === "done" || outcome.limit?.ends === undefined) return { ...outcome, replayed: true };
-    const { value, ends } = outcome.limit;
-    const limit = { value, ends: { at: ends.at, inMs: ends.at - this.time } };
+    if (outcome.kind === "done" || outcome.limit?.expiry === undefined) return { ...outcome, replayed: true };
+    const { value, expiry: ends } = outcome.limit;
+    const limit = { value, expiry: { at: ends.at, inMs: ends.at - this.time } };
     return { ...outcome, limit, replayed: true };
   }
 
@@ -158,9 +158,9 @@ export class NaiveModel {
     if (operation.kind === "openSession") return this.#open();
     if (operation.kind === "setting") return this.#set(operation);
     if (operation.kind === "list") return this.#list(operation);
-    if (operation.kind === "look") {
-      const { value = 0n, revision = 0, end } = this.counters.get(operation.key) ?? {};
-      const ends = end === undefined ? {} : { ends: end };
+    if (operation.kind === "read") {
+      const { value = 0n, revision = 0, expiry } = this.counters.get(operation.key) ?? {};
+      const ends = expiry === undefined ? {} : { expiresAt: expiry };
       const result = { key: operation.key, value, revision, changed: false, ...ends };
       return { kind: "done", results: [result], replayed: false };
     }
@@ -172,7 +172,9 @@ export class NaiveModel {
       const result = this.#change(change);
       if (typeof result === "string") {
         const limit =
-          result === "LIMIT_REACHED" && this.#format !== undefined ? { limit: this.#metBy(change, said) } : {};
+          result === "LIMIT_REACHED" && this.#format !== undefined
+            ? { limit: this.#metBy(change, said) }
+            : {};
         Object.assign(this, before);
         return { ...refusal(result), position: results.length, ...limit };
       }
@@ -185,12 +187,12 @@ export class NaiveModel {
   #inPeriod(change: Change): Change {
     const period = this.#periodOf(change);
     if (period === undefined || change.kind !== "add") return change;
-    const { per: _, end, ...rest } = change;
+    const { per: _, expiry, ...rest } = change;
     const key = `${change.key}:${period.name}`;
-    if (end === undefined) return { ...rest, key };
-    const isLater = "afterMs" in end && end.holds !== true;
-    const renews = end.renews === true ? { renews: true as const } : {};
-    return { ...rest, key, end: isLater ? { at: period.until + end.afterMs, ...renews } : end };
+    if (expiry === undefined) return { ...rest, key };
+    const isLater = "afterMs" in expiry && expiry.holds !== true;
+    const renews = expiry.renews === true ? { renews: true as const } : {};
+    return { ...rest, key, expiry: isLater ? { at: period.until + expiry.afterMs, ...renews } : expiry };
   }
 
   #periodOf(change: Change): Period | undefined {
@@ -198,11 +200,11 @@ export class NaiveModel {
   }
 
   #metBy({ key }: Change, said: Change): MetLimit {
-    const { value = 0n, end } = this.counters.get(key) ?? {};
-    const moments = [end, this.#periodOf(said)?.until].filter((at) => at !== undefined);
+    const { value = 0n, expiry } = this.counters.get(key) ?? {};
+    const moments = [expiry, this.#periodOf(said)?.until].filter((at) => at !== undefined);
     if (moments.length === 0) return { value };
     const at = Math.min(...moments);
-    return { value, ends: { at, inMs: at - this.time } };
+    return { value, expiry: { at, inMs: at - this.time } };
   }
 
   #list({ operations, watched = [] }: List): Outcome {
@@ -239,7 +241,7 @@ export class NaiveModel {
     const { key } = change;
     const counter = this.counters.get(key);
     const value = counter?.value ?? 0n;
-    const ends = counter?.end === undefined ? {} : { ends: counter.end };
+    const ends = counter?.expiry === undefined ? {} : { expiresAt: counter.expiry };
     const same = { key, value, revision: counter?.revision ?? 0, changed: false, ...ends };
     if (change.kind === "add" && change.strict === true) {
       const [min, max] = [change.min ?? INT64_MIN, change.max ?? INT64_MAX];
@@ -249,16 +251,18 @@ export class NaiveModel {
       const goal = isWithin ? sum : sum < min ? min : max;
       if (goal - value > INT64_MAX || goal - value < INT64_MIN) return "COUNTER_OVERFLOW";
       const added = change.saturate === true ? { applied: goal - value } : {};
-      if (counter !== undefined && goal === value && change.end === undefined) return { ...same, ...added };
-      const isGiven = change.end !== undefined && (counter?.end === undefined || change.end.renews === true);
-      const end = isGiven && change.end !== undefined ? this.#momentOf(change.end) : counter?.end;
-      const { members = [], holds = [] } = counter ?? {};
-      const written = this.#write(key, { value: goal, revision: this.#next(key), members, end, holds });
+      if (counter !== undefined && goal === value && change.expiry === undefined)
+        return { ...same, ...added };
+      const isGiven =
+        change.expiry !== undefined && (counter?.expiry === undefined || change.expiry.renews === true);
+      const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
+      const { ids = [], holds = [] } = counter ?? {};
+      const written = this.#write(key, { value: goal, revision: this.#next(key), ids, expiry, holds });
       return { ...written, ...added };
     }
     if (change.kind === "add" && change.saturate === true) {
       const { saturate: _, ...plain } = change;
-      if (plain.once !== undefined && counter?.members.includes(plain.once)) {
+      if (plain.once !== undefined && counter?.ids.includes(plain.once)) {
         this.#change(plain);
         return { ...same, applied: 0n };
       }
@@ -270,29 +274,29 @@ export class NaiveModel {
       return { ...result, applied: result.changed ? by : 0n };
     }
     const holds = counter?.holds ?? [];
-    if (change.kind === "settle") {
-      const held = holds.find(({ hold }) => hold?.member === change.member);
+    if (change.kind === "resolveHold") {
+      const held = holds.find(({ hold }) => hold?.id === change.id);
       if (held === undefined)
-        return counter?.members.includes(change.member) === change.keeps ||
-          (counter === undefined && !change.keeps)
+        return counter?.ids.includes(change.id) === change.confirms ||
+          (counter === undefined && !change.confirms)
           ? same
           : "HOLD_NOT_FOUND";
-      if (change.keeps && held.at <= this.time) return "HOLD_NOT_FOUND";
+      if (change.confirms && held.at <= this.time) return "HOLD_NOT_FOUND";
       const revision = this.#next(key);
       const left = { revision, holds: holds.filter((one) => one !== held) };
-      const kept = counter ?? { value, revision, members: [] };
-      return this.#write(key, change.keeps ? { ...kept, ...left } : { ...without(kept, held), ...left });
+      const kept = counter ?? { value, revision, ids: [] };
+      return this.#write(key, change.confirms ? { ...kept, ...left } : { ...without(kept, held), ...left });
     }
     if (change.kind === "add") {
-      const isNew = change.once !== undefined && counter?.members.includes(change.once) !== true;
+      const isNew = change.once !== undefined && counter?.ids.includes(change.once) !== true;
       if (change.once !== undefined && !isNew) {
-        const { end } = change;
-        if (counter !== undefined && end?.holds !== true) {
-          const others = holds.filter(({ hold }) => hold?.member !== change.once);
+        const { expiry } = change;
+        if (counter !== undefined && expiry?.holds !== true) {
+          const others = holds.filter(({ hold }) => hold?.id !== change.once);
           this.counters.set(key, { ...counter, holds: others });
-        } else if (counter !== undefined && end?.renews === true) {
+        } else if (counter !== undefined && expiry?.renews === true) {
           const moved = holds.map((one) =>
-            one.hold?.member === change.once ? { ...one, at: this.#momentOf(end) } : one,
+            one.hold?.id === change.once ? { ...one, at: this.#momentOf(expiry) } : one,
           );
           this.counters.set(key, { ...counter, holds: moved });
         }
@@ -304,25 +308,26 @@ export class NaiveModel {
       if (min !== undefined && sum < min) return "LIMIT_REACHED";
       if (sum > INT64_MAX || sum < INT64_MIN) return "COUNTER_OVERFLOW";
       if (change.by === 0n && !isNew) return same;
-      const members = [...(counter?.members ?? []), ...(change.once === undefined ? [] : [change.once])];
-      const isHold = change.end?.holds === true;
-      if (isHold && change.end !== undefined && change.once !== undefined) {
-        const hold = { member: change.once, by: change.by };
-        const more = [...holds, { key, at: this.#momentOf(change.end), hold }];
+      const ids = [...(counter?.ids ?? []), ...(change.once === undefined ? [] : [change.once])];
+      const isHold = change.expiry?.holds === true;
+      if (isHold && change.expiry !== undefined && change.once !== undefined) {
+        const hold = { id: change.once, by: change.by };
+        const more = [...holds, { key, at: this.#momentOf(change.expiry), hold }];
         const revision = this.#next(key);
-        return this.#write(key, { value: sum, revision, members, end: counter?.end, holds: more });
+        return this.#write(key, { value: sum, revision, ids, expiry: counter?.expiry, holds: more });
       }
-      const isGiven = change.end !== undefined && (counter?.end === undefined || change.end.renews === true);
-      const end = isGiven && change.end !== undefined ? this.#momentOf(change.end) : counter?.end;
-      return this.#write(key, { value: sum, revision: this.#next(key), members, end, holds });
+      const isGiven =
+        change.expiry !== undefined && (counter?.expiry === undefined || change.expiry.renews === true);
+      const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
+      return this.#write(key, { value: sum, revision: this.#next(key), ids, expiry, holds });
     }
     if (change.ifRevision === "any" && counter === undefined) return "REVISION_MISMATCH";
     const expected = change.ifRevision ?? "any";
     if (expected !== "any" && expected !== same.revision) return "REVISION_MISMATCH";
-    if (change.kind === "end") {
+    if (change.kind === "expire") {
       if (counter === undefined) return "COUNTER_NOT_FOUND";
-      const end = change.end === undefined ? undefined : this.#momentOf(change.end);
-      const [before, after] = [counter.end ?? Infinity, end ?? Infinity];
+      const expiry = change.expiry === undefined ? undefined : this.#momentOf(change.expiry);
+      const [before, after] = [counter.expiry ?? Infinity, expiry ?? Infinity];
       const fits = {
         none: before === Infinity,
         some: before !== Infinity,
@@ -330,15 +335,17 @@ export class NaiveModel {
         earlier: after < before,
         sooner: before !== Infinity && after < before,
       };
-      if (change.ifEnd !== undefined && !fits[change.ifEnd]) return "REVISION_MISMATCH";
-      return end === counter.end ? same : this.#write(key, { ...counter, revision: this.#next(key), end });
+      if (change.ifExpiry !== undefined && !fits[change.ifExpiry]) return "REVISION_MISMATCH";
+      return expiry === counter.expiry
+        ? same
+        : this.#write(key, { ...counter, revision: this.#next(key), expiry });
     }
     if (change.kind === "set") {
-      const kept = change.keepEnd === true ? counter?.end : undefined;
-      const end = change.end === undefined ? kept : this.#momentOf(change.end);
-      if (counter?.value === change.value && counter.end === end) return same;
-      const members = counter?.members ?? [];
-      return this.#write(key, { value: change.value, revision: this.#next(key), members, end, holds });
+      const kept = change.keepExpiry === true ? counter?.expiry : undefined;
+      const expiry = change.expiry === undefined ? kept : this.#momentOf(change.expiry);
+      if (counter?.value === change.value && counter.expiry === expiry) return same;
+      const ids = counter?.ids ?? [];
+      return this.#write(key, { value: change.value, revision: this.#next(key), ids, expiry, holds });
     }
     if (counter === undefined) return same;
     const revision = this.#next(key);
@@ -348,22 +355,22 @@ export class NaiveModel {
 
   /** The first to end goes first. Each removal has a revision. */
   #removeEnded(): void {
-    const due = [...this.counters].flatMap(([key, { end, holds = [] }]): EndRow[] =>
-      [...(end === undefined ? [] : [{ key, at: end }]), ...holds].filter(({ at }) => at <= this.time),
+    const due = [...this.counters].flatMap(([key, { expiry, holds = [] }]): ExpiryRow[] =>
+      [...(expiry === undefined ? [] : [{ key, at: expiry }]), ...holds].filter(({ at }) => at <= this.time),
     );
-    due.sort((a, b) => a.at - b.at || endRowHash(a) - endRowHash(b));
+    due.sort((a, b) => a.at - b.at || expiryRowHash(a) - expiryRowHash(b));
     for (const row of due) {
       const counter = this.counters.get(row.key);
       if (counter === undefined) continue;
       this.revision++;
       // A counter that has ended takes its members along.
-      if ((counter.end ?? this.time + 1) <= this.time) this.counters.delete(row.key);
+      if ((counter.expiry ?? this.time + 1) <= this.time) this.counters.delete(row.key);
       else this.counters.set(row.key, { ...without(counter, row), revision: this.revision });
     }
   }
 
-  #momentOf(end: End): number {
-    return "at" in end ? end.at : this.time + end.afterMs;
+  #momentOf(expiry: Expiry): number {
+    return "at" in expiry ? expiry.at : this.time + expiry.afterMs;
   }
 
   /** In the first format an add away from a bound has to keep it, too. */
@@ -374,10 +381,10 @@ export class NaiveModel {
 
   #write(key: string, counter: Counter): Changed {
     this.counters.set(key, counter);
-    const { value, revision, end } = counter;
+    const { value, revision, expiry } = counter;
     // Nobody sees a counter whose end is over.
-    if (end !== undefined && end <= this.time) this.counters.delete(key);
-    return { key, value, revision, changed: true, ...(end === undefined ? {} : { ends: end }) };
+    if (expiry !== undefined && expiry <= this.time) this.counters.delete(key);
+    return { key, value, revision, changed: true, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
   }
 
   /** A new revision, unless this command has changed the counter already. */
@@ -391,13 +398,13 @@ export class NaiveModel {
 }
 
 /** A counter whose member has gone, with what that had added. */
-function without(counter: Counter, held: EndRow): Counter {
-  const { member, by = 0n } = held.hold ?? {};
+function without(counter: Counter, held: ExpiryRow): Counter {
+  const { id, by = 0n } = held.hold ?? {};
   const value = counter.value - by;
   return {
     ...counter,
     value: value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value,
-    members: counter.members.filter((one) => one !== member),
+    ids: counter.ids.filter((one) => one !== id),
     holds: (counter.holds ?? []).filter((one) => one !== held),
   };
 }
@@ -434,8 +441,8 @@ function ticketOf(item: Item, at: number): Ticket {
 /** Each change as often as it happens. */
 function oneByOne(operation: Change | Batch): readonly Change[] {
   if (operation.kind !== "batch") return [operation];
-  const { changes, places } = operation;
-  return places === undefined ? changes : [...places].map((place) => changes[place] as Change);
+  const { changes, order } = operation;
+  return order === undefined ? changes : [...order].map((place) => changes[place] as Change);
 }
 
 function asText(operation: Operation): string {

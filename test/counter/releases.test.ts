@@ -9,11 +9,18 @@ import { cases } from "../support/cases.ts";
 import { checkOutRelease, RELEASES } from "../support/released.ts";
 import { anyHistory, anyItem, periodsAt, SMALL } from "./commands.ts";
 
+/** With the name that the releases use for `idsRemoved`. */
+const LIMITS = { ...SMALL, membersRemoved: SMALL.idsRemoved };
 const SEED = 20_261_225;
 
-/** A series has another form in memory in each release. The digest covers its effects. */
-function comparable(outcome: current.ItemOutcome): unknown {
-  return outcome.kind === "series" ? outcome.kind : outcome;
+/** The remembered form of each command's outcome. The digest covers the effects of runs and series. */
+function outcomeBytes(program: typeof current, table: current.Table, entry: Uint8Array): unknown[] {
+  const payload = program.decodePayload(entry);
+  return program.applyPayload(table, payload, LIMITS).map((outcome, at) => {
+    const item = payload.items[at];
+    if (outcome.kind !== "command" || item?.kind !== "command") return outcome.kind;
+    return [outcome.outcome.replayed, program.encodeOutcome(outcome.outcome, item.command.operation)];
+  });
 }
 
 describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
@@ -42,7 +49,9 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     const released = await load(context);
     const reads = (payload: current.Payload): boolean => {
       try {
-        expect(released.decodePayload(current.encodePayload(payload))).toEqual(payload);
+        // A field that the release ignores would be missing from its own encoding.
+        const entry = current.encodePayload(payload);
+        expect(released.encodePayload(released.decodePayload(entry) as current.Payload)).toEqual(entry);
         return true;
       } catch {
         return false;
@@ -61,9 +70,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
         const [ours, theirs] = [new current.MemoryTable(), new released.MemoryTable()];
         for (const { items, elapsed, time = 1 } of history) {
           const entry = current.encodePayload(entryWith(items.filter(passesGate), elapsed, time));
-          const outcomes = current.applyPayload(ours, current.decodePayload(entry), SMALL);
-          const expected = released.applyPayload(theirs, released.decodePayload(entry), SMALL);
-          expect(outcomes.map(comparable)).toEqual(expected.map(comparable));
+          expect(outcomeBytes(current, ours, entry)).toEqual(outcomeBytes(released, theirs, entry));
           expect(ours.totals()).toMatchObject(theirs.totals());
         }
       }),

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import {
   applyPayload,
+  type IdempotencyToken,
   INT64_MIN,
   LIMITS,
   LIST_MAX,
   MemoryTable,
-  type Once,
   type Operation,
   type Outcome,
   outcomeOf,
@@ -20,7 +20,7 @@ const LARGE = batch(
 
 let table: MemoryTable;
 
-function run(operation: Operation, once?: Once, format: 2 | 3 = 3): Outcome {
+function run(operation: Operation, once?: IdempotencyToken, format: 2 | 3 = 3): Outcome {
   const payload = { format, elapsed: 0, time: 1, periods: periodsAt(1), items: [item(operation, once)] };
   return outcomeOf(applyPayload(table, payload, LIMITS), ticketOf(operation));
 }
@@ -59,7 +59,7 @@ describe("the responses that a session remembers", () => {
   it("leave room for another request after the largest forwarded transaction", () => {
     run(set("a", INT64_MIN));
     const refused = add("a", INT64_MIN, { min: INT64_MIN + 1n, strict: true });
-    run({ kind: "end", key: "a", end: { at: 4e15 } });
+    run({ kind: "expire", key: "a", expiry: { at: 4e15 } });
     const largest = { kind: "list", operations: Array.from({ length: LIST_MAX }, () => refused) } as const;
     expect(run(largest, place(1, 2, 1))).toMatchObject({ kind: "done" });
     expect(remembered()).toBeGreaterThan(1_500_000);

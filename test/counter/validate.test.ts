@@ -5,9 +5,9 @@ import {
   INT64_MAX,
   INT64_MIN,
   idempotencyKeyProblem,
+  idProblem,
   isInt64,
   keyProblem,
-  memberProblem,
   utf8Bytes,
 } from "../../src/counter/index.ts";
 import { anyText } from "../support/any-text.ts";
@@ -77,11 +77,11 @@ describe("keyProblem", () => {
 
 describe("memberProblem", () => {
   it("takes any printable text of 1 to 512 bytes, dots and spaces too", () => {
-    for (const member of ["m", ".", "..", " a b ", "\u{feff}", "é".repeat(256)])
-      expect(memberProblem(member)).toBeUndefined();
-    expect(memberProblem("")).toMatch(/empty/);
-    expect(memberProblem("é".repeat(257))).toMatch(/514/);
-    expect(memberProblem("\ud800")).toMatch(/surrogate/);
+    for (const id of ["m", ".", "..", " a b ", "\u{feff}", "é".repeat(256)])
+      expect(idProblem(id)).toBeUndefined();
+    expect(idProblem("")).toMatch(/empty/);
+    expect(idProblem("é".repeat(257))).toMatch(/514/);
+    expect(idProblem("\ud800")).toMatch(/surrogate/);
   });
 
   it.each([
@@ -90,8 +90,8 @@ describe("memberProblem", () => {
     ["a\tb", 1],
     ["a\u007f", 1],
     ["a\u0085", 1],
-  ])("refuses the control character in %j", (member, at) => {
-    expect(memberProblem(member)).toBe(`must not contain control characters (one is at position ${at})`);
+  ])("refuses the control character in %j", (id, at) => {
+    expect(idProblem(id)).toBe(`must not contain control characters (one is at position ${at})`);
   });
 });
 

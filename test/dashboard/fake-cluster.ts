@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { getRequestListener } from "@hono/node-server";
-import { hashOfToken, type Rights } from "../../src/access/index.ts";
+import { hashOfToken, type Permissions } from "../../src/access/index.ts";
 import { createApi } from "../../src/api/index.ts";
 import type { NodePicture } from "../../src/client/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
@@ -14,7 +14,7 @@ import { type Change, changed, healthy, type Seat } from "./recorded.ts";
 const PICTURE_MS = 100;
 
 /** What each token may do. That of "" is for requests without one. */
-type Grants = Readonly<Record<string, Rights>>;
+type Grants = Readonly<Record<string, Permissions>>;
 
 export class FakeCluster {
   readonly seats: readonly Seat[];

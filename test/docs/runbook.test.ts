@@ -82,7 +82,7 @@ function founderLine(id: string): string {
   return `raftally serve ${own} --listen ${host(id)}:4000 --listen-peer ${host(id)}:4100 --writes forward`;
 }
 
-const desk = (command: string): Promise<Printed> => machines.shell(command);
+const authenticator = (command: string): Promise<Printed> => machines.shell(command);
 
 function client(): RaftallyClient {
   const hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
@@ -90,22 +90,25 @@ function client(): RaftallyClient {
 }
 
 async function listed(pattern: RegExp): Promise<void> {
-  await until(async () => pattern.test((await desk("raftally member list")).out), `${pattern} is listed`);
+  await until(
+    async () => pattern.test((await authenticator("raftally member list")).out),
+    `${pattern} is listed`,
+  );
 }
 
 describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () => {
   it("looks at a cluster that is well, and asks a node that passes a write on", async (context) => {
     requires(context, "patience", "curl");
     await Promise.all(FOUNDERS.map((id) => machines.bootUntil(founderLine(id), id, /ready/)));
-    await desk("raftally member transfer n1");
+    await authenticator("raftally member transfer n1");
     await listed(/n1 +voter, leads/);
-    await transcript("$ curl -s -D - -X POST http://10.0.0.2:4000", desk);
+    await transcript("$ curl -s -D - -X POST http://10.0.0.2:4000", authenticator);
     // The page shows 40,000 counters.
     const keys = Array.from({ length: 39_999 }, (_, at) => `shop:${at}`);
     while (keys.length > 0)
       await client().batch(keys.splice(0, 1_000).map((key) => ({ op: "increment", key })));
-    await transcript("n1      voter         yes         10", desk, { again: true });
-    await transcript("$ raftally status\n", desk, { again: true });
+    await transcript("n1      voter         yes         10", authenticator, { again: true });
+    await transcript("$ raftally status\n", authenticator, { again: true });
   });
 
   it("asks the doctor", async (context) => {
@@ -118,7 +121,10 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
       expect(all).not.toContain("FAULT");
     }
     await machines.end("n1", "SIGKILL");
-    await transcript("$ raftally doctor --url http://10.0.0.2:4000", desk, { wrapped: true, again: true });
+    await transcript("$ raftally doctor --url http://10.0.0.2:4000", authenticator, {
+      wrapped: true,
+      again: true,
+    });
     await machines.bootUntil(founderLine("n1"), "n1", /ready/);
   });
 
@@ -129,23 +135,23 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     const n4 = await machines.bootUntil(waits, "n4", /waits until somebody adds it/);
     heard("info  n4 waits until somebody adds it", n4);
     await transcript("$ raftally member add http://10.0.0.4:4000", async (command) => {
-      const { all, ...ran } = await desk(command);
+      const { all, ...ran } = await authenticator(command);
       return { ...ran, all: withoutProgress(all) };
     });
-    await transcript("$ raftally member promote n4 --dry-run", desk);
+    await transcript("$ raftally member promote n4 --dry-run", authenticator);
     const fifth = line.replace("--id n4", "--id n5").replaceAll("10.0.0.4:", "10.0.0.5:");
     await machines.bootUntil(fifth, "n5", /ready/);
-    await transcript("5 voters, 2 may fail.", desk, { again: true });
+    await transcript("5 voters, 2 may fail.", authenticator, { again: true });
   });
 
   it("removes nodes, for good, and none that would be missed", async (context) => {
     requires(context, "patience");
-    await desk("raftally member transfer n1");
+    await authenticator("raftally member transfer n1");
     const n5 = machines.running("n5");
-    await transcript("$ raftally member remove n5", desk);
+    await transcript("$ raftally member remove n5", authenticator);
     expect(await n5.ended).toBe(2);
     heard("raftally: n5 was removed from its cluster", n5);
-    expect((await desk("raftally member remove n4")).exitCode).toBe(0);
+    expect((await authenticator("raftally member remove n4")).exitCode).toBe(0);
     await machines.end("n4", "SIGKILL");
     rmSync(machines.data("n4"), { recursive: true });
     const again = machines.boot(block("raftally serve --id n4 --join 10.0.0.1:4100"), "n4");
@@ -153,7 +159,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     heard("raftally: n4 cannot join", again);
     await machines.end("n2", "SIGKILL");
     await listed(/^n2 +voter +no/m);
-    await transcript("$ raftally member remove n3", desk);
+    await transcript("$ raftally member remove n3", authenticator);
   });
 
   it("replaces a lost disk, and refuses those that forgot", async (context) => {
@@ -198,20 +204,20 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
       `--members ${members}`,
     );
     await machines.bootUntil(line, "n3", /ready/);
-    await transcript("n3      voter         yes         25", desk, { again: true });
+    await transcript("n3      voter         yes         25", authenticator, { again: true });
   });
 
   it("backs up and restores", async (context) => {
     requires(context, "patience");
-    const { exitCode } = await desk(block("\nraftally backup counts-$(date +%F).backup"));
+    const { exitCode } = await authenticator(block("\nraftally backup counts-$(date +%F).backup"));
     expect(exitCode).toBe(0);
     const file = join(machines.directory, "desk", `counts-${TODAY}.backup`);
     rmSync(file);
-    await transcript("$ raftally backup counts-$(date +%F).backup", desk);
+    await transcript("$ raftally backup counts-$(date +%F).backup", authenticator);
     const bytes = readFileSync(file);
     bytes[bytes.length >> 1] = (bytes[bytes.length >> 1] ?? 0) ^ 1;
     writeFileSync(join(machines.directory, "desk", "bad.backup"), bytes);
-    const bad = await desk("raftally restore bad.backup --data elsewhere --id r9 --cluster-id bad");
+    const bad = await authenticator("raftally restore bad.backup --data elsewhere --id r9 --cluster-id bad");
     expect(bad.exitCode).not.toBe(0);
     expect(difference(block("raftally: bad.backup is damaged"), bad.all)).toBeUndefined();
 
@@ -223,7 +229,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     });
     const restored = await machines.bootUntil(start, "r2", /leads/);
     expect(restored.text()).toContain("ready");
-    const counters = await desk("raftally sum --url http://10.0.0.31:4000 ''");
+    const counters = await authenticator("raftally sum --url http://10.0.0.31:4000 ''");
     expect(counters.out.trim()).toBe("40000");
     await machines.end("r2", "SIGTERM");
   });
@@ -231,7 +237,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
   it("goes on from one survivor when a majority is lost for good", async (context) => {
     requires(context, "patience");
     await Promise.all(["n1", "n6"].map((id) => machines.end(id, "SIGKILL")));
-    await transcript("$ raftally status --url http://10.0.9.3:4000", desk, { again: true });
+    await transcript("$ raftally status --url http://10.0.9.3:4000", authenticator, { again: true });
     await machines.end("n3", "SIGTERM");
     const line = block("raftally recover --data /var/lib/raftally");
     // Without a terminal it explains what it would do, and does nothing.
@@ -245,7 +251,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     expect(difference(block("/var/lib/raftally: cluster recovered-"), done.out, true)).toBeUndefined();
     const start = /^Start it: +(.*)$/m.exec(done.out)?.[1] ?? "";
     await machines.bootUntil(start, "n3", /n3 leads/);
-    const counters = await desk("raftally sum --url http://10.0.9.3:4000 ''");
+    const counters = await authenticator("raftally sum --url http://10.0.9.3:4000 ''");
     expect(counters.out.trim()).toBe("40000");
   });
 });

@@ -4,7 +4,7 @@
  */
 
 import { Foresight, type ItemOutcome } from "../../src/counter/index.ts";
-import { Live } from "../../src/node/index.ts";
+import { Telemetry } from "../../src/node/index.ts";
 import { RowWriter } from "../../src/store/state/changed-rows.ts";
 import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
 
@@ -37,14 +37,14 @@ if (part === "apply") {
     return outcomes;
   };
 } else if (part === "apply telemetry") {
-  const { applied } = Live.prototype;
-  Live.prototype.applied = function withBug(result, ms) {
+  const { applied } = Telemetry.prototype;
+  Telemetry.prototype.applied = function withBug(result, ms) {
     if (result.totals.counters === 2) check(666n);
     applied.call(this, result, ms);
   };
 } else if (part === "response telemetry") {
-  const { answered } = Live.prototype;
-  Live.prototype.answered = function withBug(response) {
+  const { answered } = Telemetry.prototype;
+  Telemetry.prototype.answered = function withBug(response) {
     if (response.kind === "write" && response.result.kind === "applied") checkRuns(response.result.outcomes);
     answered.call(this, response);
   };

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { readLog } from "../../examples/access-log.ts";
 import { counterKey, idempotencyKeyOf, operationsOf } from "../../examples/counting.ts";
 import { countDirectly, differences, type Totals } from "../../examples/totals.ts";
-import { applyPayload, keyProblem, LIMITS, MemoryTable, memberProblem } from "../../src/counter/index.ts";
+import { applyPayload, idProblem, keyProblem, LIMITS, MemoryTable } from "../../src/counter/index.ts";
 import { anyText } from "../support/any-text.ts";
 import { some } from "../support/cases.ts";
 
@@ -74,7 +74,7 @@ describe("counting a line", () => {
     const operations = some(readLog()).flatMap(operationsOf);
     const problems = operations.flatMap((operation) => [
       keyProblem(operation.key),
-      "once" in operation && operation.once !== undefined ? memberProblem(operation.once) : undefined,
+      "once" in operation && operation.once !== undefined ? idProblem(operation.once) : undefined,
     ]);
     expect(problems.filter((problem) => problem !== undefined)).toEqual([]);
   });

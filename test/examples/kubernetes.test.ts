@@ -12,7 +12,7 @@ import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
 import type { Parsed } from "../../src/cli/parse.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
-import { listenForProbes } from "../../src/door/index.ts";
+import { listenForProbes } from "../../src/front-end/index.ts";
 import { LocalService } from "../../src/node/index.ts";
 import { get, makeBench } from "../api/kit.ts";
 import { onlyText, parseDockerfile, textsOf } from "../cli/dockerfile.ts";

@@ -62,14 +62,14 @@ it("answers a write before it hands out the entry in the same turn", async () =>
     onLaterVersion: () => Promise.resolve(),
     transport: { setPeers: () => undefined, send: () => undefined } as unknown as Transport,
     tickMs: 1_000,
-    live: service.live,
+    telemetry: service.telemetry,
     onResponse: (response) => service.respond(response),
     onTrace: () => undefined,
     onFatal: (error) => void order.push(error.message),
   });
-  vi.spyOn(service.live, "attach").mockImplementation(() => undefined);
+  vi.spyOn(service.telemetry, "attach").mockImplementation(() => undefined);
   service.run({ driver, reducer } as never);
-  // As the door does: see answersOf in src/door/door.ts.
+  // As the door does: see answersOf in src/front-end/front-end.ts.
   service.writeBundle(
     { items: [], commands: 1, bytes: 1 },
     () => void order.push("the caller has its answer"),

@@ -27,13 +27,13 @@ describe("a counter whose time is over", () => {
     const cluster = new Cluster(3);
     const leader = cluster.at(1);
     cluster.elect(leader);
-    const end = { afterMs: 3_600_000 };
-    cluster.write(leader, { operation: { kind: "add", key: "a", by: 1n, end } });
+    const expiry = { afterMs: 3_600_000 };
+    cluster.write(leader, { operation: { kind: "add", key: "a", by: 1n, expiry } });
     cluster.tick(20);
-    expect(leader.table.look("a")).toMatchObject({ value: 1n });
+    expect(leader.table.read("a")).toMatchObject({ value: 1n });
     cluster.aheadMs = DAY;
     cluster.tick(20);
-    for (const { table } of cluster.members) expect(table.look("a")).toBeUndefined();
+    for (const { table } of cluster.members) expect(table.read("a")).toBeUndefined();
     const entries = leader.appended.length;
     cluster.tick(50);
     expect(leader.appended.length).toBe(entries);

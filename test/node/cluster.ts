@@ -76,7 +76,7 @@ export interface Setup {
 /** A command that adds 1 to `key`, once if `once` is given. */
 export function add(key: string, once?: string): Command {
   const operation = { kind: "add", key, by: 1n } as const;
-  return once === undefined ? { operation } : { operation, once: { kind: "key", key: once } };
+  return once === undefined ? { operation } : { operation, idempotency: { kind: "key", key: once } };
 }
 
 type Result = WriteResult | ReadResult;
@@ -317,12 +317,12 @@ export class Cluster {
           if (isScanQuery(query))
             return answerScan(query, memorySource(member.table.counters()), () => false);
           if (query.kind === "getMany") {
-            const rows = query.keys.map((key) => member.table.look(key));
+            const rows = query.keys.map((key) => member.table.read(key));
             const [values, revisions] = [
               rows.map((row) => row?.value),
               rows.map((row) => row?.revision ?? 0),
             ];
-            return { kind: "getMany" as const, values, revisions, ends: rows.map((row) => row?.ends) };
+            return { kind: "getMany" as const, values, revisions, ends: rows.map((row) => row?.expiresAt) };
           }
           if (query.kind !== "get") throw new Error(`${query.kind} is not asked here`);
           return { kind: "get" as const, row: member.table.counter(query.key) };

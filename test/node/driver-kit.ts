@@ -86,7 +86,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     totals: EMPTY_TOTALS,
     digests: [],
     tickMs,
-    live: service.live,
+    telemetry: service.telemetry,
     onResponse: (response) => service.respond(response),
     onTrace: () => undefined,
     onFatal,

@@ -91,7 +91,7 @@ class Life {
   }
 
   /** All that was asked for is done, and nobody waits any more. */
-  end(): void {
+  expiry(): void {
     this.#machine.tick();
     this.#machine.lookedAt();
     this.#handOut();
@@ -127,8 +127,14 @@ class Life {
   /** Gives a counter an end, or holds something: it goes or changes without a command. */
   #passing(key: string): Add {
     const afterMs = this.#prng.between(0, 20);
-    if (this.#prng.chance(0.5)) return { kind: "add", key, by: 1n, end: { afterMs } };
-    return { kind: "add", key, by: 2n, once: `m${this.#prng.between(1, 9)}`, end: { afterMs, holds: true } };
+    if (this.#prng.chance(0.5)) return { kind: "add", key, by: 1n, expiry: { afterMs } };
+    return {
+      kind: "add",
+      key,
+      by: 2n,
+      once: `m${this.#prng.between(1, 9)}`,
+      expiry: { afterMs, holds: true },
+    };
   }
 
   /** The cluster commits an entry. */
@@ -138,7 +144,7 @@ class Life {
     this.#time += this.#prng.between(0, 3);
     const time = this.#time;
     const outcomes = applyPayload(this.#table, { format: 2, elapsed: 0, time, items }, LIMITS);
-    const rows = new Map(KEYS.map((key) => [key, this.#table.look(key)]));
+    const rows = new Map(KEYS.map((key) => [key, this.#table.read(key)]));
     this.#log.push({ items, time, outcomes, totals: this.#table.totals(), rows });
     const at = { index: index(this.#log.length), term: term(1), chain: 0 };
     return { kind: "command", ...at, data: new Uint8Array(), crc: 0 };
@@ -209,7 +215,7 @@ class Life {
       kind: "getMany" as const,
       values: rows.map((row) => row?.value),
       revisions: rows.map((row) => row?.revision ?? 0),
-      ends: rows.map((row) => row?.ends),
+      ends: rows.map((row) => row?.expiresAt),
     };
     this.#machine.looked({ answers: [answer], index: index(this.#applied), term: term(1) });
   }
@@ -222,7 +228,7 @@ describe("what a node tells of its state before the state machine has done it", 
       const life = new Life(seed);
       try {
         for (let at = 0; at < 120; at++) life.step();
-        life.end();
+        life.expiry();
       } catch (error) {
         throw new Error(`seed ${seed}: ${error instanceof Error ? error.message : "?"}`, { cause: error });
       }

@@ -110,7 +110,11 @@ describe("a leader that must leave", () => {
     const [cluster] = led(5);
     for (const member of cluster.members)
       for (const [at, { id }] of cluster.members.entries())
-        cluster.step(member, { kind: "digest", from: id, digest: { index: index(1_024), digest: Math.min(at, 2) } });
+        cluster.step(member, {
+          kind: "digest",
+          from: id,
+          digest: { index: index(1_024), digest: Math.min(at, 2) },
+        });
     cluster.tick(15);
     expect([leaderOf(cluster), highestTerm(cluster)]).toEqual(["n3", 2]);
   });

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { JoinDesk } from "../../src/node/join.ts";
+import { JoinHandler } from "../../src/node/join.ts";
 import { type Configuration, nodeId } from "../../src/raft/index.ts";
 import type { MembershipRequest, MembershipResult } from "../../src/service/index.ts";
 import type { JoinReply, JoinRequest } from "../../src/transport/index.ts";
@@ -40,7 +40,7 @@ async function answer(
   { leader, result }: { leader?: typeof ONE | undefined; result?: MembershipResult } = { leader: ONE },
 ): Promise<{ answer: JoinReply; changes: MembershipRequest[] }> {
   const changes: MembershipRequest[] = [];
-  const desk = new JoinDesk({
+  const authenticator = new JoinHandler({
     clusterId: "counters",
     self: ONE,
     known: () => ({ committedConfiguration: CONFIGURATION, configuration: CONFIGURATION, leader }),
@@ -49,7 +49,7 @@ async function answer(
       return result === undefined ? Promise.reject(new Error("nothing is changed")) : Promise.resolve(result);
     },
   });
-  return { answer: await desk.answer(asked), changes };
+  return { answer: await authenticator.answer(asked), changes };
 }
 
 it("adds a node that nobody knows as a learner, and tells it whom to know", async () => {

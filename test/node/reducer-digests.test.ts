@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Soundness } from "../../src/node/decide/soundness.ts";
+import { DivergenceCheck } from "../../src/node/decide/divergence.ts";
 import { type Configuration, index, type NodeId, nodeId } from "../../src/raft/index.ts";
 import { add, Cluster, type Member } from "./cluster.ts";
 
@@ -62,7 +62,7 @@ describe("digests", () => {
       ...{ voters, outgoing: [], learners: [], removed: [] },
       members: voters.map((id) => ({ id, incarnation: "0".repeat(32), peer: "h:1", api: "http://h:2" })),
     });
-    const soundness = new Soundness(n1);
+    const soundness = new DivergenceCheck(n1);
     const tell = (
       configuration: Configuration,
       at: number,

@@ -115,7 +115,7 @@ describe("founders that were all wiped", { timeout: PATIENT_MS }, () => {
     for (const id of ["n1", "n2"]) rmSync(cluster.site(id).directory, { recursive: true });
 
     // They meet first, and it is only then that the third comes back.
-    const founders = await Promise.all(["n1", "n2"].map((id) => cluster.start(id, { foundingMs: 10_000 })));
+    const founders = await Promise.all(["n1", "n2"].map((id) => cluster.start(id, { bootstrapMs: 10_000 })));
     const ends = founders.map(({ started }) => started.catch((error: Error) => error));
     await Promise.all(founders.map((machine) => machine.noticed("linked", /reachable/)));
     await cluster.join("n3", "voter");

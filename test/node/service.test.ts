@@ -45,7 +45,7 @@ it("does not tell settings until a new node has caught up, because an empty stat
   ageMs = 5;
   void service.read({ kind: "settings" }, "stale");
   expect(asked).toHaveLength(1);
-  service.live.close();
+  service.telemetry.close();
 });
 
 it("lets the first request to a new cluster wait for its leader", () => {
@@ -54,5 +54,5 @@ it("lets the first request to a new cluster wait for its leader", () => {
   run();
   void service.read({ kind: "settings" }, "stale");
   expect(asked).toMatchObject([{ kind: "read", consistency: "linearizable" }]);
-  service.live.close();
+  service.telemetry.close();
 });

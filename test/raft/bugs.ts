@@ -55,7 +55,7 @@ export const BUGS: readonly Bug[] = [
   bug("T17", "a commit beyond the log of a follower that lost data", REPLICATION),
   bug("T18", "taking office marks an unflushed tail as flushed", REPLICATION),
   bug("T19", "completions out of order take a watermark back", {
-    elsewhere: "raft/ledger.test.ts",
+    elsewhere: "raft/durability.test.ts",
     title: "is what its write contains, and a late acknowledgement of an earlier write takes nothing back",
   }),
   bug("T20", "an old acknowledgement marks new entries at the same index as durable", REPLICATION),
@@ -122,7 +122,7 @@ export const BUGS: readonly Bug[] = [
   }),
   bug("T55", "a proposal that never ends", SNAPSHOTS),
   bug("T56", "a retried command applied twice", {
-    elsewhere: "counter/once.test.ts",
+    elsewhere: "counter/idempotency.test.ts",
     title: "makes a retry get the first outcome, and changes nothing a second time",
   }),
 ];

@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { DurabilityTracker } from "../../src/raft/durability.ts";
 import {
   type Configuration,
   index,
@@ -14,7 +15,6 @@ import {
   tally,
   term,
 } from "../../src/raft/index.ts";
-import { Ledger } from "../../src/raft/ledger.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import {
   accepted,
@@ -196,12 +196,15 @@ describe("the ledger", () => {
       fc.property(fc.array(move, { maxLength: 60 }), (moves) => {
         const meta = initialMeta(configurationOf(["a"]));
         const log = new RaftLog(meta, [], { committed: index(0), applied: index(0) });
-        const ledger = new Ledger({ term: term(0), vote: undefined, commit: index(0) }, index(0));
+        const durability = new DurabilityTracker(
+          { term: term(0), vote: undefined, commit: index(0) },
+          index(0),
+        );
         const state = { term: term(0), vote: undefined, log };
         let disk: { base: number; chains: number[] } = { base: 0, chains: [] };
-        let writes: NonNullable<ReturnType<Ledger["take"]>>[] = [];
+        let writes: NonNullable<ReturnType<DurabilityTracker["take"]>>[] = [];
         const take = (): void => {
-          const write = ledger.take(state);
+          const write = durability.take(state);
           if (write !== undefined) writes.push(write);
         };
         const persist = (count: number): void => {
@@ -213,17 +216,17 @@ describe("the ledger", () => {
               disk.base + disk.chains.length + 1,
             );
             disk.chains.push(...write.append.map((entry) => entry.chain));
-            ledger.persisted(write.seq);
+            durability.persisted(write.seq);
           }
           writes = writes.slice(count);
         };
         const check = (): void => {
-          expect(ledger.durable).toBeLessThanOrEqual(log.last.index);
-          for (let at = log.base.index + 1; at <= ledger.durable; at++) {
+          expect(durability.durable).toBeLessThanOrEqual(log.last.index);
+          for (let at = log.base.index + 1; at <= durability.durable; at++) {
             expect(disk.chains[at - disk.base - 1]).toBe(log.entry(index(at))?.chain);
           }
-          if (ledger.durable >= log.base.index)
-            expect(disk.base + disk.chains.length).toBeGreaterThanOrEqual(ledger.durable);
+          if (durability.durable >= log.base.index)
+            expect(disk.base + disk.chains.length).toBeGreaterThanOrEqual(durability.durable);
         };
         for (const { do: what, n } of moves) {
           if (what === "append") log.extend(term(state.term), { kind: "noop" });
@@ -232,7 +235,7 @@ describe("the ledger", () => {
           else if (what === "truncate" && log.last.index > log.committed) {
             const from = index(Math.max(log.committed + 1, log.last.index - n));
             log.truncateFrom(from);
-            ledger.truncated(from);
+            durability.truncated(from);
             state.term = term(state.term + 1);
             log.extend(state.term, { kind: "noop" });
           } else if (what === "install" && n === 5) {
@@ -240,14 +243,14 @@ describe("the ledger", () => {
             const to = { ...meta, ...entryId(log.committed + 3, state.term), chain: 9 };
             log.install(to);
             log.appliedTo(to.index);
-            ledger.installed(to);
+            durability.installed(to);
           }
           check();
         }
         take();
         persist(writes.length);
         check();
-        expect(ledger.durable).toBe(log.last.index);
+        expect(durability.durable).toBe(log.last.index);
       }),
       { numRuns: cases(1_000) },
     );

@@ -1,8 +1,8 @@
 /** When each message may leave, for each rule of `Outbox` (P2 to P5). */
 
 import { describe, expect, it } from "vitest";
+import { DurabilityTracker, Outbox } from "../../src/raft/durability.ts";
 import { index, initialMeta, type Message, term } from "../../src/raft/index.ts";
-import { Ledger, Outbox } from "../../src/raft/ledger.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import { buildLog, configurationOf, entryId, message } from "./words.ts";
 
@@ -13,13 +13,16 @@ const AFTER_THE_TERM = 1;
 const AFTER_EVERYTHING = 2;
 
 /** Entry 1 is durable; write 1 carries the term, write 2 an entry; nothing of both is durable. */
-function writing(): Ledger {
+function writing(): DurabilityTracker {
   const log = new RaftLog(BASE, buildLog(BASE, [1]), { committed: index(0), applied: index(0) });
-  const ledger = new Ledger({ term: term(1), vote: undefined, commit: index(0) }, log.last.index);
-  ledger.take({ term: term(2), vote: undefined, log });
+  const durability = new DurabilityTracker(
+    { term: term(1), vote: undefined, commit: index(0) },
+    log.last.index,
+  );
+  durability.take({ term: term(2), vote: undefined, log });
   log.extend(term(2), { kind: "noop" });
-  ledger.take({ term: term(2), vote: undefined, log });
-  return ledger;
+  durability.take({ term: term(2), vote: undefined, log });
+  return durability;
 }
 
 const MESSAGES: readonly (readonly [string, Message, number])[] = [
@@ -65,13 +68,13 @@ const MESSAGES: readonly (readonly [string, Message, number])[] = [
 
 describe("a message", () => {
   it.each(MESSAGES)("waits for what it claims to be durable, and for no more: %s", (_what, one, seq) => {
-    const ledger = writing();
+    const durability = writing();
     const outbox = new Outbox();
     outbox.push(one);
-    const left = [outbox.take(ledger)];
+    const left = [outbox.take(durability)];
     for (const durable of [AFTER_THE_TERM, AFTER_EVERYTHING]) {
-      ledger.persisted(durable);
-      left.push(outbox.take(ledger));
+      durability.persisted(durable);
+      left.push(outbox.take(durability));
     }
     expect(left).toEqual([AT_ONCE, AFTER_THE_TERM, AFTER_EVERYTHING].map((at) => (at === seq ? [one] : [])));
   });
@@ -82,11 +85,11 @@ describe("a message", () => {
     for (const one of all) outbox.push(one);
     const waiting = (seq: number): readonly Message[] =>
       MESSAGES.filter(([, , needed]) => needed === seq).map(([, one]) => one);
-    const ledger = writing();
-    expect(outbox.take(ledger)).toEqual(waiting(AT_ONCE));
-    ledger.persisted(AFTER_THE_TERM);
-    expect(outbox.take(ledger)).toEqual(waiting(AFTER_THE_TERM));
-    ledger.persisted(AFTER_EVERYTHING);
-    expect(outbox.take(ledger)).toEqual(waiting(AFTER_EVERYTHING));
+    const durability = writing();
+    expect(outbox.take(durability)).toEqual(waiting(AT_ONCE));
+    durability.persisted(AFTER_THE_TERM);
+    expect(outbox.take(durability)).toEqual(waiting(AFTER_THE_TERM));
+    durability.persisted(AFTER_EVERYTHING);
+    expect(outbox.take(durability)).toEqual(waiting(AFTER_EVERYTHING));
   });
 });

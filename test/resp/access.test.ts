@@ -2,7 +2,7 @@
 
 import { Redis } from "ioredis";
 import { afterEach, expect, it } from "vitest";
-import { AccessDesk, hashOfToken } from "../../src/access/index.ts";
+import { Authenticator, hashOfToken } from "../../src/access/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { serveMemory } from "./service.ts";
 
@@ -23,7 +23,7 @@ async function closed(): Promise<{ service: MemoryService; connect: (password?: 
     hash: hashOfToken("the-token"),
     may: { count: ["stock:"], read: ["stock:"] },
   });
-  const server = await serveMemory({ service, access: new AccessDesk(service, []) });
+  const server = await serveMemory({ service, access: new Authenticator(service, []) });
   ends.push(() => server.close(0));
   const connect = (password?: string): Redis => {
     const client = new Redis({

@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { AccessDesk, hashOfToken } from "../../src/access/index.ts";
+import { Authenticator, hashOfToken } from "../../src/access/index.ts";
 import { Connection } from "../../src/resp/connection.ts";
 import { Identity } from "../../src/resp/identity.ts";
 import { Keyspace } from "../../src/resp/keyspace.ts";
@@ -24,7 +24,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   const socket = Object.assign(stream, { setTimeout: () => undefined });
   onTestFinished(() => void socket.destroy());
   const toLeader = new ToLeader(service.id, () => Promise.reject(new Error("it leads")));
-  const identity = new Identity(new AccessDesk(service, []));
+  const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
   const session = new Session({ id: 1, identity, runner, keyspace: new Keyspace(service), info });
   const planned = { commands: 0 };

@@ -2,7 +2,7 @@
 
 import { onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { hashOfToken, type Rights } from "../../src/access/index.ts";
+import { hashOfToken, type Permissions } from "../../src/access/index.ts";
 import type { RedisServer } from "../../src/resp/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { serveMemory } from "./service.ts";
@@ -33,7 +33,7 @@ export async function setSetting(
 export async function serveRestricted({
   anonymous = {},
   ...options
-}: Options & { readonly anonymous?: Rights } = {}): Promise<Restricted> {
+}: Options & { readonly anonymous?: Permissions } = {}): Promise<Restricted> {
   const service = new MemoryService();
   await setSetting(service, "access", { may: anonymous });
   await setSetting(service, "token:reader", { hash: hashOfToken("reader"), may: { read: [""] } });

@@ -1,7 +1,7 @@
 /** The port over a counter in memory, with real time. */
 
 import { expect } from "vitest";
-import { AccessDesk } from "../../src/access/index.ts";
+import { Authenticator } from "../../src/access/index.ts";
 import { type RedisServer, serveRedis } from "../../src/resp/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 
@@ -13,7 +13,7 @@ export function serveMemory({
 }: Options = {}): Promise<RedisServer> {
   return serveRedis(Object.defineProperty(service, "time", { get: () => Date.now() }), {
     ...{ host: "127.0.0.1", port: 0, writeMs: 5_000 },
-    access: new AccessDesk(service, []),
+    access: new Authenticator(service, []),
     token: undefined,
     onError: (error) => expect.fail(String(error)),
     ...options,

@@ -17,7 +17,7 @@ import { serveMemory } from "./service.ts";
 const AUTHORITY = new Authority();
 
 async function serve(only = false): Promise<RedisServer> {
-  const certificate = { ...AUTHORITY.issue(), endsMs: 0 };
+  const certificate = { ...AUTHORITY.issue(), expiresMs: 0 };
   const server = await serveMemory({ tls: { certificate, only } });
   onTestFinished(() => server.close(0));
   return server;
@@ -40,7 +40,7 @@ it("answers redis:// and rediss:// on one port, and goes on when the certificate
   const client = secureClient(server);
   expect(await client.incr("a")).toBe(1);
   expect(await plainClient(server).ask("INCR", "a")).toBe(":2\r\n");
-  server.renew({ ...AUTHORITY.issue(), endsMs: 0 });
+  server.renew({ ...AUTHORITY.issue(), expiresMs: 0 });
   expect(await client.incr("a")).toBe(3);
   expect(await secureClient(server).incr("a")).toBe(4);
   expect(server.use().connections).toBe(3);
@@ -65,7 +65,7 @@ it("lets a pool open connections before it needs them, and ends them when it clo
 });
 
 it("says that a follower does not trust the certificate of its leader", async () => {
-  const tls = { certificate: { ...AUTHORITY.issue(), endsMs: 0 }, only: false };
+  const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false };
   const leader = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
   onTestFinished(() => leader.close(0));
   const client = new RaftallyClient({ urls: [`https://localhost:${leader.port}`] });

@@ -86,7 +86,7 @@ it("discards a transaction whose token is revoked before EXEC", async () => {
 
 describe("the AUTH timeout", () => {
   const authority = new Authority();
-  const tls = { certificate: { ...authority.issue(), endsMs: 0 }, only: false };
+  const tls = { certificate: { ...authority.issue(), expiresMs: 0 }, only: false };
   const authTimeoutMs = 1_000;
 
   describe.each([

@@ -11,7 +11,7 @@ import { Authority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
 
 const AUTHORITY = new Authority();
-const tls = { certificate: { ...AUTHORITY.issue(), endsMs: 0 }, only: false };
+const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false };
 
 const serveHttp = () => serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
 const PORTS = [

@@ -203,7 +203,7 @@ describe("the checker of bounds", () => {
 
 describe("the checker of the whole history", () => {
   const ADD = { operation: { kind: "add", key: "plain-count", by: 1n } } as const;
-  const KEYED_ADD = { ...ADD, once: { kind: "key", key: "once" } } as const;
+  const KEYED_ADD = { ...ADD, idempotency: { kind: "key", key: "once" } } as const;
 
   function told(value: bigint, at: number, replayed: boolean = false): ReturnType<typeof applied> {
     const results = [{ key: "plain-count", value, revision: at, changed: true }];

@@ -127,14 +127,14 @@ describe("the checker of ends", () => {
   });
 
   it("sees a counter that is still there long after its end", () => {
-    for (const [endsMs, isOverdue] of [
+    for (const [expiresMs, isOverdue] of [
       [100, true],
       [9_000, false],
     ] as const) {
       const { checker, reference, pass } = clocks(0, 0, 0);
       const table = reference.table;
-      const end = { afterMs: endsMs };
-      const item = command({ operation: { kind: "add", key: "a", by: 1n, end } });
+      const expiry = { afterMs: expiresMs };
+      const item = command({ operation: { kind: "add", key: "a", by: 1n, expiry } });
       applyPayload(table, { format: 2, elapsed: 0, time: START_MS + 1_000, items: [item] }, LIMITS);
       hook(checker, "ended")([]);
       if (isOverdue) expect(() => pass(3_000)).toThrow("overdue");

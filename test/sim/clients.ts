@@ -5,7 +5,7 @@
  */
 
 import type { Prng } from "../../src/base/index.ts";
-import type { Command, Once, Operation, Outcome } from "../../src/counter/index.ts";
+import type { Command, IdempotencyToken, Operation, Outcome } from "../../src/counter/index.ts";
 import type { Effects } from "../../src/node/index.ts";
 import type { ReadResult, WriteResult } from "../../src/service/index.ts";
 import type { Coverage } from "./coverage.ts";
@@ -87,7 +87,7 @@ export class Clients {
   burst(node: SimNode, prng: Prng): void {
     for (let left = prng.between(5, 25); left > 0; left--) {
       const operation = this.#workload.operation(prng);
-      const once = prng.chance(0.5) ? { once: this.#workload.freshKey(prng) } : {};
+      const once = prng.chance(0.5) ? { idempotency: this.#workload.freshKey(prng) } : {};
       this.#queue.after(prng.real() * 30, () => {
         if (node.isUp)
           node.request(
@@ -138,7 +138,11 @@ export class Clients {
   }
 
   #keyed(client: Client, done: () => void): void {
-    this.#write(client, { operation: this.#workload.operation(), once: this.#workload.freshKey() }, done);
+    this.#write(
+      client,
+      { operation: this.#workload.operation(), idempotency: this.#workload.freshKey() },
+      done,
+    );
   }
 
   #inSession(client: Client, done: () => void): void {
@@ -147,8 +151,8 @@ export class Clients {
     const seq = session.next++;
     // Sometimes the client has not received all answers yet.
     const firstUnanswered = Math.max(0, seq - (this.#prng.chance(0.3) ? 2 : 0));
-    const once: Once = { kind: "session", session: session.id, seq, firstUnanswered };
-    this.#write(client, { operation: this.#workload.operation(), once }, (outcome) => {
+    const once: IdempotencyToken = { kind: "session", session: session.id, seq, firstUnanswered };
+    this.#write(client, { operation: this.#workload.operation(), idempotency: once }, (outcome) => {
       if (outcome?.kind === "refused" && outcome.code.startsWith("SESSION")) client.session = undefined;
       done();
     });
@@ -156,8 +160,8 @@ export class Clients {
 
   #open(client: Client, done: () => void): void {
     const operation: Operation = { kind: "openSession" };
-    const once: Once = { kind: "key", key: `open-${++this.#openings}` };
-    this.#write(client, { operation, once }, (outcome) => {
+    const once: IdempotencyToken = { kind: "key", key: `open-${++this.#openings}` };
+    this.#write(client, { operation, idempotency: once }, (outcome) => {
       if (outcome?.kind === "done" && outcome.session !== undefined)
         client.session = { id: outcome.session, next: 0 };
       done();
@@ -218,7 +222,7 @@ export class Clients {
           const definite =
             result?.kind === "redirect" || (result?.kind === "failed" && result.code !== "OUTCOME_UNKNOWN");
           // A retry could apply it twice.
-          if ((command.once === undefined && !definite) || this.#queue.now > until) {
+          if ((command.idempotency === undefined && !definite) || this.#queue.now > until) {
             ended = true;
             return done(undefined);
           }
@@ -227,7 +231,7 @@ export class Clients {
       );
     };
     attempt(this.#pick(client));
-    if (command.once === undefined) return;
+    if (command.idempotency === undefined) return;
     if (this.#prng.chance(0.1)) {
       this.#queue.after(this.#prng.real() * 50, () => attempt(this.#any()));
     }

@@ -242,7 +242,7 @@ function countRead(coverage: Coverage, { event }: Attempt, atFollower: boolean):
 
 function countWrite(coverage: Coverage, { event }: Attempt, outcome: Outcome): void {
   if (event.kind !== "write") return;
-  const { once, operation } = event.command;
+  const { idempotency: once, operation } = event.command;
   coverage.count("writes acknowledged");
   if (outcome.replayed)
     coverage.count(once?.kind === "session" ? "session writes replayed" : "keyed writes replayed");
@@ -276,9 +276,9 @@ export function countingRuns(coverage: Coverage): Watcher {
       if (item.kind === "run" && item.count > 1) coverage.count("runs of several adds");
     }
     for (const { command, outcome } of executions) {
-      if (outcome.kind === "refused" && outcome.limit?.ends !== undefined)
+      if (outcome.kind === "refused" && outcome.limit?.expiry !== undefined)
         coverage.count("refusals that ended with their counter");
-      const plain = command.once === undefined && command.operation.kind === "add";
+      const plain = command.idempotency === undefined && command.operation.kind === "add";
       if (plain && outcome.kind === "refused" && outcome.code === "COUNTER_OVERFLOW") {
         coverage.count("runs cut short by overflow");
       }

@@ -100,7 +100,7 @@ export function hard(inTerm: number, vote: number | undefined, commit: number = 
 
 export const KEYED: Command = {
   operation: { kind: "add", key: "a", by: 1n },
-  once: { kind: "key", key: "once" },
+  idempotency: { kind: "key", key: "once" },
 };
 export const PLAIN: Command = { operation: { kind: "add", key: "a", by: 1n } };
 

@@ -105,7 +105,7 @@ const TIGHT: Limits = {
   sessionsMax: 2,
   sessionPendingMax: 4,
   sessionBytesMax: LIMITS.sessionBytesMax,
-  membersRemoved: 2,
+  idsRemoved: 2,
   expiredRemoved: 1_000,
 };
 

@@ -40,10 +40,10 @@ export class MemoryState implements StateTable {
   }
 
   answer(query: Query): QueryAnswer {
-    if (query.kind === "get") return { kind: "get", row: this.#table.look(query.key) };
+    if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };
     if (isScanQuery(query)) return answerScan(query, memorySource(this.#table.shown()), () => false);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settings() };
-    if (query.kind === "getMany") return answerMany(query.keys, (key) => this.#table.look(key));
+    if (query.kind === "getMany") return answerMany(query.keys, (key) => this.#table.read(key));
     if (query.kind !== "list") throw new Error(`nobody asks for ${query.kind} in the simulated world`);
     const { prefix, after, limit } = query;
     const rows: CounterRow[] = [...this.#table.shown()]
@@ -67,7 +67,7 @@ function answerMany(keys: readonly string[], look: (key: string) => CounterRow |
     kind: "getMany",
     values: rows.map((row) => row?.value),
     revisions: rows.map((row) => row?.revision ?? 0),
-    ends: rows.map((row) => row?.ends),
+    ends: rows.map((row) => row?.expiresAt),
   };
 }
 
@@ -118,18 +118,18 @@ export class SqliteState implements StateTable {
 
   answer(query: Query): QueryAnswer {
     const { table } = this.#open();
-    if (query.kind === "get") return { kind: "get", row: table.look(query.key) };
+    if (query.kind === "get") return { kind: "get", row: table.read(query.key) };
     if (query.kind === "changes")
       return table.changes.after(query.after, query.limit, table.totals().revision);
     if (query.kind === "settings") return { kind: "settings", settings: table.settings() };
     if (isScanQuery(query)) {
       const source: RowSource = {
-        row: (key) => table.look(key),
+        row: (key) => table.read(key),
         rows: (prefix, after) => table.list(prefix, after, Number.MAX_SAFE_INTEGER),
       };
       return answerScan(query, source, () => false);
     }
-    if (query.kind === "getMany") return answerMany(query.keys, (key) => table.look(key));
+    if (query.kind === "getMany") return answerMany(query.keys, (key) => table.read(key));
     const { prefix, after, limit } = query;
     const rows = table.list(prefix, after, limit + 1);
     return { kind: "list", rows: rows.slice(0, limit), more: rows.length > limit };

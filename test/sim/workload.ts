@@ -4,8 +4,8 @@ import type { Prng } from "../../src/base/index.ts";
 import {
   type Add,
   type Change,
+  type IdempotencyToken,
   INT64_MAX,
-  type Once,
   type Operation,
   perOf,
 } from "../../src/counter/index.ts";
@@ -85,23 +85,23 @@ export class Workload {
   #change(dice: number, prng: Prng): Change {
     const change = this.#lasting(dice, prng);
     if (!prng.chance(CHANCE_OF_END)) return change;
-    const end = prng.chance(0.8)
+    const expiry = prng.chance(0.8)
       ? { afterMs: prng.between(1, 2_000) }
       : { at: START_MS + prng.between(0, 5_000) };
     const isOther = prng.chance(0.3);
     if (change.kind === "add") {
       const holds = change.once === undefined ? {} : { holds: true as const };
       // Not drawn, so that earlier seeds still give the same runs.
-      const period = ("at" in end ? end.at : end.afterMs) % 4 === 0 ? { per: PER } : {};
+      const period = ("at" in expiry ? expiry.at : expiry.afterMs) % 4 === 0 ? { per: PER } : {};
       return {
         ...change,
         ...period,
-        end: { ...end, ...holds, ...(isOther ? { renews: true as const } : {}) },
+        expiry: { ...expiry, ...holds, ...(isOther ? { renews: true as const } : {}) },
       };
     }
-    if (change.kind === "set") return { ...change, ...(isOther ? { keepEnd: true } : { end }) };
+    if (change.kind === "set") return { ...change, ...(isOther ? { keepExpiry: true } : { expiry }) };
     if (change.kind !== "delete") return change;
-    return { ...change, kind: "end", end: isOther ? undefined : end };
+    return { ...change, kind: "expire", expiry: isOther ? undefined : expiry };
   }
 
   #lasting(dice: number, prng: Prng): Change {
@@ -116,7 +116,7 @@ export class Workload {
     if (dice < 0.88)
       return { kind: "add", key, by: 1n, once: `m${prng.between(1, 12)}`, ...this.#held(prng) };
     if (dice < 0.9)
-      return { kind: "settle", key, member: `m${prng.between(1, 12)}`, keeps: prng.chance(0.5) };
+      return { kind: "resolveHold", key, id: `m${prng.between(1, 12)}`, confirms: prng.chance(0.5) };
     const ifRevision = prng.chance(0.5) ? { ifRevision: prng.between(0, 40) } : {};
     if (dice < 0.94) return { kind: "set", key, value: BigInt(prng.between(-5, 20)), ...ifRevision };
     // Almost at the end of the range, so that runs overflow in the middle.
@@ -125,8 +125,8 @@ export class Workload {
   }
 
   /** A third of the members go by themselves, soon enough to be seen. */
-  #held(prng: Prng): Pick<Add, "end"> {
-    return prng.chance(0.3) ? { end: { afterMs: prng.between(1, 1_500), holds: true } } : {};
+  #held(prng: Prng): Pick<Add, "expiry"> {
+    return prng.chance(0.3) ? { expiry: { afterMs: prng.between(1, 1_500), holds: true } } : {};
   }
 
   query(): Query {
@@ -147,7 +147,7 @@ export class Workload {
   }
 
   /** Mostly an unused key. Sometimes one that was used for another operation. */
-  freshKey(prng: Prng = this.#prng): Once {
+  freshKey(prng: Prng = this.#prng): IdempotencyToken {
     const used = this.#keys > 0 && prng.chance(0.01);
     return { kind: "key", key: used ? `op-${prng.between(1, this.#keys)}` : `op-${++this.#keys}` };
   }

@@ -47,7 +47,7 @@ interface Later {
 /** An entry after `previous` that makes all this. */
 function making(previous: { index: number; chain: number }, { ends = [], settings = [] }: Later): Entry {
   const operations: readonly Operation[] = [
-    ...ends.map((at) => ({ kind: "add", key: `until-${at}`, by: 1n, end: { at } }) as const),
+    ...ends.map((at) => ({ kind: "add", key: `until-${at}`, by: 1n, expiry: { at } }) as const),
     ...settings.map((name) => ({ kind: "setting", name, value: "{}" }) as const),
   ];
   const items = operations.map((operation) => ({ kind: "command", command: { operation } }) as const);

@@ -20,8 +20,8 @@ function perform(...changes: readonly Change[]): void {
 
 database.transaction(() => {
   for (let from = 0; from < Number(count); from += 1_000) {
-    const members = Array.from({ length: 1_000 }, (_, at) => `member-${String(from + at).padStart(9, "0")}`);
-    perform(...members.map((once) => ({ kind: "add", key: "k", by: 1n, once }) as const));
+    const ids = Array.from({ length: 1_000 }, (_, at) => `member-${String(from + at).padStart(9, "0")}`);
+    perform(...ids.map((once) => ({ kind: "add", key: "k", by: 1n, once }) as const));
   }
   perform({ kind: "delete", key: "k" });
   table.flush();

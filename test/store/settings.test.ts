@@ -89,8 +89,8 @@ it("stays readable for the first release until there is a setting", async () => 
   await state.commit();
   expect(formatOfFile()).toBe(3);
   // With the tables of the formats before.
-  const end = { afterMs: 1_000 };
-  await state.apply([log.commands([item({ kind: "add", key: "b", by: 1n, end })])], false);
+  const expiry = { afterMs: 1_000 };
+  await state.apply([log.commands([item({ kind: "add", key: "b", by: 1n, expiry })])], false);
   await state.close();
   expect(await (await open()).totals()).toMatchObject({ ends: 1, settings: 1 });
 });

@@ -30,7 +30,7 @@ class LateTable {
 
   depart(): void {
     this.arrive();
-    this.#leaving = this.table.depart();
+    this.#leaving = this.table.beginFlush();
   }
 
   /** SQLite has the rows, and the table has not heard of it. */
@@ -43,7 +43,7 @@ class LateTable {
     if (this.#leaving === undefined) return;
     this.write();
     this.#leaving = undefined;
-    this.table.arrived();
+    this.table.endFlush();
   }
 }
 

@@ -80,7 +80,9 @@ function live(seed: number): number {
       const operation = prng.chance(0.5)
         ? ({ kind: "delete", key: key() } as const)
         : ({ kind: "set", key: key(), value: BigInt(prng.between(0, 99)) } as const);
-      const once = prng.chance(0.4) ? { once: { kind: "key" as const, key: `o${prng.between(1, 9)}` } } : {};
+      const once = prng.chance(0.4)
+        ? { idempotency: { kind: "key" as const, key: `o${prng.between(1, 9)}` } }
+        : {};
       return { kind: "command", command: { operation, ...once } } as const;
     });
     return log.commands(items, prng.chance(0.05) ? 700_000 : prng.between(0, 20));
@@ -119,7 +121,7 @@ function live(seed: number): number {
         const { answers } = state.query([{ kind: "list", prefix: "", after: undefined, limit: 1_000 }]);
         const [answer] = answers;
         const rows = answer?.kind === "list" ? answer.rows : [];
-        for (const row of rows) expect(row).toEqual(table.look(row.key));
+        for (const row of rows) expect(row).toEqual(table.read(row.key));
         if (table.totals().ends === 0) expect(rows.length).toBe(table.totals().counters);
       } else {
         // What a crash would leave now.

@@ -128,10 +128,14 @@ export class LogMaker {
     const changes = Array.from({ length: random.between(1, 4) }, () => this.#change());
     const operation = random.chance(0.3) ? ({ kind: "batch", changes } as const) : this.#change();
     if (random.chance(0.4)) return { operation };
-    if (random.chance(0.5)) return { operation, once: { kind: "key", key: `key-${random.between(1, 60)}` } };
+    if (random.chance(0.5))
+      return { operation, idempotency: { kind: "key", key: `key-${random.between(1, 60)}` } };
     const seq = random.between(1, 12);
     const session = random.between(1, 8);
-    return { operation, once: { kind: "session", session, seq, firstUnanswered: random.between(1, seq) } };
+    return {
+      operation,
+      idempotency: { kind: "session", session, seq, firstUnanswered: random.between(1, seq) },
+    };
   }
 
   #setting(): SetSetting {
@@ -144,9 +148,9 @@ export class LogMaker {
     const random = this.#random;
     const key = this.#key();
     if (random.chance(0.1)) return { kind: "delete", key };
-    const end = { afterMs: random.between(0, 200) };
-    if (random.chance(0.05)) return { kind: "end", key, end: random.chance(0.7) ? end : undefined };
-    if (random.chance(0.1)) return { kind: "add", key, by: 1n, end };
+    const expiry = { afterMs: random.between(0, 200) };
+    if (random.chance(0.05)) return { kind: "expire", key, expiry: random.chance(0.7) ? expiry : undefined };
+    if (random.chance(0.1)) return { kind: "add", key, by: 1n, expiry };
     if (random.chance(0.15)) return { kind: "set", key, value: BigInt(random.next()) ** 2n / 4n };
     const add = { kind: "add", key, by: BigInt(random.between(-9, 9)) } as const;
     if (random.chance(0.3)) return { ...add, once: `member-${random.between(1, 30)}` };

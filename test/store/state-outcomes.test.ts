@@ -29,7 +29,7 @@ afterEach(() => {
 
 function add(key: string): Item {
   const operation = { kind: "add", key: "hits", by: 1n } as const;
-  return { kind: "command", command: { operation, once: { kind: "key", key } } };
+  return { kind: "command", command: { operation, idempotency: { kind: "key", key } } };
 }
 
 /** Applies each entry by itself, with `between` after each. */

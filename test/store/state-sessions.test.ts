@@ -34,7 +34,7 @@ function add(session: number, seq: number, changes: number = 1): Item {
   const operation = { kind: "batch", changes: Array.from({ length: changes }, () => one) } as const;
   return {
     kind: "command",
-    command: { operation, once: { kind: "session", session, seq, firstUnanswered: seq } },
+    command: { operation, idempotency: { kind: "session", session, seq, firstUnanswered: seq } },
   };
 }
 

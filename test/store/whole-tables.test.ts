@@ -33,7 +33,7 @@ beforeEach(() => {
     const key = `${["a", "é", "￼", "😀"][at % 4]}${at}`;
     const by = at % 3 === 0 ? 9_223_372_036_854_775_000n : BigInt(at + 1);
     const operation = { kind: "add", key, by } as const;
-    return { kind: "command", command: { operation, once: { kind: "key", key: `key ${key}` } } };
+    return { kind: "command", command: { operation, idempotency: { kind: "key", key: `key ${key}` } } };
   });
   state.apply([log.commands(items)], false);
   state.close();

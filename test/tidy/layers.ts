@@ -73,7 +73,7 @@ export const LAYERS: readonly Layer[] = [
     node: true,
   },
   {
-    folder: "src/door",
+    folder: "src/front-end",
     imports: ["src/base", "src/counter", "src/service", "src/access", "src/node", "src/api", "src/resp"],
     packages: [],
     node: true,
@@ -89,7 +89,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: "src/cli",
     imports: [
-      ...["src/base", "src/counter", "src/service", "src/access", "src/node", "src/api", "src/door"],
+      ...["src/base", "src/counter", "src/service", "src/access", "src/node", "src/api", "src/front-end"],
       "src/client",
     ],
     packages: ["pino", "csv-parse", "ioredis"],

@@ -21,7 +21,7 @@ async function lagging(options: OpenOptions = {}): Promise<[TestNode, TestNode]>
   world = await World.of("n1", "n4");
   const pins = { n1: incarnationOf("n1") };
   const leader = await world.open("n4", { peers: ["n1"], pins, settings: { keepaliveMs: 1000 } });
-  return [await world.open("n1", { peers: [], guests: true, ...options }), leader];
+  return [await world.open("n1", { peers: [], unknownPeers: true, ...options }), leader];
 }
 
 function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
@@ -79,7 +79,7 @@ describe("a node that the configuration here does not name yet", () => {
   });
 
   it("is refused while the cluster is being made: then every member has been named", async () => {
-    const [a, leader] = await lagging({ guests: false });
+    const [a, leader] = await lagging({ unknownPeers: false });
     await until(() => leader.heard.refusals.length > 0);
     expect(leader.heard.refusals[0]).toMatchObject({ peer: "n1", refusal: "unknownNode" });
     a.transport.setPeers([], []);
@@ -115,19 +115,19 @@ describe("a node that the configuration here does not name yet", () => {
 
   it("is one of sixteen at the most", async () => {
     world = await World.of("n1");
-    const a = await world.open("n1", { peers: [], guests: true });
+    const a = await world.open("n1", { peers: [], unknownPeers: true });
     const come = (id: string): ReturnType<typeof introduce> =>
       introduce(a.transport.port, hello({ from: id, fromIncarnation: incarnationOf(id) }), SECRET);
-    const guests: RawPeer[] = [];
+    const unknownPeers: RawPeer[] = [];
     for (let number = 0; number < 16; number++) {
       const { peer, answer } = await come(`g${number}`);
       expect(answer["kind"]).toBe("welcome");
-      guests.push(peer);
+      unknownPeers.push(peer);
     }
     expect((await come("late")).answer).toMatchObject({ kind: "refused", refusal: "unknownNode" });
     // One that is there already may dial again.
     expect((await come("g3")).answer["kind"]).toBe("welcome");
-    guests[7]?.socket.destroy();
+    unknownPeers[7]?.socket.destroy();
     await until(() => a.transport.dropped().size === 15);
     expect((await come("late")).answer["kind"]).toBe("welcome");
   });
@@ -183,7 +183,7 @@ describe("a peer that moved", () => {
 
   it("is not dialled outside this machine without a secret", async () => {
     world = await World.of("n1", "n4");
-    const a = await world.open("n1", { peers: [], guests: true, secret: "" });
+    const a = await world.open("n1", { peers: [], unknownPeers: true, secret: "" });
     relay = await Relay.open();
     // Every system leads this to itself, but it is not an address of this machine alone.
     const elsewhere = hello({ address: `0.0.0.0:${relay.port}` });
@@ -221,7 +221,7 @@ describe("an announcement", () => {
     ["another data directory", { incarnation: incarnationOf("n2") }],
   ])("about %s closes the link", async (_title, changes) => {
     world = await World.of("n1");
-    const a = await world.open("n1", { peers: [], guests: true });
+    const a = await world.open("n1", { peers: [], unknownPeers: true });
     const { peer } = await introduce(a.transport.port, hello(), SECRET);
     const packet: Packet = { kind: "announce", member: { ...member, ...changes }, wantsVote: false };
     peer.socket.write(frame(encodePacket(packet)));

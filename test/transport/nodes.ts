@@ -53,7 +53,7 @@ export interface OpenOptions {
   readonly onFirstContact?: (peer: NodeId, incarnation: string) => Promise<void>;
   readonly onPacket?: (from: NodeId, packet: Packet) => void;
   readonly onJoin?: (request: JoinRequest) => Promise<JoinReply>;
-  readonly guests?: boolean;
+  readonly unknownPeers?: boolean;
   readonly detours?: ReadonlyMap<string, string>;
   /** The address that it announces; by default that of its relay. null for none. */
   readonly address?: string | null;
@@ -124,7 +124,7 @@ export class World {
         incarnation: options.incarnation ?? incarnationOf(id),
         address: options.address === null ? undefined : (options.address ?? this.relay(id).address),
       },
-      guests: options.guests ?? false,
+      unknownPeers: options.unknownPeers ?? false,
       listen: { host: "127.0.0.1", port: 0 },
       peers: peers.map((peer) => this.peer(peer, options.pins?.[peer])),
       secret: options.secret ?? "a secret for tests",

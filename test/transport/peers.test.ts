@@ -44,7 +44,7 @@ describe("changing the peers", () => {
   it("links a node that was added, both ways, and leaves the others alone", async () => {
     world = await World.of("n1", "n2", "n3");
     const [a, b] = (await linked(["n1", "n2"])) as [TestNode, TestNode];
-    const c = await world.open("n3", { peers: [], guests: true });
+    const c = await world.open("n3", { peers: [], unknownPeers: true });
     const others = world.peer("n3", incarnationOf("n3"));
     const before = [...a.heard.links];
     a.transport.setPeers([world.peer("n2", incarnationOf("n2")), others], []);
@@ -124,7 +124,7 @@ describe("changing the peers", () => {
   it("gives up an attempt at the old address at once", async () => {
     world = await World.of("n1", "n2");
     const patient = { handshakeMsMax: 60_000, reconnectMsMin: 60_000, reconnectMsMax: 60_000 };
-    const b = await world.open("n2", { peers: [], guests: true });
+    const b = await world.open("n2", { peers: [], unknownPeers: true });
     // Whoever dials here is never answered.
     relay = await Relay.open();
     relay.target = b.transport.port;

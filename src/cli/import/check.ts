@@ -85,8 +85,8 @@ async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise
 
 /** The rule of the API, which is loaded for files that need it. */
 async function endReader(): Promise<(text: string) => boolean> {
-  const { endOf } = await import("../../api/index.ts");
-  return (text) => endOf(text) !== undefined;
+  const { parseExpiry } = await import("../../api/index.ts");
+  return (text) => parseExpiry(text) !== undefined;
 }
 
 /** What one number of the column proves, holds for all. */

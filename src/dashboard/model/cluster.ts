@@ -205,10 +205,10 @@ export class ClusterModel {
   /** All members, and any other node that answers: one that is joining, or one that does not know of its removal. */
   #ids(nowMs: number): readonly string[] {
     const members = (this.#configuration?.members ?? []).map(({ id }) => id);
-    const guests = [...this.#known.values()]
+    const unknownPeers = [...this.#known.values()]
       .filter((known) => this.#isFresh(known, nowMs))
       .map(({ id }) => id);
-    return [...new Set([...members, ...guests])].sort();
+    return [...new Set([...members, ...unknownPeers])].sort();
   }
 
   #isFresh({ url, heardAtMs }: KnownNode, nowMs: number): boolean {

@@ -27,12 +27,12 @@ import type { Applied, StateDigest } from "../../store/index.ts";
 import { ApplyQueue } from "./apply-queue.ts";
 import { ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
+import { DivergenceCheck } from "./divergence.ts";
 import type { Effects, NodeEvent, NodeSettings, NodeTrace, Response } from "./events.ts";
 import { LOOK_TICKET } from "./foretelling.ts";
 import type { Fitness } from "./handover.ts";
 import { Contact, ReadQueue } from "./read-queue.ts";
 import { diverged, noLeader, overloaded, stopping } from "./refusals.ts";
-import { Soundness } from "./soundness.ts";
 import { Versions } from "./versions.ts";
 import { WriteQueue } from "./write-queue.ts";
 
@@ -66,7 +66,7 @@ export class NodeReducer {
   readonly #writes: WriteQueue;
   readonly #reads: ReadQueue;
   readonly #contact = new Contact();
-  readonly #soundness: Soundness;
+  readonly #divergence: DivergenceCheck;
   readonly #versions: Versions;
   readonly #clusterChanges: ClusterChanges;
   /** The write that carries the latest entry of commands; the next entry waits for it. */
@@ -100,7 +100,7 @@ export class NodeReducer {
     });
     this.#writes = new WriteQueue(options.periodAt);
     this.#reads = new ReadQueue(options.periodAt);
-    this.#soundness = new Soundness(options.raft.self);
+    this.#divergence = new DivergenceCheck(options.raft.self);
     this.#applies = new ApplyQueue(options.raft.applied, this.#writes);
     this.#snapshots = new SnapshotTrigger(options.settings, options.raft.snapshot?.index ?? 0);
   }
@@ -185,7 +185,7 @@ export class NodeReducer {
       if (!this.#clusterChanges.settle(outcome)) this.#writes.settle(outcome);
     }
     const apply = this.#handOut(ready, nowMs);
-    if (!this.#soundness.diverged) this.#applies.committed();
+    if (!this.#divergence.diverged) this.#applies.committed();
     const queries = this.#reads.takeQueries(this.#applies.handedOut, {
       ageMs: () => this.ageMs(nowMs),
       time: () => this.#knownTime(nowMs),
@@ -201,7 +201,7 @@ export class NodeReducer {
       apply,
       queries: [...queries, ...this.#applies.takeLooks()],
       responses: this.#responses(),
-      digests: this.#soundness.takeDigests(),
+      digests: this.#divergence.takeDigests(),
       takeSnapshot: this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied),
       sendSnapshot: this.#soundSnapshots(ready.sendSnapshot),
       loadEntries: ready.loadEntries,
@@ -265,7 +265,7 @@ export class NodeReducer {
 
   /** False if this node's state is wrong, or empty because it has only begun to join. */
   get mayTakeSnapshot(): boolean {
-    return !this.#soundness.diverged && this.#raft.mayTakeSnapshot;
+    return !this.#divergence.diverged && this.#raft.mayTakeSnapshot;
   }
 
   plan(request: MembershipRequest): PlanResult {
@@ -274,7 +274,7 @@ export class NodeReducer {
 
   /** Set when replicas differ: what is known, in a sentence. */
   get alarm(): string | undefined {
-    return this.#soundness.alarm;
+    return this.#divergence.alarm;
   }
 
   /** How far this node's wall clock is ahead of the cluster's time, in whole ms; undefined if that is unknown. */
@@ -285,7 +285,7 @@ export class NodeReducer {
 
   /** Whether this node's state is known to be wrong. */
   get diverged(): boolean {
-    return this.#soundness.diverged;
+    return this.#divergence.diverged;
   }
 
   get stopping(): boolean {
@@ -361,14 +361,14 @@ export class NodeReducer {
   }
 
   #fitness(nowMs: number): Fitness {
-    const mustLeave = this.#stopping || this.#soundness.diverged;
+    const mustLeave = this.#stopping || this.#divergence.diverged;
     return { mustLeave, applyWaitMs: this.#applies.waitingMs(nowMs) };
   }
 
   /** A wrong state must not spread, and a new one only to those that understand it. */
   #soundSnapshots(wanted: Ready["sendSnapshot"]): Ready["sendSnapshot"] {
     return wanted.filter(({ to }) => {
-      const isSound = !this.#soundness.diverged && this.#versions.understands(to, this.configuration);
+      const isSound = !this.#divergence.diverged && this.#versions.understands(to, this.configuration);
       if (!isSound) this.#raft.step({ kind: "snapshotSent", to, ok: false });
       return isSound;
     });
@@ -381,14 +381,14 @@ export class NodeReducer {
   }
 
   #writeRefusal(): NodeRefusal | undefined {
-    if (this.#soundness.diverged) return diverged(this.alarm);
+    if (this.#divergence.diverged) return diverged(this.alarm);
     if (this.#writes.bytes >= this.#settings.pendingBytesMax || this.#isFull) return overloaded("writes");
     return undefined;
   }
 
   #read(event: NodeEvent & { kind: "read" }, nowMs: number): void {
     const { id, query, minIndex = 0 } = event;
-    if (this.#soundness.diverged) return this.#reads.refuse(id, query, diverged(this.alarm));
+    if (this.#divergence.diverged) return this.#reads.refuse(id, query, diverged(this.alarm));
     if (this.#reads.size >= this.#settings.pendingReadsMax)
       return this.#reads.refuse(id, query, overloaded("reads"));
     const read = { id, query, nowMs, minIndex };
@@ -410,7 +410,7 @@ export class NodeReducer {
       this.#askReads = true;
     }
     if (!this.#writes.hasWaiting) return;
-    if (leader === undefined) return this.#writes.answerImpatient(noLeader(0));
+    if (leader === undefined) return this.#writes.refuseFailFast(noLeader(0));
     if (leader !== this.#self) return this.#redirect(leader);
     // This leader stops, and has nobody to hand over to.
     if (this.#stopping && !this.#hasSuccessor) this.#writes.answerWaiting(stopping());
@@ -490,7 +490,7 @@ export class NodeReducer {
       this.#applies.askedToRestore(ready.restore.index, nowMs);
     }
     this.#snapshots.handedOut(ready.apply);
-    const [isSound, mayKeep] = [!this.#soundness.diverged, this.#reads.isEmpty && !this.#stopping];
+    const [isSound, mayKeep] = [!this.#divergence.diverged, this.#reads.isEmpty && !this.#stopping];
     return this.#applies.handOut(ready.apply, { nowMs, isSound, mayKeep });
   }
 
@@ -499,7 +499,7 @@ export class NodeReducer {
     this.#clock.reached(time, nowMs);
     this.#nextEnd = ends === 0 ? undefined : nextEnd;
     const indexes = this.#applies.answered(applied);
-    if (this.#soundness.diverged) {
+    if (this.#divergence.diverged) {
       // The outcomes of a wrong state would be wrong. The write itself counts on the other nodes.
       for (const index of indexes) this.#writes.diverged(index);
     } else if (applied.outcomes.length > 0) {
@@ -509,7 +509,7 @@ export class NodeReducer {
     this.#contact.applied(applied.index);
     this.#compact();
     for (const digest of applied.digests) {
-      this.#soundness.tell(digest);
+      this.#divergence.tell(digest);
       this.#compare(this.#self, digest);
     }
   }
@@ -520,7 +520,7 @@ export class NodeReducer {
   }
 
   #compare(from: NodeId, digest: StateDigest): void {
-    const { alarm, wrong } = this.#soundness.compare(from, digest, this.configuration);
+    const { alarm, wrong } = this.#divergence.compare(from, digest, this.configuration);
     if (alarm !== undefined) this.#trace.push({ kind: "alarm", text: alarm });
     if (!wrong) return;
     this.#writes.answerWaiting(diverged(this.alarm));

@@ -207,11 +207,11 @@ export class WriteQueue {
   }
 
   /** Ends the writes that are in no log and do not want to be held. */
-  answerImpatient(result: BundleResult): void {
-    if (!this.#waiting.some(({ bundle }) => bundle.isImpatient === true)) return;
+  refuseFailFast(result: BundleResult): void {
+    if (!this.#waiting.some(({ bundle }) => bundle.failFast === true)) return;
     const waiting = this.#waiting;
-    this.#waiting = waiting.filter(({ bundle }) => bundle.isImpatient !== true);
-    for (const write of waiting) if (write.bundle.isImpatient === true) this.#answer(write, result);
+    this.#waiting = waiting.filter(({ bundle }) => bundle.failFast !== true);
+    for (const write of waiting) if (write.bundle.failFast === true) this.#answer(write, result);
   }
 
   /** Ends the writes that are in no log. */

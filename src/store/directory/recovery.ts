@@ -34,7 +34,7 @@ import { createLog } from "../log/wal.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
 import { extractBackup, inspectBackup } from "../snapshots/backup.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
-import { countEnded, MetaWriter, openToWrite, readMeta, removeSettings } from "../state/sqlite-schema.ts";
+import { countExpired, MetaWriter, openToWrite, readMeta, removeSettings } from "../state/sqlite-schema.ts";
 import { StateStore } from "../state/state-store.ts";
 import type { BackupManifest, Identity, Recovery, Restored } from "../types.ts";
 import { isHalfRecovered, MAKING_FOLDER, RECOVERED_FOLDER, refuseHalfRecovered } from "./directory.ts";
@@ -431,7 +431,7 @@ async function fill(disk: Disk, options: RestoreOptions): Promise<Restored> {
   await disk.remove(join(directory, RESTORING_FILE));
   await disk.syncDirectory(directory);
   // The new cluster removes them as soon as it serves.
-  const ended = inState(path, (database) => countEnded(database, Date.now()));
+  const ended = inState(path, (database) => countExpired(database, Date.now()));
   return { identity, backup, base, digest, ended, settings };
 }
 

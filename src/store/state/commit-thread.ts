@@ -15,7 +15,7 @@ export type CommitRequest =
   | { readonly kind: "checkpoint"; readonly isPutOff: boolean }
   /** Lets go of the file until the next request. */
   | { readonly kind: "release" }
-  | { readonly kind: "end" };
+  | { readonly kind: "expire" };
 
 /** What the thread answers, in order. */
 export interface CommitReply {
@@ -104,7 +104,7 @@ export class CommitThread {
 
   /** Ends the thread after everything that was asked for. Waits for nothing. */
   end(): void {
-    this.#port?.postMessage({ kind: "end" } satisfies CommitRequest);
+    this.#port?.postMessage({ kind: "expire" } satisfies CommitRequest);
     this.#port?.unref();
   }
 

@@ -26,7 +26,7 @@ function open(): Opened {
 }
 
 function carryOut(request: CommitRequest): void {
-  if (request.kind === "release" || request.kind === "end") {
+  if (request.kind === "release" || request.kind === "expire") {
     opened?.database.close();
     opened = undefined;
     return;
@@ -53,5 +53,5 @@ port.on("message", (request: CommitRequest) => {
   // The other thread may be waiting for this number. It has the message by then.
   Atomics.add(new Int32Array(answered), 0, 1);
   Atomics.notify(new Int32Array(answered), 0);
-  if (request.kind === "end") port.close();
+  if (request.kind === "expire") port.close();
 });

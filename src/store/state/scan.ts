@@ -152,7 +152,7 @@ function sum(
   let more = false;
   // All counters of one group lie together in the order of keys.
   let last = "";
-  for (const { key, value, ends } of source.rows(prefix, undefined)) {
+  for (const { key, value, expiresAt: ends } of source.rows(prefix, undefined)) {
     total.sum += value;
     total.counters++;
     if (depth === 0) continue;

@@ -5,9 +5,9 @@ import type { Hash52 } from "../../base/index.ts";
 import {
   type CounterRow,
   counterRowHash,
-  type EndRow,
-  endRowHash,
-  memberRowHash,
+  type ExpiryRow,
+  expiryRowHash,
+  idRowHash,
   outcomeRowHash,
   type RememberedOutcome,
   type SessionResponse,
@@ -42,27 +42,27 @@ export class RowReader {
     const row: CounterRow = { key, value, revision: Number(revision) };
     this.#check("counters", key, hash, counterRowHash(row));
     if (at === undefined || at === null) return row;
-    return { ...row, ends: this.end([key, "", 0n, at, endHash]).at };
+    return { ...row, expiresAt: this.expiry([key, "", 0n, at, endHash]).at };
   }
 
   /** @param columns key, member, amount, at, hash; with safe integers. */
-  end(columns: Columns): EndRow {
-    const [key, member, by, at, hash] = columns;
-    const typed = typeof key === "string" && typeof member === "string";
+  expiry(columns: Columns): ExpiryRow {
+    const [key, id, by, at, hash] = columns;
+    const typed = typeof key === "string" && typeof id === "string";
     if (!typed || typeof by !== "bigint") throw this.#damage("ends", key);
-    const end = { key, at: this.#whole("ends", key, at) };
-    let row: EndRow = end;
-    if (member === GENERATION) row = { ...end, generation: { since: this.#whole("ends", key, by) } };
-    else if (member !== "") row = { ...end, hold: { member, by } };
-    this.#check("ends", key, hash, endRowHash(row));
+    const expiry = { key, at: this.#whole("ends", key, at) };
+    let row: ExpiryRow = expiry;
+    if (id === GENERATION) row = { ...expiry, generation: { since: this.#whole("ends", key, by) } };
+    else if (id !== "") row = { ...expiry, hold: { id, by } };
+    this.#check("ends", key, hash, expiryRowHash(row));
     return row;
   }
 
   /** Returns the hash of the row: a member is nothing else. @param columns key, member, hash. */
-  member(columns: Columns): Hash52 {
-    const [key, member, hash] = columns;
-    if (typeof key !== "string" || typeof member !== "string") throw this.#damage("members", key);
-    const own = memberRowHash(key, member);
+  id(columns: Columns): Hash52 {
+    const [key, id, hash] = columns;
+    if (typeof key !== "string" || typeof id !== "string") throw this.#damage("members", key);
+    const own = idRowHash(key, id);
     this.#check("members", key, hash, own);
     return own;
   }

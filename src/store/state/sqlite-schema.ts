@@ -75,29 +75,29 @@ function formatOf(database: Database): number {
 }
 
 /** Whether there is a table of ends. */
-export function knowsEnds(database: Database): boolean {
+export function hasExpiryTable(database: Database): boolean {
   return formatOf(database) >= FORMAT_WITH_ENDS;
 }
 
 /** Whether there is a table of settings. */
-export function knowsSettings(database: Database): boolean {
+export function hasSettingsTable(database: Database): boolean {
   return formatOf(database) >= FORMAT_WITH_SETTINGS;
 }
 
 /** Within the transaction that writes the first end: until then the release before can open the file. */
-export function makeRoomForEnds(database: Database): void {
+export function createExpiryTable(database: Database): void {
   database.exec(TABLE_OF_ENDS);
 }
 
 /** Within the transaction that writes the first setting, for the same reason. Makes room for ends as well. */
-export function makeRoomForSettings(database: Database): void {
-  if (!knowsEnds(database)) makeRoomForEnds(database);
+export function createSettingsTable(database: Database): void {
+  if (!hasExpiryTable(database)) createExpiryTable(database);
   database.exec(TABLE_OF_SETTINGS);
 }
 
 /** How many counters have ended by a moment, ms since 1970, and are still there. */
-export function countEnded(database: Database, time: number): number {
-  if (!knowsEnds(database)) return 0;
+export function countExpired(database: Database, time: number): number {
+  if (!hasExpiryTable(database)) return 0;
   const count = database.prepare("SELECT count(*) FROM ends WHERE member = '' AND at <= ?").pluck();
   return Number(count.get(time));
 }
@@ -112,7 +112,7 @@ function endRows(database: Database): Iterable<Columns> {
  * @param expected how many there should be. At most one more is given: a damaged file could go on for ever.
  */
 export function settingRows(database: Database, expected: number): readonly Columns[] {
-  if (!knowsSettings(database)) return [];
+  if (!hasSettingsTable(database)) return [];
   return database
     .prepare<unknown[], Columns>("SELECT name, value, hash FROM settings ORDER BY name LIMIT ?")
     .raw()
@@ -335,8 +335,8 @@ export function verifyRows(database: Database, totals: Totals, file: string = da
     return count;
   };
   const counters = sum(counterRows(database, totals.counters), (columns) => rows.counter(columns));
-  sum(scan("SELECT key, member, hash FROM members"), (columns) => rows.member(columns));
-  const ends = knowsEnds(database) ? sum(endRows(database), (columns) => rows.end(columns)) : 0;
+  sum(scan("SELECT key, member, hash FROM members"), (columns) => rows.id(columns));
+  const ends = hasExpiryTable(database) ? sum(endRows(database), (columns) => rows.expiry(columns)) : 0;
   const outcomes = sum(outcomeRows(database, totals.rememberedKeys), (columns) => rows.outcome(columns));
   const sessions = sum(
     scan("SELECT id, used_at, first_unanswered, outcomes, hash FROM sessions"),

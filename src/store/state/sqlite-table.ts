@@ -6,10 +6,10 @@ import { assert, digestAdd, hash52 } from "../../base/index.ts";
 import {
   CounterCache,
   type CounterRow,
-  type DeletedMembers,
-  type EndRow,
-  endRowHash,
-  memberRowHash,
+  type DeletedIds,
+  type ExpiryRow,
+  expiryRowHash,
+  idRowHash,
   type RememberedOutcome,
   type SessionRow,
   type SettingRow,
@@ -25,10 +25,10 @@ import { compareKeys } from "./scan.ts";
 import { ShownCounters } from "./shown-counters.ts";
 import { type Columns, GENERATION, outcomeRows, RowReader } from "./sqlite-rows.ts";
 import {
-  knowsEnds,
-  knowsSettings,
-  makeRoomForEnds,
-  makeRoomForSettings,
+  createExpiryTable,
+  createSettingsTable,
+  hasExpiryTable,
+  hasSettingsTable,
   settingRows,
 } from "./sqlite-schema.ts";
 
@@ -52,7 +52,7 @@ interface TableOptions {
 
 /**
  * Changed counters, sessions and outcomes stay in memory until their owner has written them, here by {@link flush} or elsewhere
- * between {@link depart} and {@link arrived}. Members, ends and settings are written at once, because SQL looks them up. The owner
+ * between {@link beginFlush} and {@link endFlush}. Members, ends and settings are written at once, because SQL looks them up. The owner
  * writes the totals, with the applied index.
  */
 export class SqliteTable implements Table {
@@ -73,7 +73,7 @@ export class SqliteTable implements Table {
   /** What has changed since the last departure. */
   #latest: UnwrittenRows = new UnwrittenRows();
   /** What is being written. */
-  #leaving: UnwrittenRows | undefined;
+  #flushing: UnwrittenRows | undefined;
   /** Each counter in it is as it was at the last departure, or later. */
   readonly #cache: CounterCache;
   /** Changed more than once since the last departure: their latest values are only in {@link #latest}. */
@@ -104,8 +104,8 @@ export class SqliteTable implements Table {
     this.#rows = new RowReader(database.name);
     this.#shown = new ShownCounters(database, this.#rows);
     this.#sql = prepareAll(database);
-    if (knowsEnds(database)) this.#ends = prepareEnds(database);
-    if (knowsSettings(database)) this.#settings = prepareSettings(database);
+    if (hasExpiryTable(database)) this.#ends = prepareEnds(database);
+    if (hasSettingsTable(database)) this.#settings = prepareSettings(database);
     this.#totals = totals;
     this.changes = new ChangeHistory(totals.revision);
     // Each is checked: a damaged key would look like one that was never used.
@@ -122,7 +122,7 @@ export class SqliteTable implements Table {
   }
 
   /** Adds the changes to {@link changes}, each counter once. To be called at the end of an apply. */
-  tell(): void {
+  publishChanges(): void {
     for (const [key, row] of this.#untold) {
       if ("deletedAt" in row) {
         const deletion = { key, value: 0n, revision: row.deletedAt, deleted: true };
@@ -135,16 +135,16 @@ export class SqliteTable implements Table {
 
   /** Writes what stayed in memory. To be called before the commit. */
   flush(): void {
-    this.#writer.write(this.depart());
-    this.arrived();
+    this.#writer.write(this.beginFlush());
+    this.endFlush();
   }
 
-  /** Gives out all rows that SQLite does not have, to be written elsewhere. Nothing else may be written until {@link arrived}. */
-  depart(): PackedRows {
-    assert(this.#leaving === undefined, "state: one commit at a time");
-    this.tell();
+  /** Gives out all rows that SQLite does not have, to be written elsewhere. Nothing else may be written until {@link endFlush}. */
+  beginFlush(): PackedRows {
+    assert(this.#flushing === undefined, "state: one commit at a time");
+    this.publishChanges();
     const leaving = this.#latest;
-    this.#leaving = leaving;
+    this.#flushing = leaving;
     this.#latest = new UnwrittenRows();
     for (const key of this.#repeated) {
       const row = leaving.counters.get(key);
@@ -159,10 +159,10 @@ export class SqliteTable implements Table {
   }
 
   /** SQLite has everything that has departed, and that was written at once before. */
-  arrived(): void {
+  endFlush(): void {
     this.#written = 0;
-    for (const { key, serial } of this.#leaving?.outcomes.values() ?? []) this.#byKey.add(key, serial);
-    this.#leaving = undefined;
+    for (const { key, serial } of this.#flushing?.outcomes.values() ?? []) this.#byKey.add(key, serial);
+    this.#flushing = undefined;
   }
 
   /** Rows that wait for the commit. */
@@ -171,7 +171,7 @@ export class SqliteTable implements Table {
   }
 
   counter(key: string): CounterRow | undefined {
-    const kept = this.#latest.counters.get(key) ?? this.#cache.row(key) ?? this.#leaving?.counters.get(key);
+    const kept = this.#latest.counters.get(key) ?? this.#cache.row(key) ?? this.#flushing?.counters.get(key);
     if (kept !== undefined) return "deletedAt" in kept ? undefined : kept;
     this.#beforeRead();
     const columns = this.#sql.counter.get(key);
@@ -196,11 +196,11 @@ export class SqliteTable implements Table {
     this.#untold.set(key, gone);
   }
 
-  hasMember(set: string, member: string): boolean {
+  hasId(set: string, id: string): boolean {
     this.#beforeRead();
-    const columns = this.#sql.member.get(set, member);
+    const columns = this.#sql.id.get(set, id);
     if (columns === undefined) return false;
-    this.#rows.member(columns);
+    this.#rows.id(columns);
     return true;
   }
 
@@ -210,92 +210,92 @@ export class SqliteTable implements Table {
     this.#written++;
   }
 
-  addMember(set: string, member: string): void {
+  addId(set: string, id: string): void {
     this.#write();
-    this.#sql.addMember.run(set, member, memberRowHash(set, member));
+    this.#sql.addId.run(set, id, idRowHash(set, id));
   }
 
-  deleteMember(set: string, member: string): void {
+  deleteId(set: string, id: string): void {
     this.#write();
-    this.#sql.deleteMember.run(set, member);
+    this.#sql.deleteId.run(set, id);
   }
 
   /** Row by row, so that memory does not grow with their number. */
-  deleteMembers(from: string, to: string, limit: number): DeletedMembers {
-    let [members, holds, hash] = [0, 0, 0];
+  deleteIds(from: string, to: string, limit: number): DeletedIds {
+    let [ids, holds, hash] = [0, 0, 0];
     let last: Columns | undefined;
     const noLimit = -1;
-    for (const columns of this.#sql.members.iterate(from, to, Number.isFinite(limit) ? limit : noLimit)) {
-      hash = digestAdd(hash, this.#rows.member(columns));
-      members++;
+    for (const columns of this.#sql.ids.iterate(from, to, Number.isFinite(limit) ? limit : noLimit)) {
+      hash = digestAdd(hash, this.#rows.id(columns));
+      ids++;
       last = columns;
     }
-    if (last === undefined) return { members, holds, hash };
+    if (last === undefined) return { ids, holds, hash };
     this.#write();
     const upToLast = [from, last[0], last[1]];
     for (const columns of this.#ends?.holds.iterate(...upToLast) ?? []) {
-      hash = digestAdd(hash, endRowHash(this.#rows.end(columns)));
+      hash = digestAdd(hash, expiryRowHash(this.#rows.expiry(columns)));
       holds++;
     }
     if (holds > 0) this.#ends?.removeHolds.run(...upToLast);
-    this.#sql.deleteMembers.run(...upToLast);
-    return { members, holds, hash };
+    this.#sql.deleteIds.run(...upToLast);
+    return { ids, holds, hash };
   }
 
-  end(key: string): number | undefined {
+  expiry(key: string): number | undefined {
     return this.#endRow(key, "")?.at;
   }
 
-  hold(set: string, member: string): EndRow | undefined {
-    return this.#endRow(set, member);
+  hold(set: string, id: string): ExpiryRow | undefined {
+    return this.#endRow(set, id);
   }
 
-  generation(key: string): EndRow | undefined {
+  generation(key: string): ExpiryRow | undefined {
     return this.#endRow(key, GENERATION);
   }
 
-  #endRow(key: string, member: string): EndRow | undefined {
+  #endRow(key: string, id: string): ExpiryRow | undefined {
     if (this.#ends === undefined) return undefined;
     this.#beforeRead();
-    const columns = this.#ends.one.get(key, member);
-    return columns === undefined ? undefined : this.#rows.end(columns);
+    const columns = this.#ends.one.get(key, id);
+    return columns === undefined ? undefined : this.#rows.expiry(columns);
   }
 
-  putEnd(row: EndRow): void {
+  putExpiry(row: ExpiryRow): void {
     this.#write();
     if (this.#ends === undefined) {
-      makeRoomForEnds(this.#database);
+      createExpiryTable(this.#database);
       this.#ends = prepareEnds(this.#database);
     }
     const { key, at, hold, generation } = row;
     const amount = generation?.since ?? hold?.by ?? 0n;
-    this.#ends.put.run(key, memberColumnOf(row), amount, at, endRowHash(row));
+    this.#ends.put.run(key, memberColumnOf(row), amount, at, expiryRowHash(row));
   }
 
-  deleteEnd(row: EndRow): void {
+  deleteExpiry(row: ExpiryRow): void {
     this.#write();
     this.#ends?.remove.run(row.key, memberColumnOf(row));
   }
 
-  endsUpTo(time: number, limit: number): readonly EndRow[] {
-    return (this.#ends?.upTo.all(time, limit) ?? []).map((columns) => this.#rows.end(columns));
+  expiriesUpTo(time: number, limit: number): readonly ExpiryRow[] {
+    return (this.#ends?.upTo.all(time, limit) ?? []).map((columns) => this.#rows.expiry(columns));
   }
 
-  firstEnd(): number | undefined {
-    const [first] = this.endsUpTo(Number.MAX_SAFE_INTEGER, 1);
+  firstExpiry(): number | undefined {
+    const [first] = this.expiriesUpTo(Number.MAX_SAFE_INTEGER, 1);
     return first?.at;
   }
 
   /** A counter as readers see it: not if it has ended. */
-  look(key: string): CounterRow | undefined {
+  read(key: string): CounterRow | undefined {
     const row = this.counter(key);
-    const ends = row === undefined || this.#totals.ends === 0 ? undefined : this.end(key);
+    const ends = row === undefined || this.#totals.ends === 0 ? undefined : this.expiry(key);
     if (row === undefined || ends === undefined) return row;
-    return ends <= this.#totals.time ? undefined : { ...row, ends };
+    return ends <= this.#totals.time ? undefined : { ...row, expiresAt: ends };
   }
 
   outcome(key: string): RememberedOutcome | undefined {
-    const kept = this.#latest.outcomes.get(key) ?? this.#leaving?.outcomes.get(key);
+    const kept = this.#latest.outcomes.get(key) ?? this.#flushing?.outcomes.get(key);
     if (kept !== undefined) return kept;
     return this.#byKey.find(key, (serial) => {
       this.#beforeRead();
@@ -312,7 +312,7 @@ export class SqliteTable implements Table {
 
   oldestOutcome(): RememberedOutcome | undefined {
     this.#oldestOutcome ??=
-      this.#oldestWritten() ?? first(this.#leaving?.outcomes) ?? first(this.#latest.outcomes);
+      this.#oldestWritten() ?? first(this.#flushing?.outcomes) ?? first(this.#latest.outcomes);
     return this.#oldestOutcome;
   }
 
@@ -324,7 +324,8 @@ export class SqliteTable implements Table {
       if (columns === undefined) return undefined;
       const row = this.#rows.outcome(columns);
       this.#outcomesFrom = row.serial;
-      const isGone = this.#latest.goneOutcomes.has(row.serial) || this.#leaving?.goneOutcomes.has(row.serial);
+      const isGone =
+        this.#latest.goneOutcomes.has(row.serial) || this.#flushing?.goneOutcomes.has(row.serial);
       if (isGone !== true) return row;
       this.#outcomesFrom++;
     }
@@ -333,14 +334,14 @@ export class SqliteTable implements Table {
   deleteOutcome({ key, serial }: RememberedOutcome): void {
     if (!remove(this.#latest.outcomes, key, serial)) {
       this.#latest.goneOutcomes.add(serial);
-      if (!remove(this.#leaving?.outcomes, key, serial)) this.#byKey.remove(key, serial);
+      if (!remove(this.#flushing?.outcomes, key, serial)) this.#byKey.remove(key, serial);
     }
     if (this.#oldestOutcome?.key === key) this.#oldestOutcome = undefined;
   }
 
   session(id: number): SessionRow | undefined {
     const latest = this.#latest.sessions.get(id);
-    const kept = latest === undefined ? this.#leaving?.sessions.get(id) : latest;
+    const kept = latest === undefined ? this.#flushing?.sessions.get(id) : latest;
     if (kept !== undefined) return kept ?? undefined;
     const recent = this.#recentSessions.get(id);
     if (recent !== undefined) return recent;
@@ -359,7 +360,7 @@ export class SqliteTable implements Table {
 
   oldestSession(): SessionRow | undefined {
     // Only SQLite knows the order, so it has to know the rows.
-    if (this.#latest.sessions.size + (this.#leaving?.sessions.size ?? 0) > 0) {
+    if (this.#latest.sessions.size + (this.#flushing?.sessions.size ?? 0) > 0) {
       this.#write();
       const { unwritten } = this;
       this.flush();
@@ -384,7 +385,7 @@ export class SqliteTable implements Table {
   putSetting(row: SettingRow): void {
     this.#write();
     if (this.#settings === undefined) {
-      makeRoomForSettings(this.#database);
+      createSettingsTable(this.#database);
       this.#ends ??= prepareEnds(this.#database);
       this.#settings = prepareSettings(this.#database);
     }
@@ -427,19 +428,19 @@ export class SqliteTable implements Table {
     this.#beforeRead();
     for (const row of this.#shown.rows(prefix, after, this.#totals)) {
       while (next.done !== true && compareKeys(next.value, row.key) < 0) {
-        add(this.look(next.value));
+        add(this.read(next.value));
         next = changed.next();
       }
       if (next.done === true || next.value !== row.key) add(row);
       if (found.length === limit) return found;
     }
-    for (; next.done !== true && found.length < limit; next = changed.next()) add(this.look(next.value));
+    for (; next.done !== true && found.length < limit; next = changed.next()) add(this.read(next.value));
     return found;
   }
 
   /** Keys of counters that SQLite does not have as they are, in the order of their bytes. */
   #changedKeys(prefix: string, after: string | undefined): readonly string[] {
-    const keys = new Set([...this.#latest.counters.keys(), ...(this.#leaving?.counters.keys() ?? [])]);
+    const keys = new Set([...this.#latest.counters.keys(), ...(this.#flushing?.counters.keys() ?? [])]);
     return [...keys]
       .filter((key) => key.startsWith(prefix) && (after === undefined || compareKeys(key, after) > 0))
       .sort(compareKeys);
@@ -479,13 +480,13 @@ function prepareAll(database: Database) {
   const write = (sql: string): Statement<unknown[]> => database.prepare(sql);
   return {
     counter: read(`${COUNTER} WHERE key = ?`).safeIntegers(),
-    member: read("SELECT key, member, hash FROM members WHERE key = ? AND member = ?"),
-    members: read(
+    id: read("SELECT key, member, hash FROM members WHERE key = ? AND member = ?"),
+    ids: read(
       "SELECT key, member, hash FROM members WHERE key >= ? AND key < ? ORDER BY key, member LIMIT ?",
     ),
-    addMember: write("INSERT INTO members (key, member, hash) VALUES (?, ?, ?)"),
-    deleteMember: write("DELETE FROM members WHERE key = ? AND member = ?"),
-    deleteMembers: write("DELETE FROM members WHERE key >= ? AND (key, member) <= (?, ?)"),
+    addId: write("INSERT INTO members (key, member, hash) VALUES (?, ?, ?)"),
+    deleteId: write("DELETE FROM members WHERE key = ? AND member = ?"),
+    deleteIds: write("DELETE FROM members WHERE key >= ? AND (key, member) <= (?, ?)"),
     outcome: read(`${OUTCOME} WHERE serial = ?`),
     oldestOutcome: read(`${OUTCOME} WHERE serial >= ? ORDER BY serial LIMIT 1`),
     session: read(`${SESSION} WHERE id = ?`),
@@ -496,8 +497,8 @@ function prepareAll(database: Database) {
 /** No member begins with a control character. */
 const HOLDS_UP_TO = "key >= ? AND (key, member) <= (?, ?) AND member > char(1)";
 
-function memberColumnOf({ hold, generation }: EndRow): string {
-  return generation === undefined ? (hold?.member ?? "") : GENERATION;
+function memberColumnOf({ hold, generation }: ExpiryRow): string {
+  return generation === undefined ? (hold?.id ?? "") : GENERATION;
 }
 
 function prepareEnds(database: Database) {

@@ -100,7 +100,7 @@ export class StateDatabase {
         digests.push({ index: entry.index, digest: this.totals().digest });
       }
     }
-    this.#opened.table.tell();
+    this.#opened.table.publishChanges();
     this.#endReading();
     this.#digests.push(...digests);
     return { index: this.#position.index, outcomes, digests, totals: this.totals() };
@@ -143,14 +143,14 @@ export class StateDatabase {
   }
 
   #arrived({ meta }: Commit): void {
-    this.#opened.table.arrived();
+    this.#opened.table.endFlush();
     this.#committed = meta.position.index;
   }
 
   #takeCommit(): Commit {
     const { clusterId } = this.#options;
     const commit = {
-      rows: this.#opened.table.depart(),
+      rows: this.#opened.table.beginFlush(),
       meta: { clusterId, position: this.#position, totals: this.totals() },
       digests: this.#digests,
     };
@@ -213,12 +213,12 @@ export class StateDatabase {
   }
 
   #answer(query: Query): QueryAnswer {
-    if (query.kind === "get") return { kind: "get", row: this.#opened.table.look(query.key) };
+    if (query.kind === "get") return { kind: "get", row: this.#opened.table.read(query.key) };
     if (query.kind === "getMany") {
-      const rows = query.keys.map((key) => this.#opened.table.look(key));
+      const rows = query.keys.map((key) => this.#opened.table.read(key));
       const values = rows.map((row) => row?.value);
       const revisions = rows.map((row) => row?.revision ?? 0);
-      const ends = rows.map((row) => row?.ends);
+      const ends = rows.map((row) => row?.expiresAt);
       const hasEnds = ends.some((end) => end !== undefined);
       return { kind: "getMany", values, revisions, ...(hasEnds ? { ends } : {}) };
     }

@@ -13,7 +13,7 @@ import { Turns } from "../turns.ts";
 import type { Applied, Query, QueryAnswer, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import { isScanQuery } from "./scan.ts";
-import { ScanDesk } from "./scan-desk.ts";
+import { ScanQueue } from "./scan-queue.ts";
 import { packEntries, type StateCalls, type StateWorkerOptions } from "./state-protocol.ts";
 
 export const WAL_BYTES_MAX = 16_777_216;
@@ -44,7 +44,7 @@ export class StateStore {
   readonly #worker: WorkerClient<StateCalls>;
   #closing: Promise<void> | undefined;
   /** Answers scans in a thread of their own. */
-  readonly #scans: ScanDesk;
+  readonly #scans: ScanQueue;
   /** Snapshots and restores need the file for themselves. */
   readonly #turns = new Turns();
   /** Calls made after a restore that waits for its turn; undefined while none waits. */
@@ -84,7 +84,7 @@ export class StateStore {
     this.#worker = worker;
     this.#path = path;
     this.opened = opened;
-    this.#scans = new ScanDesk({
+    this.#scans = new ScanQueue({
       path,
       clusterId,
       ...(scanMs === undefined ? {} : { scanMs }),

@@ -31,10 +31,10 @@ export function isLinearizable(calls: readonly Call[]): boolean {
   const search = (value: bigint): boolean => {
     const must = [...open].filter(({ outcome }) => outcome.type !== "info");
     if (must.length === 0) return true;
-    const firstEnd = Math.min(...must.map(({ ended }) => ended));
+    const firstExpiry = Math.min(...must.map(({ ended }) => ended));
     for (const call of [...open]) {
       const isStale = call.op.f === "read" && call.op.stale === true;
-      if (!isStale && call.invoked > firstEnd) continue;
+      if (!isStale && call.invoked > firstExpiry) continue;
       const next = after(call, value);
       if (next === undefined) continue;
       open.delete(call);

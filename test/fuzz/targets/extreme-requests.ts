@@ -153,12 +153,12 @@ function text(prng: Prng, field: string): string {
 /** The body of `POST /v1/operations`. MessagePack has no integers beyond 64 bits. */
 function forwardedList(prng: Prng): string {
   const amount = (): bigint => BigInt.asIntN(64, integer(prng));
-  const end = prng.chance(0.5) ? { at: Number(integer(prng)) } : { afterMs: Number(integer(prng)) };
+  const expiry = prng.chance(0.5) ? { at: Number(integer(prng)) } : { afterMs: Number(integer(prng)) };
   const operation = prng.pick([
     { kind: "add", key: key(prng), by: amount(), min: amount(), max: amount(), strict: true, saturate: true },
-    { kind: "add", key: key(prng), by: amount(), end },
-    { kind: "set", key: key(prng), value: amount(), end, ifRevision: Number(integer(prng)) },
-    { kind: "end", key: key(prng), end },
+    { kind: "add", key: key(prng), by: amount(), expiry },
+    { kind: "set", key: key(prng), value: amount(), expiry, ifRevision: Number(integer(prng)) },
+    { kind: "expire", key: key(prng), expiry },
   ] as const);
   const watched = prng.chance(0.2) ? { watched: [{ key: key(prng), revision: Number(integer(prng)) }] } : {};
   return Buffer.from(packOperation({ kind: "list", operations: [operation], ...watched })).toString("base64");

@@ -2,7 +2,7 @@
 
 import Sqlite from "better-sqlite3";
 import { RedisConnection } from "../../../chaos/redis-connection.ts";
-import { AccessDesk, operatorToken } from "../../../src/access/index.ts";
+import { Authenticator, operatorToken } from "../../../src/access/index.ts";
 import { createApi } from "../../../src/api/index.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { applyPayload, EMPTY_TOTALS, LIMITS } from "../../../src/counter/index.ts";
@@ -67,7 +67,7 @@ export async function runSteps(steps: readonly Step[]): Promise<readonly Step[]>
   await service.write({ operation: { kind: "openSession" } });
   const errors: unknown[] = [];
   const onError = (error: unknown): void => void errors.push(error);
-  const access = new AccessDesk(service, [OPERATOR]);
+  const access = new Authenticator(service, [OPERATOR]);
   const api = createApi(service, { access, badges: true, onError, onFatal: onError });
   const place = { host: "127.0.0.1", port: 0 };
   const redis = await serveRedis(service, { ...place, writeMs: 5_000, access, token: undefined, onError });

@@ -3,7 +3,7 @@
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { replyEnd } from "../../../chaos/redis-connection.ts";
-import { AccessDesk } from "../../../src/access/index.ts";
+import { Authenticator } from "../../../src/access/index.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { Connection } from "../../../src/resp/connection.ts";
 import { Identity } from "../../../src/resp/identity.ts";
@@ -84,7 +84,7 @@ function requestsIn(pieces: readonly Buffer[]): Understood {
 function answered(bytes: Buffer): Promise<string> {
   const service = new MemoryService();
   const toLeader = new ToLeader(service.id, () => Promise.reject(new Error("it leads")));
-  const identity = new Identity(new AccessDesk(service, []));
+  const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
   const session = new Session({
     id: 1,

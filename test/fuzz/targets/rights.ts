@@ -1,6 +1,6 @@
 /** Settings of the cluster that say who may do what, whatever is in them, against requests for two counters. */
 
-import { AccessDesk, hashOfToken } from "../../../src/access/index.ts";
+import { Authenticator, hashOfToken } from "../../../src/access/index.ts";
 import { type Api, createApi } from "../../../src/api/index.ts";
 import { MemoryService } from "../../api/memory-service.ts";
 import { json, Pool } from "../pool.ts";
@@ -58,7 +58,7 @@ async function feed(input: Buffer): Promise<Verdict> {
   for (const [method, path, right, start] of REQUESTS) {
     const before = service.digest;
     // Each has a desk of its own, because one desk asks the cluster for unknown tokens no more often than every 100 ms.
-    const api = createApi(service, { access: new AccessDesk(service, []), onFatal: () => undefined });
+    const api = createApi(service, { access: new Authenticator(service, []), onFatal: () => undefined });
     const status = await statusOf(api, method, path);
     const isRefused = status === 401 || status === 403;
     demand(isRefused || status === 200 || status === 404, `${method} ${path} is answered with ${status}`);

@@ -28,7 +28,8 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
       if (!key.startsWith(query.key)) fail(`${who} read ${key} in the place of ${query.key}`);
       const row = reference.rowAt(key, index);
       const told = answer.kind === "get" ? answer.row : undefined;
-      const same = told?.value === row?.value && told?.revision === row?.revision && told?.ends === row?.ends;
+      const same =
+        told?.value === row?.value && told?.revision === row?.revision && told?.expiresAt === row?.expiresAt;
       if (answer.kind !== "get" || !same)
         fail(`${who} read ${told?.value} of ${key} at ${index}, not ${row?.value}`);
       return;

@@ -24,14 +24,15 @@ export function exactlyOnce(limits: Limits): Watcher {
   return (payload, executions) => {
     time = Math.max(time, payload.time ?? 0);
     for (const { command, outcome, logTime } of executions) {
-      if (command.once === undefined || isAboutRemembering(outcome)) continue;
-      const name = nameOf(command.once);
+      if (command.idempotency === undefined || isAboutRemembering(outcome)) continue;
+      const name = nameOf(command.idempotency);
       const operation = words(command.operation);
       const said = words({ ...outcome, replayed: false });
-      const until = outcome.kind === "refused" ? (outcome.limit?.ends?.at ?? FOREVER) : FOREVER;
+      const until = outcome.kind === "refused" ? (outcome.limit?.expiry?.at ?? FOREVER) : FOREVER;
       const known = told.get(name);
       // After its window a record may be gone, but need not be.
-      const mayBeGone = known !== undefined && isPastWindow(command.once, logTime - known.logTime, limits);
+      const mayBeGone =
+        known !== undefined && isPastWindow(command.idempotency, logTime - known.logTime, limits);
       if (known === undefined || known.until <= time || (mayBeGone && !outcome.replayed)) {
         if (outcome.replayed) fail(`${name} was replayed and had never been carried out`);
         told.set(name, { operation, outcome: said, logTime, until });
@@ -53,12 +54,12 @@ function isAboutRemembering(outcome: Outcome): boolean {
  * Whether the record may be gone. If the memory is small, a record may be dropped after the floor instead of the whole
  * window.
  */
-function isPastWindow(once: NonNullable<Command["once"]>, age: number, limits: Limits): boolean {
+function isPastWindow(once: NonNullable<Command["idempotency"]>, age: number, limits: Limits): boolean {
   if (once.kind === "session") return false;
   return age > (limits.capacity < 1_000 ? limits.floorMs : limits.windowMs);
 }
 
-function nameOf(once: NonNullable<Command["once"]>): string {
+function nameOf(once: NonNullable<Command["idempotency"]>): string {
   return once.kind === "key" ? `key ${once.key}` : `number ${once.seq} of session ${once.session}`;
 }
 

@@ -15,7 +15,7 @@ import { checkReplays } from "../../../chaos/checkers/replays.ts";
 import type { Verdict } from "../../../chaos/checkers/verdict.ts";
 import { checkWitness } from "../../../chaos/checkers/witness.ts";
 import type { Call, HistoryOperation } from "../../../chaos/index.ts";
-import type { Command, Once } from "../../../src/counter/index.ts";
+import type { Command, IdempotencyToken } from "../../../src/counter/index.ts";
 import type { ReadResult, WriteResult } from "../../../src/service/index.ts";
 import { type Attempt, type Observer, Violation } from "../observer.ts";
 import { isPlain } from "../workload.ts";
@@ -39,7 +39,7 @@ export function historyIsLinearizable(): Partial<Observer> {
     asked(_node, attempt) {
       const op = operationOf(attempt);
       if (op === undefined) return;
-      const id = attempt.event.kind === "write" ? idOf(attempt.event.command.once) : undefined;
+      const id = attempt.event.kind === "write" ? idOf(attempt.event.command.idempotency) : undefined;
       const call: Open = {
         op,
         process: calls.length,
@@ -108,7 +108,7 @@ function writeOf({ operation }: Command): HistoryOperation | undefined {
   };
 }
 
-function idOf(once: Once | undefined): string | undefined {
+function idOf(once: IdempotencyToken | undefined): string | undefined {
   if (once === undefined) return undefined;
   return once.kind === "key" ? `key ${once.key}` : `number ${once.seq} of session ${once.session}`;
 }

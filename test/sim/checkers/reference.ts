@@ -123,10 +123,10 @@ export class Reference {
   #look(key: string, index: number): void {
     const changes = this.#rows.get(key) ?? [];
     this.#rows.set(key, changes);
-    const row = this.table.look(key);
+    const row = this.table.read(key);
     const last = changes.at(-1)?.row;
-    if (last?.ends !== undefined && last.ends <= this.table.totals().time) this.ended++;
-    if (last?.revision !== row?.revision || last?.ends !== row?.ends) changes.push({ index, row });
+    if (last?.expiresAt !== undefined && last.expiresAt <= this.table.totals().time) this.ended++;
+    if (last?.revision !== row?.revision || last?.expiresAt !== row?.expiresAt) changes.push({ index, row });
   }
 
   #executionsOf({ index, term }: Entry, payload: Payload, outcomes: readonly ItemOutcome[]): Execution[] {
@@ -152,19 +152,19 @@ function keysOf({ operation }: Command, outcome: Outcome): string[] {
 }
 
 /** A command as text, independent of the order of its fields. */
-export function textOf({ operation, once }: Command): string {
+export function textOf({ operation, idempotency: once }: Command): string {
   const isOther = operation.kind === "openSession" || operation.kind === "setting";
   const changes = isOther ? [operation] : changesOf(operation);
   const words = changes.map((change) => {
     switch (change.kind) {
       case "add":
-        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.end)} ${change.per}`;
+        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${change.per}`;
       case "set":
-        return `set ${change.key} ${change.value} ${change.ifRevision} ${endText(change.end)} ${change.keepEnd}`;
-      case "end":
-        return `end ${change.key} ${endText(change.end)} ${change.ifRevision}`;
-      case "settle":
-        return `settle ${change.key} ${change.member} ${change.keeps}`;
+        return `set ${change.key} ${change.value} ${change.ifRevision} ${endText(change.expiry)} ${change.keepExpiry}`;
+      case "expire":
+        return `end ${change.key} ${endText(change.expiry)} ${change.ifRevision}`;
+      case "resolveHold":
+        return `settle ${change.key} ${change.id} ${change.confirms}`;
       case "delete":
         return `delete ${change.key} ${change.ifRevision}`;
       case "openSession":
@@ -178,12 +178,12 @@ export function textOf({ operation, once }: Command): string {
   return `${words.join("; ")} | ${onceText(once)}`;
 }
 
-function endText(end: Add["end"]): string {
-  if (end === undefined) return "";
-  return `${"at" in end ? `at ${end.at}` : `after ${end.afterMs}`} ${end.renews} ${end.holds}`;
+function endText(expiry: Add["expiry"]): string {
+  if (expiry === undefined) return "";
+  return `${"at" in expiry ? `at ${expiry.at}` : `after ${expiry.afterMs}`} ${expiry.renews} ${expiry.holds}`;
 }
 
-function onceText(once: Command["once"]): string {
+function onceText(once: Command["idempotency"]): string {
   if (once === undefined) return "";
   if (once.kind === "key") return once.key;
   return `${once.session} ${once.seq} ${once.firstUnanswered}`;
@@ -199,14 +199,14 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
   return (
     one.results.length === other.results.length &&
     one.results.every((result, at) => {
-      const { key, value, revision, changed, applied, ends } = other.results[at] ?? {};
+      const { key, value, revision, changed, applied, expiresAt: ends } = other.results[at] ?? {};
       return (
         key === result.key &&
         value === result.value &&
         revision === result.revision &&
         changed === result.changed &&
         applied === result.applied &&
-        ends === result.ends
+        ends === result.expiresAt
       );
     })
   );

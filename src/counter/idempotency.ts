@@ -1,0 +1,370 @@
+/**
+ * Exactly-once commands. Outcomes are remembered, by idempotency key or in a client session, and returned to retries.
+ * Only this code, which runs when a command is applied, decides what is a retry.
+ */
+
+import { digestAdd, digestRemove, type Hash52, hash52 } from "../base/index.ts";
+import { changesOf, decodeOutcome, encodeOutcome, OutcomeMismatch } from "./codec.ts";
+import { outcomeRowHash, sessionResponse, sessionRowHash } from "./digest.ts";
+import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
+import type {
+  Change,
+  Expiry,
+  IdempotencyToken,
+  Limits,
+  OpenSession,
+  Operation,
+  Outcome,
+  RememberedOutcome,
+  SessionRow,
+  Table,
+  Totals,
+} from "./types.ts";
+
+/** Returns the remembered outcome of the key, or performs the operation and remembers its outcome. */
+export function performKeyed(
+  transaction: Transaction,
+  request: { readonly key: string; readonly operation: Operation },
+  perform: (transaction: Transaction, operation: Operation) => Outcome,
+): Outcome {
+  const { key, operation } = request;
+  const fingerprint = fingerprintOf(operation);
+  const known = remembered(transaction, key);
+  if (known !== undefined) {
+    const outcome = again(transaction, { known, fingerprint, operation });
+    if (!mayDiffer(outcome)) return outcome;
+    forget(transaction, known);
+  }
+  if (!hasRoom(transaction)) {
+    const detail = "The memory for idempotency keys is full of keys that are too young to be forgotten.";
+    return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
+  }
+  const outcome = perform(transaction, operation);
+  if (isRemembered(outcome))
+    remember(transaction, { key, fingerprint, outcome: encodeOutcome(outcome, operation) });
+  return outcome;
+}
+
+/** Ignores an outcome that has expired but was not removed yet. */
+function remembered(transaction: Transaction, key: string): RememberedOutcome | undefined {
+  const row = transaction.table.outcome(key);
+  if (row === undefined || !isExpired(transaction, row)) return row;
+  forget(transaction, row);
+  return undefined;
+}
+
+/** Makes room for one more outcome, if only outcomes older than `floorMs` have to go. */
+function hasRoom(transaction: Transaction): boolean {
+  while (transaction.totals.rememberedKeys >= transaction.limits.capacity) {
+    const oldest = transaction.table.oldestOutcome();
+    if (oldest === undefined || transaction.now - oldest.at <= transaction.limits.floorMs) return false;
+    forget(transaction, oldest);
+  }
+  return true;
+}
+
+function remember(
+  transaction: Transaction,
+  made: Pick<RememberedOutcome, "key" | "fingerprint" | "outcome">,
+): void {
+  const { table, totals } = transaction;
+  totals.outcomeSerial++;
+  const row: RememberedOutcome = { ...made, at: transaction.now, serial: totals.outcomeSerial };
+  table.putOutcome(row);
+  totals.digest = digestAdd(totals.digest, outcomeRowHash(row));
+  totals.rememberedKeys++;
+}
+
+function forget(transaction: Transaction, row: RememberedOutcome): void {
+  const { table, totals } = transaction;
+  table.deleteOutcome(row);
+  totals.digest = digestRemove(totals.digest, outcomeRowHash(row));
+  totals.rememberedKeys--;
+}
+
+/** Removes at most `budget` expired outcomes, oldest first. */
+export function expireOutcomes(transaction: Transaction, budget: number): void {
+  for (let left = budget; left > 0; left--) {
+    const oldest = transaction.table.oldestOutcome();
+    if (oldest === undefined || !isExpired(transaction, oldest)) return;
+    forget(transaction, oldest);
+  }
+}
+
+function isExpired(transaction: Transaction, row: RememberedOutcome): boolean {
+  return transaction.now - row.at > transaction.limits.windowMs;
+}
+
+/**
+ * How long idempotency keys are remembered at the moment, in ms of log time. While there is room, this is the whole
+ * window. When the memory is full, it is the age of the oldest remembered outcome, and at least `floorMs`.
+ *
+ * This is exact, because outcomes are removed in the order of their age. If the memory has room again, some outcomes
+ * have expired, and so would have all that were removed early.
+ */
+export function effectiveWindow(table: Table, limits: Limits): number {
+  return windowNow(table, table.totals(), limits);
+}
+
+/** {@link effectiveWindow} for totals that are not in the table yet. */
+export function windowNow(table: Table, totals: Totals, limits: Limits): number {
+  if (totals.rememberedKeys < limits.capacity) return limits.windowMs;
+  const age = totals.logTime - (table.oldestOutcome()?.at ?? totals.logTime);
+  return Math.min(limits.windowMs, Math.max(limits.floorMs, age));
+}
+
+/**
+ * The request number of a command in a client session.
+ *
+ * The client numbers its requests, and sends with each the first number that it still waits for. Outcomes before that
+ * are forgotten, all others are kept: a number without an outcome was never executed. A late retry in an expired
+ * session is refused, since session ids are never reused.
+ */
+type SessionPlace = Extract<IdempotencyToken, { readonly kind: "session" }>;
+
+/** Like {@link performKeyed}, in a session. Refusals by this function are not remembered. */
+export function performInSession(
+  transaction: Transaction,
+  request: { readonly place: SessionPlace; readonly operation: Operation },
+  perform: (transaction: Transaction, operation: Operation) => Outcome,
+): Outcome {
+  const { place, operation } = request;
+  const session = liveSession(transaction, place.session);
+  if (session === undefined) return expired("This session has expired or never existed.");
+  const first = Math.max(session.firstUnanswered, place.firstUnanswered);
+  if (place.seq < first) return expired("The client has said that it has the answer to this number.");
+  if (place.seq - first >= transaction.limits.sessionPendingMax) {
+    const detail =
+      "This session has too many numbers in use: the client has to take in earlier answers first.";
+    return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
+  }
+  const fingerprint = fingerprintOf(operation);
+  const known = session.outcomes.get(place.seq);
+  const reused = known !== undefined && known.fingerprint !== fingerprint;
+  if (!reused) use(transaction, session, first);
+  if (known !== undefined) {
+    const outcome = again(transaction, { known, fingerprint, operation });
+    if (!mayDiffer(outcome)) return outcome;
+  }
+  // The first unanswered request always runs: the client cannot acknowledge later responses before it has that one.
+  if (place.seq > first && isFull(transaction, session)) {
+    const detail =
+      "This session remembers too many bytes of responses. Retry when earlier requests are answered.";
+    return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
+  }
+  const outcome = perform(transaction, operation);
+  if (isRemembered(outcome)) {
+    session.outcomes.set(place.seq, sessionResponse(fingerprint, encodeOutcome(outcome, operation)));
+    // Again, because `openSession` may have flushed this session meanwhile.
+    session.changed = true;
+  }
+  return outcome;
+}
+
+function isFull({ format, limits }: Transaction, session: OpenSessionRow): boolean {
+  return format === 3 && sessionBytes(session) >= limits.sessionBytesMax;
+}
+
+/** The bytes of the responses that a session remembers. */
+export function sessionBytes({ outcomes }: Pick<SessionRow, "outcomes">): number {
+  let bytes = 0;
+  for (const { outcome } of outcomes.values()) bytes += outcome.length;
+  return bytes;
+}
+
+function liveSession(transaction: Transaction, id: number): OpenSessionRow | undefined {
+  const open = transaction.sessions.get(id);
+  if (open !== undefined) return open;
+  const stored = transaction.table.session(id);
+  if (stored === undefined) return undefined;
+  if (isSessionExpired(transaction, stored)) {
+    removeSession(transaction, stored);
+    return undefined;
+  }
+  const { usedAt, firstUnanswered } = stored;
+  const outcomes = new Map(stored.outcomes);
+  const session: OpenSessionRow = { id, stored, usedAt, firstUnanswered, outcomes, changed: false };
+  transaction.sessions.set(id, session);
+  return session;
+}
+
+function use(transaction: Transaction, session: OpenSessionRow, firstUnanswered: number): void {
+  session.changed = true;
+  session.usedAt = transaction.now;
+  if (firstUnanswered === session.firstUnanswered) return;
+  session.firstUnanswered = firstUnanswered;
+  for (const seq of session.outcomes.keys()) if (seq < firstUnanswered) session.outcomes.delete(seq);
+}
+
+/** Opens a session. If there are too many, it replaces one that was not used for `floorMs`. */
+export function openSession(transaction: Transaction): Outcome {
+  const { totals } = transaction;
+  if (totals.sessions >= transaction.limits.sessionsMax && !evictSession(transaction)) {
+    const detail = "There are too many client sessions, all in use.";
+    return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
+  }
+  totals.sessions++;
+  totals.sessionsOpened++;
+  const id = totals.sessionsOpened;
+  transaction.sessions.set(id, {
+    id,
+    stored: undefined,
+    usedAt: transaction.now,
+    firstUnanswered: 0,
+    outcomes: new Map(),
+    changed: true,
+  });
+  return { kind: "done", results: [], session: id, replayed: false };
+}
+
+/** Removes the least recently used session if it was not used for `floorMs`. */
+function evictSession(transaction: Transaction): boolean {
+  // The table only knows the oldest session once it has those that this entry has used.
+  flushSessions(transaction);
+  const oldest = transaction.table.oldestSession();
+  if (oldest === undefined || transaction.now - oldest.usedAt <= transaction.limits.floorMs) return false;
+  removeSession(transaction, oldest);
+  return true;
+}
+
+/** Removes at most `budget` expired sessions. Must run before the items of an entry. */
+export function expireSessions(transaction: Transaction, budget: number): void {
+  for (let left = budget; left > 0; left--) {
+    if (!isSessionExpired(transaction, { usedAt: transaction.table.sessionsUsedSince() })) return;
+    const oldest = transaction.table.oldestSession();
+    if (oldest === undefined || !isSessionExpired(transaction, oldest)) return;
+    removeSession(transaction, oldest);
+  }
+}
+
+function removeSession(transaction: Transaction, row: SessionRow): void {
+  const { table, totals } = transaction;
+  table.deleteSession(row.id);
+  transaction.sessions.delete(row.id);
+  totals.digest = digestRemove(totals.digest, sessionRowHash(row));
+  totals.sessions--;
+}
+
+function isSessionExpired(transaction: Transaction, session: Pick<SessionRow, "usedAt">): boolean {
+  return transaction.now - session.usedAt > transaction.limits.windowMs;
+}
+
+/** Writes the changed sessions of the entry to the table. */
+export function flushSessions(transaction: Transaction): void {
+  const { table, totals } = transaction;
+  for (const session of transaction.sessions.values()) {
+    if (!session.changed) continue;
+    const { id, stored, usedAt, firstUnanswered } = session;
+    // A copy, because the entry may use the session again.
+    const row: SessionRow = { id, usedAt, firstUnanswered, outcomes: new Map(session.outcomes) };
+    if (stored !== undefined) totals.digest = digestRemove(totals.digest, sessionRowHash(stored));
+    table.putSession(row);
+    totals.digest = digestAdd(totals.digest, sessionRowHash(row));
+    session.stored = row;
+    session.changed = false;
+  }
+}
+
+function expired(detail: string): Outcome {
+  return refused({ code: "SESSION_EXPIRED", detail });
+}
+
+interface Retry {
+  readonly known: Pick<RememberedOutcome, "fingerprint" | "outcome">;
+  readonly fingerprint: Hash52;
+  readonly operation: Operation;
+}
+
+/** Returns the remembered outcome, unless the key belongs to another operation. */
+function again({ totals }: Transaction, { known, fingerprint, operation }: Retry): Outcome {
+  try {
+    if (known.fingerprint === fingerprint) return decodeOutcome(known.outcome, operation, totals.time);
+  } catch (error) {
+    // A fingerprint has 52 bits, so a client can find two different operations that share one.
+    if (!(error instanceof OutcomeMismatch)) throw error;
+  }
+  const detail = "This idempotency key, or number in a session, was first used with another request.";
+  return refused({ code: "IDEMPOTENCY_KEY_REUSED", detail });
+}
+
+/** Whether the counter that caused a remembered refusal has ended. */
+function mayDiffer(outcome: Outcome): boolean {
+  return outcome.kind === "refused" && (outcome.limit?.expiry?.inMs ?? 1) <= 0;
+}
+
+/** A lack of room is temporary, so it is not remembered: a retry may succeed. */
+function isRemembered(outcome: Outcome): boolean {
+  return outcome.kind !== "refused" || outcome.code !== "IDEMPOTENCY_CAPACITY";
+}
+
+/** A hash of the whole operation, which tells a retry from another request with the same key. Replicated state. */
+function fingerprintOf(operation: Operation): Hash52 {
+  if (operation.kind === "openSession") return hash52([operation.kind]);
+  return hash52(operationParts(operation));
+}
+
+function operationParts(operation: Exclude<Operation, OpenSession>): (number | string)[] {
+  if (operation.kind === "read") return ["look", operation.key];
+  if (operation.kind === "setting") {
+    const { name, value, ifAbsent } = operation;
+    return [
+      "setting",
+      name,
+      ...(value === undefined ? ["gone"] : ["text", value]),
+      ifAbsent === true ? "new" : "any",
+    ];
+  }
+  if (operation.kind === "batch") return [operation.kind, ...changesOf(operation).flatMap(partsOf)];
+  if (operation.kind !== "list") return partsOf(operation);
+  const { operations, watched = [] } = operation;
+  const revisions = watched.flatMap(({ key, revision }) => [key, revision]);
+  const listed = operations.flatMap((one) => {
+    const parts = operationParts(one);
+    return [parts.length, ...parts];
+  });
+  return ["list", watched.length, ...revisions, ...listed];
+}
+
+function endParts(expiry: Expiry | undefined): (number | string)[] {
+  if (expiry === undefined) return ["never", 0];
+  return "at" in expiry ? ["at", expiry.at] : ["after", expiry.afterMs];
+}
+
+/** Each kind has a fixed number of parts, so that different lists of changes never have the same parts. */
+function partsOf(change: Change): (number | string)[] {
+  switch (change.kind) {
+    case "add": {
+      const plain = [
+        change.saturate === true ? "add, saturating" : "add",
+        change.key,
+        change.by.toString(),
+        change.min?.toString() ?? "none",
+        change.max?.toString() ?? "none",
+        change.once ?? "",
+      ];
+      const inPeriod = change.per === undefined ? plain : ["in a period", ...plain, change.per];
+      const parts = change.strict === true ? ["strict", ...inPeriod] : inPeriod;
+      if (change.expiry === undefined) return parts;
+      const { renews, holds } = change.expiry;
+      const kind = holds === true ? "holding" : "ending";
+      return [kind, ...parts, ...endParts(change.expiry), renews === true ? "renewed" : "once"];
+    }
+    case "set": {
+      const parts = ["set", change.key, change.value.toString(), change.ifRevision ?? "none"];
+      if (change.expiry === undefined && change.keepExpiry !== true) return parts;
+      return ["ending", ...parts, ...endParts(change.expiry), change.keepExpiry === true ? "kept" : "new"];
+    }
+    case "expire":
+      return [
+        "end",
+        change.key,
+        ...endParts(change.expiry),
+        change.ifRevision ?? "none",
+        ...(change.ifExpiry === undefined ? [] : [change.ifExpiry]),
+      ];
+    case "resolveHold":
+      return ["settle", change.key, change.id, change.confirms ? "kept" : "given back"];
+    case "delete":
+      return ["delete", change.key, change.ifRevision ?? "none"];
+  }
+}

@@ -1,0 +1,396 @@
+/** The state while one entry is applied: log time, totals, and the counters that the entry has changed so far. */
+
+import { assert, digestAdd, digestRemove } from "../base/index.ts";
+import { counterRowHash, expiryRowHash, idRowHash } from "./digest.ts";
+import type {
+  CounterRow,
+  ExpiryRow,
+  Limits,
+  MetLimit,
+  Outcome,
+  Payload,
+  RefusalCode,
+  SessionResponse,
+  SessionRow,
+  Table,
+  Totals,
+} from "./types.ts";
+
+export interface Transaction {
+  readonly table: Table;
+  readonly limits: Limits;
+  readonly format: Payload["format"];
+  readonly periods: Payload["periods"];
+  /** Log time of the entry, ms. */
+  readonly now: number;
+  readonly totals: OpenTotals;
+  readonly writeSet: WriteSet;
+  readonly sessions: Map<number, OpenSessionRow>;
+}
+
+export function beginTransaction(
+  table: Table,
+  { format, elapsed, time = 0, periods }: Omit<Payload, "items">,
+  limits: Limits,
+): Transaction {
+  assert(Number.isSafeInteger(elapsed) && elapsed >= 0, "apply: log time does not run backwards");
+  const before = table.totals();
+  const now = before.logTime + elapsed;
+  const totals = { ...before, logTime: now, time: Math.max(before.time, time) };
+  const writeSet = new WriteSet(
+    table,
+    totals,
+    format === undefined ? Number.POSITIVE_INFINITY : limits.idsRemoved,
+  );
+  return { table, limits, format, periods, now, totals, writeSet, sessions: new Map() };
+}
+
+export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };
+
+export interface OpenSessionRow {
+  readonly id: number;
+  /** The row in the table. */
+  stored: SessionRow | undefined;
+  usedAt: number;
+  firstUnanswered: number;
+  readonly outcomes: Map<number, SessionResponse>;
+  /** Whether the row must be written. */
+  changed: boolean;
+}
+
+/** Between a key and the revision of its generation. No key has control characters. */
+const SEPARATOR = "\u0001";
+const REVISION_DIGITS = 16;
+
+/** The time of a generation of which no earlier members are left. While there are some, it is due at once, behind all that is. */
+const NOTHING_LEFT = Number.MAX_SAFE_INTEGER;
+
+/** Where the table has the members of a counter. Sets of later generations come after those of earlier ones. */
+export function idSetName(key: string, row: ExpiryRow | undefined): string {
+  const since = row?.generation?.since;
+  return since === undefined ? key : `${key}${SEPARATOR}${String(since).padStart(REVISION_DIGITS, "0")}`;
+}
+
+/** The key of the counter with this set of members. */
+export function ownerOf(set: string): string {
+  const expiry = set.indexOf(SEPARATOR);
+  return expiry === -1 ? set : set.slice(0, expiry);
+}
+
+function endRow(key: string, at: number | undefined): ExpiryRow | undefined {
+  return at === undefined ? undefined : { key, at };
+}
+
+/** A `once` member after the commands so far, and as the table has it. */
+interface MemberState {
+  readonly isPresent: boolean;
+  /** Set if what it added is taken back at a time. */
+  readonly hold: ExpiryRow | undefined;
+  readonly isStored: boolean;
+  readonly storedHold: ExpiryRow | undefined;
+}
+
+/** One counter after the commands so far. Only {@link WriteSet} changes it. */
+export interface OpenCounter {
+  readonly key: string;
+  /** The row in the table. */
+  readonly stored: CounterRow | undefined;
+  exists: boolean;
+  /** 0 if the counter does not exist. */
+  value: bigint;
+  /** The revision of the latest change, deletions included; 0 if there was none. */
+  revision: number;
+  /** Whether the members in the table were deleted. */
+  cleared: boolean;
+  /** Members that have changed since then. */
+  ids: Map<string, MemberState> | undefined;
+  /** Whether it was removed because it has ended. */
+  expired: boolean;
+  /** Its end in the table. */
+  readonly storedEnd: number | undefined;
+  /** When it ends; undefined if it does not. */
+  expiry: number | undefined;
+  /** The set of its members in the table, once it was looked up. */
+  set: string | undefined;
+}
+
+type Undo =
+  | { readonly kind: "row"; readonly counter: OpenCounter; readonly before: OpenCounter }
+  | {
+      readonly kind: "member";
+      readonly counter: OpenCounter;
+      readonly name: string;
+      readonly before: MemberState | undefined;
+    };
+
+/**
+ * The counters of one entry. Each is read and written once, however many commands change it. Batches can be undone.
+ */
+export class WriteSet {
+  readonly #table: Table;
+  readonly #totals: OpenTotals;
+  readonly #cells: Map<string, OpenCounter> = new Map();
+  /** Set while a batch is applied. */
+  #journal: Undo[] | undefined;
+  /** Members of deleted counters that may still be removed with this entry. */
+  #membersRemovable: number;
+  #haveEndsMoved = false;
+
+  /**
+   * @param totals of the entry: its time says which counters have ended.
+   * @param membersRemovable infinity for entries of the first format.
+   */
+  constructor(table: Table, totals: OpenTotals, membersRemovable: number) {
+    this.#table = table;
+    this.#totals = totals;
+    this.#membersRemovable = membersRemovable;
+  }
+
+  /**
+   * The counter need not exist. One that has ended is removed here, which is a change with a revision: look at all counters of a
+   * batch before it begins, because what it changes may be undone.
+   */
+  at(key: string): OpenCounter {
+    const known = this.#cells.get(key);
+    if (known !== undefined) return known;
+    const stored = this.#table.counter(key);
+    const expiry = stored === undefined || this.#totals.ends === 0 ? undefined : this.#table.expiry(key);
+    const counter: OpenCounter = {
+      key,
+      stored,
+      exists: stored !== undefined,
+      value: stored?.value ?? 0n,
+      revision: stored?.revision ?? 0,
+      cleared: false,
+      ids: undefined,
+      expired: false,
+      storedEnd: expiry,
+      expiry,
+      set: undefined,
+    };
+    this.#cells.set(key, counter);
+    if (expiry !== undefined && expiry <= this.#totals.time) {
+      assert(this.#journal === undefined, "counter: what has ended is removed before a batch");
+      this.#totals.revision++;
+      this.expire(counter, this.#totals.revision);
+    }
+    return counter;
+  }
+
+  /** Removes a counter because it has ended. */
+  expire(counter: OpenCounter, revision: number): void {
+    this.remove(counter, revision);
+    counter.expired = true;
+  }
+
+  /** Creates the counter if it does not exist. */
+  write(counter: OpenCounter, value: bigint, revision: number): void {
+    assert(revision > 0, "counter: a change has a revision");
+    this.#journal?.push({ kind: "row", counter, before: { ...counter } });
+    counter.exists = true;
+    counter.value = value;
+    counter.revision = revision;
+  }
+
+  /** Removes the counter and all its members. */
+  remove(counter: OpenCounter, revision: number): void {
+    assert(counter.exists, "counter: only what exists is removed");
+    this.#journal?.push({ kind: "row", counter, before: { ...counter } });
+    counter.exists = false;
+    counter.value = 0n;
+    counter.revision = revision;
+    counter.expiry = undefined;
+    counter.expired = false;
+    counter.cleared = true;
+    // A new map, not an emptied one: the journal holds the old.
+    counter.ids = undefined;
+  }
+
+  /** With a change of the counter, which gives it a revision. */
+  setEnd(counter: OpenCounter, expiry: number | undefined): void {
+    assert(counter.exists, "counter: only what exists ends");
+    this.#journal?.push({ kind: "row", counter, before: { ...counter } });
+    counter.expiry = expiry;
+  }
+
+  id(counter: OpenCounter, name: string): MemberState {
+    const known = counter.ids?.get(name);
+    if (known !== undefined) return known;
+    const { cleared, stored } = counter;
+    const isStored = !cleared && stored !== undefined && this.#table.hasId(this.#setOf(counter), name);
+    const storedHold =
+      isStored && this.#totals.ends > 0 ? this.#table.hold(this.#setOf(counter), name) : undefined;
+    return { isPresent: isStored, hold: storedHold, isStored, storedHold };
+  }
+
+  /** With a change of the counter, unless only the end of a hold moves. */
+  putMember(
+    counter: OpenCounter,
+    name: string,
+    { isPresent, hold }: Pick<MemberState, "isPresent" | "hold">,
+  ): void {
+    assert(counter.exists, "counter: a member belongs to a counter that exists");
+    const before = counter.ids?.get(name);
+    const { isStored, storedHold } = this.id(counter, name);
+    this.#journal?.push({ kind: "member", counter, name, before });
+    if (counter.ids === undefined) counter.ids = new Map();
+    counter.ids.set(name, { isPresent, hold, isStored, storedHold });
+  }
+
+  /** Undoes all changes of `act` if it returns false. */
+  atomically(act: () => boolean): boolean {
+    assert(this.#journal === undefined, "counter: batches do not nest");
+    const journal: Undo[] = [];
+    this.#journal = journal;
+    const kept = act();
+    this.#journal = undefined;
+    if (!kept) for (let at = journal.length - 1; at >= 0; at--) undo(journal[at] as Undo);
+    return kept;
+  }
+
+  /**
+   * Removes some of the members that a deleted counter has left.
+   * @param row of its generation.
+   */
+  removeEarlierMembers(row: ExpiryRow): void {
+    const { key } = row;
+    const limit = this.#removable();
+    if (this.#removeMembers(key, idSetName(key, row), limit) === limit) {
+      if (row.at !== this.#dueNow) this.#moveEnd(row, { ...row, at: this.#dueNow });
+      return;
+    }
+    const counter = this.at(key);
+    // If the counter exists, its own members stay in the later set. Otherwise those to come have the first one again.
+    counter.set = undefined;
+    this.#moveEnd(row, counter.stored === undefined ? undefined : { ...row, at: NOTHING_LEFT });
+  }
+
+  /** The hold in a row of the table; undefined if the counter has been deleted since. */
+  heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
+    const { id = "" } = hold ?? {};
+    if (key === this.#setOf(counter)) return this.id(counter, id).hold;
+    // Unless its member was removed a moment ago.
+    this.#moveEnd(this.#table.hold(key, id), undefined);
+    return undefined;
+  }
+
+  /** Writes all changes to the table, and updates the digest and the numbers of rows. */
+  flush(): void {
+    const totals = this.#totals;
+    for (const counter of this.#cells.values()) {
+      const { key, expiry, storedEnd, stored, cleared, ids } = counter;
+      if (cleared && stored !== undefined) this.#clear(counter);
+      for (const [name, state] of ids ?? []) this.#flushMember(this.#setOf(counter), name, state);
+      this.#flushRow(counter, totals);
+      if (expiry !== storedEnd) this.#moveEnd(endRow(key, storedEnd), endRow(key, expiry));
+    }
+    if (this.#haveEndsMoved) totals.nextEnd = this.#table.firstExpiry() ?? 0;
+  }
+
+  /** Removes the members of a deleted counter. Of very many, some stay, and those that it gets later are apart from them. */
+  #clear(counter: OpenCounter): void {
+    const { key } = counter;
+    const generation = this.#generationOf(key);
+    const set = idSetName(key, generation);
+    const limit = this.#removable();
+    counter.set = undefined;
+    if (this.#removeMembers(set, `${set}${SEPARATOR}`, limit) === limit) {
+      const since = this.#totals.revision;
+      this.#moveEnd(generation, { key, at: this.#dueNow, generation: { since } });
+    } else if (generation?.at === NOTHING_LEFT) this.#moveEnd(generation, undefined);
+  }
+
+  /** 0 would say that nothing ends. */
+  get #dueNow(): number {
+    return Math.max(1, this.#totals.time);
+  }
+
+  /** How many members may be removed at once: at least one, which shows whether there are more. */
+  #removable(): number {
+    return Math.max(1, this.#membersRemovable);
+  }
+
+  /** Returns their number. */
+  #removeMembers(from: string, to: string, limit: number): number {
+    const totals = this.#totals;
+    const { ids, holds, hash } = this.#table.deleteIds(from, to, limit);
+    totals.digest = digestRemove(totals.digest, hash);
+    totals.ends -= holds;
+    if (holds > 0) this.#haveEndsMoved = true;
+    this.#membersRemovable -= ids;
+    return ids;
+  }
+
+  #generationOf(key: string): ExpiryRow | undefined {
+    return this.#totals.ends === 0 ? undefined : this.#table.generation(key);
+  }
+
+  /** Where the table has the members of the counter. */
+  #setOf(counter: OpenCounter): string {
+    counter.set ??= idSetName(counter.key, this.#generationOf(counter.key));
+    return counter.set;
+  }
+
+  #flushMember(set: string, name: string, { isPresent, hold, isStored, storedHold }: MemberState): void {
+    const totals = this.#totals;
+    if (isPresent && !isStored) {
+      this.#table.addId(set, name);
+      totals.digest = digestAdd(totals.digest, idRowHash(set, name));
+    } else if (!isPresent && isStored) {
+      this.#table.deleteId(set, name);
+      totals.digest = digestRemove(totals.digest, idRowHash(set, name));
+    }
+    if (hold !== storedHold)
+      this.#moveEnd(storedHold, hold === undefined ? undefined : { ...hold, key: set });
+  }
+
+  /** Replaces a row of the ends. */
+  #moveEnd(before: ExpiryRow | undefined, after: ExpiryRow | undefined): void {
+    const totals = this.#totals;
+    this.#haveEndsMoved = true;
+    if (before !== undefined) {
+      if (after === undefined) this.#table.deleteExpiry(before);
+      totals.digest = digestRemove(totals.digest, expiryRowHash(before));
+      totals.ends--;
+    }
+    if (after === undefined) return;
+    this.#table.putExpiry(after);
+    totals.digest = digestAdd(totals.digest, expiryRowHash(after));
+    totals.ends++;
+  }
+
+  #flushRow({ key, stored, exists, value, revision, expired }: OpenCounter, totals: OpenTotals): void {
+    // Every change has a new revision, so this counter did not change.
+    if ((stored?.revision ?? 0) === revision) return;
+    if (stored !== undefined) {
+      totals.digest = digestRemove(totals.digest, counterRowHash(stored));
+      totals.counters--;
+    }
+    if (!exists) {
+      this.#table.deleteCounter(key, revision, expired);
+      return;
+    }
+    const row: CounterRow = { key, value, revision };
+    this.#table.putCounter(row);
+    totals.digest = digestAdd(totals.digest, counterRowHash(row));
+    totals.counters++;
+  }
+}
+
+function undo(step: Undo): void {
+  if (step.kind === "row") Object.assign(step.counter, step.before);
+  else if (step.before === undefined) step.counter.ids?.delete(step.name);
+  else step.counter.ids?.set(step.name, step.before);
+}
+
+export interface CommandRefusal {
+  readonly code: RefusalCode;
+  /** A sentence for people. It is remembered with the outcome, and so part of the replicated state. */
+  readonly detail: string;
+  readonly limit?: MetLimit;
+}
+
+export function refused({ code, detail, limit }: CommandRefusal, position: number = 0): Outcome {
+  const refusal = { kind: "refused", code, detail, position, replayed: false } as const;
+  return limit === undefined ? refusal : { ...refusal, limit };
+}

@@ -1,0 +1,119 @@
+/** The thread of the door: serves the API, and asks the node. */
+
+import { parentPort, workerData } from "node:worker_threads";
+import { Authenticator, memberToken } from "../access/index.ts";
+import { type ApiServer, createApi, Metrics, serveApi } from "../api/index.ts";
+import { defined, ListenError } from "../base/index.ts";
+import type { RedisServer } from "../resp/index.ts";
+import { type NodeLimits, OwnLimits, trustOnly } from "../service/index.ts";
+import type { FrontEndCalls, FrontEndSettings, ListenFailure, NodeCalls } from "./calls.ts";
+import { errorOf, Link } from "./link.ts";
+import { RemoteService } from "./remote-service.ts";
+
+const settings = workerData as FrontEndSettings;
+if (settings.authorities !== undefined) trustOnly(settings.authorities);
+const port = defined(parentPort ?? undefined, "front end: this module runs in a thread of its own");
+// At the end of the turn, so that requests from several connections share a message.
+const node = new Link<NodeCalls>(port, setImmediate);
+const service = new RemoteService(settings, node);
+let certificateEndsMs = settings.tls?.certificate.expiresMs;
+const metrics = new Metrics(service, {
+  certificateEndsMs: () => certificateEndsMs,
+  exportCounters: settings.api.exportCounters,
+  onLeftOut: (counters) => node.tell("leftOut", counters),
+  droppedLogLines: () => node.call("droppedLogLines"),
+  others: () => node.call("otherUses"),
+  ...(settings.place === 0 ? {} : { elsewhere: (withCounters) => node.call("metrics", withCounters) }),
+});
+/** Of HTTP and of Redis clients together. */
+const limits: NodeLimits = settings.isOneOfSeveral
+  ? {
+      charge: (address, token) => node.call("charge", address, token),
+      enter: (kind, most) => node.call("enter", kind, most),
+      leave: (kind) => node.tell("leave", kind),
+    }
+  : new OwnLimits(settings.api.rateLimit);
+let { operatorTokens } = settings;
+const access = new Authenticator(
+  service,
+  operatorTokens,
+  (counts) => node.tell("refused", counts),
+  () => node.call("otherTokenUses"),
+);
+const api = createApi(service, {
+  ...settings.api,
+  access,
+  onOperated: (request) => node.tell("operated", request),
+  metrics,
+  limits,
+  onFatal: (error) => node.tell("broken", errorOf(error)),
+  onError: (error, requestId) => node.tell("failed", errorOf(error), requestId),
+  ...(settings.tellsRequests ? { onRequest: (request) => node.tell("answered", request) } : {}),
+});
+let server: ApiServer | undefined;
+let redis: RedisServer | undefined;
+/** How long a write of a Redis client may take at the leader if nobody has said, ms. */
+const WRITE_MS = 6_000;
+
+async function failureOf(listening: Promise<number>): Promise<number | ListenFailure> {
+  try {
+    return await listening;
+  } catch (error) {
+    if (!(error instanceof ListenError)) throw error;
+    return { code: error.code, message: (error.cause as Error).message };
+  }
+}
+
+node.answer<FrontEndCalls>({
+  ...service.hears,
+  listen: () =>
+    failureOf(
+      serveApi(api, {
+        ...settings.server,
+        tls: settings.tls,
+        onError: (error) => node.tell("failed", errorOf(error)),
+      }).then((opened) => {
+        server = opened;
+        return opened.port;
+      }),
+    ),
+  listenRedis: async () => {
+    // Loaded once HTTP is served.
+    const { serveRedis } = await import("../resp/index.ts");
+    const { rateLimit, forwardAnswerMs = WRITE_MS } = settings.api;
+    const options = {
+      ...defined(settings.redis, "front end: it is told where to listen"),
+      tls: settings.tls,
+      writeMs: forwardAnswerMs,
+      access,
+      token: operatorTokens.length === 0 ? undefined : () => memberToken(operatorTokens[0] ?? ""),
+      rateLimit: rateLimit === undefined ? undefined : { limit: rateLimit, limits },
+      onError: (error: Error) => node.tell("failed", errorOf(error)),
+    };
+    return await failureOf(
+      serveRedis(service, options).then((opened) => {
+        redis = opened;
+        metrics.alsoUse(() => opened.use());
+        return opened.port;
+      }),
+    );
+  },
+  renew: (certificate) => {
+    certificateEndsMs = certificate.expiresMs;
+    server?.renew(certificate);
+    redis?.renew(certificate);
+  },
+  trust: (tokens) => {
+    operatorTokens = tokens;
+    access.trust(tokens);
+  },
+  ping: () => undefined,
+  use: () => metrics.use(),
+  tokenUses: () => access.used,
+  metrics: (withCounters) => metrics.text(withCounters),
+  close: async (graceMs) => {
+    await Promise.all([server?.close(graceMs), redis?.close(graceMs)]);
+    // Nothing else keeps this thread alive. The reply still leaves.
+    port.unref();
+  },
+});

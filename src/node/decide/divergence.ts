@@ -1,0 +1,139 @@
+/**
+ * Compares the digests of the replicas' states. A node whose digest differs from that of a majority of voters stops
+ * serving. Where no majority agrees, nobody can tell which state is right, and all nodes raise the alarm.
+ */
+
+import { type Configuration, isQuorum, type NodeId } from "../../raft/index.ts";
+import type { StateDigest } from "../../store/index.ts";
+
+export class DivergenceCheck {
+  readonly #watch: DigestWatch;
+  #alarm: string | undefined;
+  /** Who differed when the alarm was raised. */
+  #strays: readonly NodeId[] = [];
+  #diverged = false;
+  #digests: StateDigest[] = [];
+
+  constructor(self: NodeId) {
+    this.#watch = new DigestWatch(self);
+  }
+
+  /** Set when replicas differ: what is known, in a sentence. */
+  get alarm(): string | undefined {
+    return this.#alarm;
+  }
+
+  /** Whether this node's state is known to be wrong. */
+  get diverged(): boolean {
+    return this.#diverged;
+  }
+
+  /** Sends a digest of this node's own state to all peers. */
+  tell(digest: StateDigest): void {
+    this.#digests.push(digest);
+  }
+
+  takeDigests(): readonly StateDigest[] {
+    const digests = this.#digests;
+    this.#digests = [];
+    return digests;
+  }
+
+  /** Takes in the digest of one node. @returns a new alarm, and whether this node was just found to be wrong. */
+  compare(
+    from: NodeId,
+    digest: StateDigest,
+    configuration: Configuration,
+  ): { readonly alarm: string | undefined; readonly wrong: boolean } {
+    const nothing = { alarm: undefined, wrong: false };
+    const verdict = this.#watch.add(from, digest, configuration);
+    // Whoever differed has been replaced.
+    if (
+      !this.#diverged &&
+      !this.#strays.some((id) => configuration.members.some((member) => member.id === id))
+    )
+      this.#alarm = undefined;
+    if (verdict.kind === "equal") return nothing;
+    if (verdict.answer !== undefined) this.#digests.push(verdict.answer);
+    if (this.#diverged) return nothing;
+    const alarm = this.#alarm === verdict.text ? undefined : verdict.text;
+    this.#alarm = verdict.text;
+    this.#strays = verdict.others;
+    this.#diverged = verdict.ownIsWrong;
+    return { alarm, wrong: verdict.ownIsWrong };
+  }
+}
+
+/** Indexes for which digests are kept. Peers that lag further are compared at a later one. */
+const KEPT = 32;
+
+type DigestVerdict =
+  | { readonly kind: "equal" }
+  /** `ownIsWrong`: a majority agrees on another digest than this node's. */
+  | {
+      readonly kind: "differ";
+      readonly ownIsWrong: boolean;
+      /** Whose digests are others than this node's. */
+      readonly others: readonly NodeId[];
+      readonly text: string;
+      /**
+       * This node's digest, if it has to be sent again: a peer that was down the first time would never learn that its
+       * state differs.
+       */
+      readonly answer: StateDigest | undefined;
+    };
+
+export class DigestWatch {
+  readonly #self: NodeId;
+  readonly #seen: Map<number, Map<NodeId, number>> = new Map();
+
+  constructor(self: NodeId) {
+    this.#self = self;
+  }
+
+  /** Takes in the digest of this node or a peer, and compares all digests at its index. */
+  add(from: NodeId, { index, digest }: StateDigest, configuration: Configuration): DigestVerdict {
+    let at = this.#seen.get(index);
+    if (at === undefined) {
+      at = new Map();
+      this.#seen.set(index, at);
+      if (this.#seen.size > KEPT) this.#seen.delete(Math.min(...this.#seen.keys()));
+    }
+    const own = at.get(this.#self);
+    // Once for each peer and index, or two nodes that differ would answer each other for ever.
+    const isNews = own !== undefined && own !== digest && !at.has(from);
+    at.set(from, digest);
+    const verdict = this.#compare(index, at, configuration);
+    if (verdict === undefined) return { kind: "equal" };
+    return { kind: "differ", ...verdict, answer: isNews ? { index, digest: own } : undefined };
+  }
+
+  /** Undefined if no difference is known. */
+  #compare(
+    index: number,
+    at: ReadonlyMap<NodeId, number>,
+    configuration: Configuration,
+  ): { readonly ownIsWrong: boolean; readonly others: readonly NodeId[]; readonly text: string } | undefined {
+    const own = at.get(this.#self);
+    const isMember = (id: NodeId): boolean => configuration.members.some((member) => member.id === id);
+    const others = [...at].filter(([id, digest]) => digest !== own && isMember(id)).map(([id]) => id);
+    if (own === undefined || others.length === 0) return undefined;
+    const agreed = [...new Set(at.values())].find((digest) =>
+      isQuorum(configuration, (id) => at.get(id) === digest),
+    );
+    const where = `at index ${index}`;
+    if (agreed === own) {
+      return {
+        ownIsWrong: false,
+        others,
+        text: `The state of ${others.join(", ")} differs from the majority's ${where}.`,
+      };
+    }
+    if (agreed !== undefined) {
+      const text = `The state of this node, ${this.#self}, differs from the majority's ${where}; it no longer serves. Replace it.`;
+      return { ownIsWrong: true, others, text };
+    }
+    const text = `The states of ${this.#self} and ${others.join(", ")} differ ${where}, and no majority agrees on one.`;
+    return { ownIsWrong: false, others, text };
+  }
+}

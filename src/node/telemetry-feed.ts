@@ -1,0 +1,84 @@
+/** The events and pictures of a node for one watcher of `GET /v1/cluster/events`. */
+
+import type { ClusterEvent, FollowOptions, StatusViewer, TelemetryUpdate } from "../service/index.ts";
+import type { Telemetry } from "./telemetry.ts";
+
+/** Pictures because of a new role or leader come at least this far apart, ms. */
+const PICTURE_MS_MIN = 50;
+
+export class TelemetryFeed {
+  readonly #live: Telemetry;
+  readonly #hear: (news: TelemetryUpdate) => void;
+  readonly #picturesMs: number | undefined;
+  readonly #viewer: StatusViewer | undefined;
+  readonly #stop: () => void;
+  #timer: NodeJS.Timeout | undefined;
+  #picturedMs = Number.NEGATIVE_INFINITY;
+  /** The last event that was sent. */
+  #seq: number;
+
+  constructor(
+    telemetry: Telemetry,
+    { lastId, snapshotsMs }: FollowOptions,
+    hear: (news: TelemetryUpdate) => void,
+  ) {
+    this.#live = telemetry;
+    this.#hear = hear;
+    this.#picturesMs = snapshotsMs;
+    this.#viewer = snapshotsMs === undefined ? undefined : telemetry.viewer();
+    this.#seq = this.#resume(lastId);
+    for (const event of telemetry.events(this.#seq).events) this.#tell(event);
+    this.#stop = telemetry.observe({
+      event: (event) => this.#tell(event),
+      changed: () => this.#hasChanged(),
+    });
+    this.#picture();
+  }
+
+  close(): void {
+    this.#stop();
+    clearTimeout(this.#timer);
+    this.#viewer?.close();
+  }
+
+  /** After which event to continue. */
+  #resume(lastId: string | undefined): number {
+    if (lastId === undefined || lastId === "") return 0;
+    const { run } = this.#live;
+    const { first } = this.#live.events(Number.POSITIVE_INFINITY);
+    const seq = lastId.startsWith(`${run}-`) ? seqOf(lastId.slice(run.length + 1)) : undefined;
+    if (seq !== undefined && seq >= first - 1) return seq;
+    const reason =
+      seq === undefined
+        ? "the process of this node is another one since: its events are numbered anew"
+        : "what came after that event is not remembered any more";
+    this.#hear({ kind: "resync", id: `${run}-${first - 1}`, reason });
+    return first - 1;
+  }
+
+  #tell(event: ClusterEvent): void {
+    if (event.seq <= this.#seq) return;
+    this.#seq = event.seq;
+    this.#hear({ kind: "event", id: `${this.#live.run}-${event.seq}`, event });
+  }
+
+  #picture(): void {
+    if (this.#viewer === undefined) return;
+    clearTimeout(this.#timer);
+    this.#picturedMs = performance.now();
+    this.#timer = setTimeout(() => this.#picture(), this.#picturesMs).unref();
+    this.#hear({ kind: "picture", picture: this.#live.picture(this.#viewer) });
+  }
+
+  /** A new role or leader is sent at once, but only once in a turn of the event loop. */
+  #hasChanged(): void {
+    if (this.#viewer === undefined) return;
+    const waitMs = Math.max(0, this.#picturedMs + PICTURE_MS_MIN - performance.now());
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#picture(), waitMs).unref();
+  }
+}
+
+function seqOf(text: string): number | undefined {
+  return /^[0-9]{1,15}$/.test(text) ? Number(text) : undefined;
+}

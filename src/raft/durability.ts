@@ -1,0 +1,257 @@
+/**
+ * How much of the log, the term and the vote is on disk, and which messages must wait for it. DESIGN.md has the rules
+ * P1 to P14.
+ */
+
+import { assert } from "../base/index.ts";
+import type { LogWrite } from "./events.ts";
+import type { RaftLog } from "./log.ts";
+import {
+  before,
+  type Entry,
+  type HardState,
+  type Index,
+  type Message,
+  minIndex,
+  type NodeId,
+  next,
+  type SnapshotMeta,
+  type Term,
+} from "./types.ts";
+
+interface Outstanding {
+  readonly seq: number;
+  /** The last index that this write makes durable. A later truncation lowers it. */
+  through: Index | undefined;
+  readonly term: Term | undefined;
+  readonly install: SnapshotMeta | undefined;
+  ticks: number;
+}
+
+/**
+ * Turns changes in memory into numbered writes, and knows which of them are durable. Writes become durable in order
+ * (P1).
+ *
+ * An index is durable only through the write that carried its entry. The acknowledgement of an older write proves
+ * nothing if its entries were truncated and replaced meanwhile (T20).
+ */
+export class DurabilityTracker {
+  #seq = 0;
+  #persisted = 0;
+  /** The value of `#persisted` when the disk was given up. */
+  #givenUp: number | undefined;
+  #outstanding: Outstanding[] = [];
+  /** The term and vote of the last write that carried any. */
+  #written: HardState;
+  #durableTerm: Term;
+  /** The last write that carried term and vote. */
+  #hardStateSeq = 0;
+  #durable: Index;
+  /** The last index that was put into a write. */
+  #emitted: Index;
+  #truncateFrom: Index | undefined;
+  #install: SnapshotMeta | undefined;
+  #compact: SnapshotMeta | undefined;
+  #installed: SnapshotMeta | undefined;
+
+  constructor(hardState: HardState, last: Index) {
+    this.#written = hardState;
+    this.#durableTerm = hardState.term;
+    this.#durable = last;
+    this.#emitted = last;
+  }
+
+  /** All entries up to here are on disk as they are in memory. */
+  get durable(): Index {
+    return this.#durable;
+  }
+
+  get durableTerm(): Term {
+    return this.#durableTerm;
+  }
+
+  /** 0 before the first write. */
+  get latestSeq(): number {
+    return this.#seq;
+  }
+
+  /** The latest write that carried term and vote. */
+  get hardStateSeq(): number {
+    return this.#hardStateSeq;
+  }
+
+  hasRecorded({ term, vote }: Pick<HardState, "term" | "vote">): boolean {
+    const { term: written, vote: given } = this.#written;
+    return term === written && vote === given && this.#hardStateSeq <= this.#persisted;
+  }
+
+  /** All writes up to this number are durable. */
+  get persistedSeq(): number {
+    return this.#persisted;
+  }
+
+  /** Whether the record of an installed snapshot is still being written. */
+  get installing(): boolean {
+    return this.#install !== undefined || this.#outstanding.some((write) => write.install !== undefined);
+  }
+
+  /** Ticks since the oldest open write was started. */
+  get waitingTicks(): number {
+    return this.#outstanding[0]?.ticks ?? 0;
+  }
+
+  /** Treats the disk as stalled until it answers. */
+  giveUp(): void {
+    this.#givenUp = this.#persisted;
+  }
+
+  get isGivenUp(): boolean {
+    return this.#givenUp === this.#persisted;
+  }
+
+  tick(): void {
+    for (const write of this.#outstanding) write.ticks++;
+  }
+
+  /** The log was truncated. */
+  truncated(from: Index): void {
+    const keep = before(from);
+    if (this.#emitted >= from) {
+      const pending = this.#truncateFrom;
+      this.#truncateFrom = pending === undefined ? from : minIndex(pending, from);
+      this.#emitted = keep;
+    }
+    this.#durable = minIndex(this.#durable, keep);
+    for (const write of this.#outstanding) {
+      if (write.through !== undefined) write.through = minIndex(write.through, keep);
+    }
+  }
+
+  /** The log was replaced by a snapshot. */
+  installed(meta: SnapshotMeta): void {
+    this.#install = meta;
+    this.#truncateFrom = undefined;
+    this.#compact = undefined;
+    this.#emitted = meta.index;
+    // The new log is not durable before this record is, not even at indexes that the old log had.
+    this.#durable = minIndex(this.#durable, before(meta.index));
+    for (const write of this.#outstanding) write.through = undefined;
+  }
+
+  /** The log was compacted up to `meta`. */
+  compacted(meta: SnapshotMeta): void {
+    this.#compact = meta;
+  }
+
+  /** Returns all changes since the last call as one batch; undefined if there are none. */
+  take(state: {
+    readonly term: Term;
+    readonly vote: NodeId | undefined;
+    readonly log: RaftLog;
+  }): LogWrite | undefined {
+    const { log } = state;
+    const append: Entry[] =
+      log.last.index > this.#emitted ? [...log.slice(next(this.#emitted), Number.POSITIVE_INFINITY)] : [];
+    const voteChanged = state.term !== this.#written.term || state.vote !== this.#written.vote;
+    const other = append.length > 0 || this.#truncateFrom !== undefined || this.#install !== undefined;
+    if (!voteChanged && !other && this.#compact === undefined) return undefined;
+    // The commit index alone is not worth a write (P8).
+    const hardState = { term: state.term, vote: state.vote, commit: log.committed };
+    const withHardState = voteChanged || hardState.commit !== this.#written.commit;
+    const write: LogWrite = {
+      seq: ++this.#seq,
+      ...(withHardState ? { hardState } : {}),
+      ...(this.#truncateFrom === undefined ? {} : { truncateFrom: this.#truncateFrom }),
+      ...(this.#install === undefined ? {} : { install: this.#install }),
+      ...(this.#compact === undefined ? {} : { compact: this.#compact }),
+      append,
+    };
+    if (withHardState) this.#written = hardState;
+    if (voteChanged) this.#hardStateSeq = write.seq;
+    this.#left(write, voteChanged ? state.term : undefined, log.last.index);
+    return write;
+  }
+
+  #left(write: LogWrite, term: Term | undefined, last: Index): void {
+    const moved = write.append.length > 0 || write.install !== undefined;
+    this.#outstanding.push({
+      seq: write.seq,
+      through: moved ? last : undefined,
+      term,
+      install: write.install,
+      ticks: 0,
+    });
+    this.#emitted = last;
+    this.#truncateFrom = undefined;
+    this.#install = undefined;
+    this.#compact = undefined;
+  }
+
+  /** All writes up to `seq` are durable. Duplicate and delayed calls are ignored (T19). */
+  persisted(seq: number): void {
+    assert(seq <= this.#seq, "ledger: only writes that have left can be durable");
+    if (seq <= this.#persisted) return;
+    this.#persisted = seq;
+    while (this.#outstanding[0] !== undefined && this.#outstanding[0].seq <= seq) {
+      const write = this.#outstanding.shift() as Outstanding;
+      if (write.through !== undefined && write.through > this.#durable) this.#durable = write.through;
+      if (write.term !== undefined) this.#durableTerm = write.term;
+      if (write.install !== undefined) this.#installed = write.install;
+    }
+  }
+
+  /** Returns a snapshot whose record became durable since the last call: the state machine may now be replaced. */
+  takeInstalled(): SnapshotMeta | undefined {
+    const meta = this.#installed;
+    this.#installed = undefined;
+    return meta;
+  }
+}
+
+/**
+ * Messages to be sent. Each waits until its claims are durable (P2 to P5):
+ *
+ * | message                        | leaves when                                                  |
+ * |--------------------------------|--------------------------------------------------------------|
+ * | pre-vote request and its grant | at once: nobody has entered their term yet                   |
+ * | vote request                   | the own term, vote and whole log are durable (P3)            |
+ * | granted vote                   | the vote is durable (P4)                                     |
+ * | accepted append                | the entries up to `match` and the term are durable (P5)      |
+ * | all others                     | the term is durable (P2); the leader's entries need not be   |
+ */
+export class Outbox {
+  #messages: Message[] = [];
+  /** Messages that wait for a write, oldest first. */
+  #held: readonly { readonly seq: number; readonly message: Message }[] = [];
+
+  push(message: Message): void {
+    this.#messages.push(message);
+  }
+
+  /** The messages that may leave. Call this after {@link DurabilityTracker.take}, so that every change is in a write. */
+  take(durability: DurabilityTracker): readonly Message[] {
+    const fresh = this.#messages.map((message) => ({ seq: requiredSeq(message, durability), message }));
+    const all = [...this.#held, ...fresh];
+    this.#messages = [];
+    this.#held = all.filter(({ seq }) => seq > durability.persistedSeq);
+    return all.filter(({ seq }) => seq <= durability.persistedSeq).map(({ message }) => message);
+  }
+}
+
+/** The write that must be durable before `message` leaves; 0 for none. */
+function requiredSeq(message: Message, durability: DurabilityTracker): number {
+  switch (message.kind) {
+    case "requestPreVote":
+      return 0;
+    case "preVoteResponse":
+      return message.granted ? 0 : durability.hardStateSeq;
+    case "requestVote":
+      return durability.latestSeq;
+    case "appendResponse":
+      if (message.ok && message.match > durability.durable) return durability.latestSeq;
+      return durability.hardStateSeq;
+    default:
+      // This includes a granted vote: the latest write of term and vote contains it.
+      return durability.hardStateSeq;
+  }
+}

@@ -1,0 +1,203 @@
+import { describe, expect, it, vi } from "vitest";
+import {
+  Authenticator,
+  EVERYTHING,
+  hashOfToken,
+  type Identified,
+  memberToken,
+  operatorToken,
+} from "../../src/access/index.ts";
+import { MemoryService } from "../api/memory-service.ts";
+
+const OPERATOR = operatorToken("a secret of the cluster");
+
+async function setting(service: MemoryService, name: string, value: object | undefined): Promise<void> {
+  const text = value === undefined ? undefined : JSON.stringify(value);
+  await service.write({ operation: { kind: "setting", name, value: text } });
+}
+
+function deskFor(service: MemoryService): Authenticator {
+  return new Authenticator(service, [OPERATOR]);
+}
+
+function rightsOf(caller: Identified): unknown {
+  return caller === "unknown" || "kind" in caller ? caller : caller.permissions;
+}
+
+describe("while access is not required", () => {
+  it("everybody may do everything, with any token and without one", async () => {
+    const authenticator = deskFor(new MemoryService());
+    expect(rightsOf(await authenticator.identify(undefined))).toBe(EVERYTHING);
+    expect(rightsOf(await authenticator.identify("of a proxy in front"))).toBe(EVERYTHING);
+  });
+
+  it("only those with a token for it are operators", async () => {
+    const service = new MemoryService();
+    await setting(service, "token:ops", { hash: hashOfToken("ops"), may: { operate: [""] } });
+    await setting(service, "token:shop", { hash: hashOfToken("shop"), may: { count: [""] } });
+    const authenticator = deskFor(service);
+    const isOperator = async (token: string | undefined): Promise<unknown> =>
+      ((await authenticator.identify(token)) as { isOperator?: boolean }).isOperator;
+    expect([await isOperator(undefined), await isOperator("shop")]).toEqual([false, false]);
+    expect([await isOperator("ops"), await isOperator(OPERATOR)]).toEqual([true, true]);
+  });
+});
+
+it("finds a token that was made a moment ago, also while access is open", async () => {
+  const service = new MemoryService();
+  const authenticator = deskFor(service);
+  await authenticator.identify(undefined);
+  await setting(service, "token:new", { hash: hashOfToken("new"), may: {} });
+  expect(await authenticator.find("new")).toMatchObject({ token: "new" });
+  expect(await authenticator.find("of a proxy in front")).toMatchObject({ token: undefined });
+});
+
+it("lets members pass counters on, and nothing that operators do", async () => {
+  const service = new MemoryService();
+  await setting(service, "access", { may: {} });
+  const member = await deskFor(service).identify(memberToken(OPERATOR));
+  expect(member).toMatchObject({ isOperator: false });
+  expect(rightsOf(member)).toEqual({ read: [""], count: [""], write: [""] });
+});
+
+it("forgets the token of a secret that is not used any more", async () => {
+  const authenticator = deskFor(new MemoryService());
+  expect(await authenticator.identify(OPERATOR)).toMatchObject({ isOperator: true });
+  const next = operatorToken("the next secret of the cluster");
+  authenticator.trust([next]);
+  expect(await authenticator.identify(OPERATOR)).toMatchObject({ isOperator: false });
+  expect(await authenticator.identify(next)).toMatchObject({ isOperator: true });
+});
+
+describe("once access is required", () => {
+  async function closed(may: object = {}): Promise<MemoryService> {
+    const service = new MemoryService();
+    await setting(service, "access", { may });
+    return service;
+  }
+
+  it("an unknown token is no token, and none has the rights of anybody", async () => {
+    const authenticator = deskFor(await closed({ count: ["views:"] }));
+    expect(await authenticator.identify("wrong")).toBe("unknown");
+    expect(rightsOf(await authenticator.identify(undefined))).toMatchObject({ count: ["views:"], read: [] });
+  });
+
+  it("a token has its rights and those of anybody", async () => {
+    const service = await closed({ count: ["views:"] });
+    await setting(service, "token:shop", { hash: hashOfToken("shop"), may: { count: ["stock:"] } });
+    expect(await deskFor(service).identify("shop")).toMatchObject({
+      token: "shop",
+      permissions: { count: ["stock:", "views:"] },
+    });
+  });
+
+  it("no keys are named twice, so that a sum over all of them counts each once", async () => {
+    const service = await closed({ read: ["shop:public:", "shop:", "news:"], count: ["a"] });
+    await setting(service, "token:shop", { hash: hashOfToken("shop"), may: { read: ["shop:", "shop:x"] } });
+    expect(rightsOf(await deskFor(service).identify("shop"))).toMatchObject({
+      read: ["shop:", "news:"],
+      count: ["a"],
+    });
+  });
+
+  it("a token that was made a moment ago is known at once", async () => {
+    const service = await closed();
+    const authenticator = deskFor(service);
+    await authenticator.identify(undefined);
+    await setting(service, "token:new", { hash: hashOfToken("new"), may: { read: [""] } });
+    expect(await authenticator.identify("new")).toMatchObject({ token: "new" });
+  });
+
+  it("a revoked token is refused within a second", async () => {
+    const service = await closed();
+    await setting(service, "token:old", { hash: hashOfToken("old"), may: {} });
+    const authenticator = deskFor(service);
+    expect(await authenticator.identify("old")).toMatchObject({ token: "old" });
+    await setting(service, "token:old", undefined);
+    const began = performance.now();
+    await vi.waitFor(async () => expect(await authenticator.identify("old")).toBe("unknown"), {
+      timeout: 1_000,
+      interval: 10,
+    });
+    expect(performance.now() - began).toBeLessThan(1_000);
+  });
+
+  it("a token that has ended is refused", async () => {
+    const service = await closed();
+    await setting(service, "token:past", { hash: hashOfToken("past"), may: {}, ends: Date.now() - 1 });
+    await setting(service, "token:later", { hash: hashOfToken("later"), may: {}, ends: Date.now() + 60_000 });
+    const authenticator = deskFor(service);
+    expect(await authenticator.identify("past")).toBe("unknown");
+    expect(await authenticator.identify("later")).toMatchObject({ token: "later" });
+  });
+
+  it("a node that cannot read its state goes on with what it knew last", async () => {
+    const service = await closed();
+    await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
+    const authenticator = deskFor(service);
+    await authenticator.identify("shop");
+    service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "", retryAfterMs: 1 };
+    await setting(service, "token:new", { hash: hashOfToken("new"), may: {} });
+    expect(await authenticator.identify("shop")).toMatchObject({ token: "shop" });
+    expect(await authenticator.identify("new")).toMatchObject({ code: "NO_LEADER" });
+  });
+
+  it("a node that has no state yet knows nobody, and from its first moment with one everybody", async () => {
+    const service = await closed();
+    const refusal = { kind: "failed", code: "NO_LEADER", detail: "", retryAfterMs: 1 } as const;
+    service.refuseReads = refusal;
+    const authenticator = deskFor(service);
+    expect([
+      await authenticator.identify(undefined),
+      await authenticator.identify(undefined, "latest"),
+    ]).toEqual([refusal, refusal]);
+    service.refuseReads = undefined;
+    expect(rightsOf(await authenticator.identify(undefined, "latest"))).toMatchObject({ read: [] });
+  });
+
+  it("a node that was cut off asks the cluster before it goes by what it knew, but for stale reads", async () => {
+    const service = await closed();
+    await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
+    service.about = { ageMs: 60_000 };
+    const authenticator = deskFor(service);
+    const asked = (): number =>
+      service.reads.filter(({ consistency }) => consistency === "linearizable").length;
+    expect([await authenticator.identify("shop", "latest"), asked()]).toMatchObject([{ token: "shop" }, 0]);
+    expect([await authenticator.find("shop"), asked()]).toMatchObject([{ token: "shop" }, 0]);
+    expect([await authenticator.identify("shop"), asked()]).toMatchObject([{ token: "shop" }, 1]);
+    expect([await authenticator.identify("shop"), asked()]).toMatchObject([{ token: "shop" }, 1]);
+  });
+
+  it("strangers do not make the node ask the cluster for each of their tokens", async () => {
+    const service = await closed();
+    const authenticator = deskFor(service);
+    await Promise.all(Array.from({ length: 1_000 }, (_, at) => authenticator.identify(`guess ${at}`)));
+    const asked = service.reads.filter(({ consistency }) => consistency === "linearizable");
+    expect(asked.length).toBeLessThanOrEqual(3);
+  });
+});
+
+it("remembers when a token was used, and not of strangers", async () => {
+  const service = new MemoryService();
+  await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
+  const authenticator = deskFor(service);
+  const began = Date.now();
+  await authenticator.identify("shop");
+  await authenticator.identify("unheard of");
+  expect([...authenticator.used.keys()]).toEqual(["shop"]);
+  expect(authenticator.used.get("shop")).toBeGreaterThanOrEqual(began);
+});
+
+it("knows the latest use of a token that any thread of the node has seen", async () => {
+  const service = new MemoryService();
+  await setting(service, "token:shop", { hash: hashOfToken("shop"), may: {} });
+  const others = [new Map([["shop", 5]]), new Map([["till", 7]]), new Map([["till", 6]])];
+  const authenticator = new Authenticator(service, [], undefined, async () => others);
+  await authenticator.identify("shop");
+  expect(await authenticator.usedAtNode()).toEqual(
+    new Map([
+      ["shop", authenticator.used.get("shop")],
+      ["till", 7],
+    ]),
+  );
+});

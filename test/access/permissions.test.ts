@@ -1,0 +1,121 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import {
+  EVERYTHING,
+  needsOfOperation,
+  needsOfQuery,
+  type Permissions,
+  refusalText,
+  unmet,
+} from "../../src/access/index.ts";
+import type { Operation } from "../../src/counter/index.ts";
+
+const add = (key: string): Operation => ({ kind: "add", key, by: 1n });
+const set = (key: string): Operation => ({ kind: "set", key, value: 1n });
+
+function may(permissions: Permissions, operation: Operation): boolean {
+  return unmet(permissions, needsOfOperation(operation)) === undefined;
+}
+
+describe("a right", () => {
+  it("is for the keys that begin with one of its prefixes", () => {
+    const permissions = { count: ["stock:", "views:"] };
+    expect(may(permissions, add("stock:apples"))).toBe(true);
+    expect(may(permissions, add("views:"))).toBe(true);
+    expect(may(permissions, add("stoc"))).toBe(false);
+    expect(may(permissions, add("Stock:apples"))).toBe(false);
+  });
+
+  it("to write includes the right to count, and not the other way round", () => {
+    expect(may({ write: ["a"] }, add("a"))).toBe(true);
+    expect(may({ count: ["a"] }, set("a"))).toBe(false);
+    expect(may({ count: ["a"] }, { kind: "expire", key: "a", expiry: undefined })).toBe(false);
+  });
+
+  it("is needed for each part of a batch and a list", () => {
+    const changes = [add("a:1"), add("b:1")] as never;
+    expect(may({ count: ["a:"] }, { kind: "batch", changes })).toBe(false);
+    expect(may({ count: ["a:", "b:"] }, { kind: "batch", changes })).toBe(true);
+    const list = { kind: "list", operations: [add("a:1"), { kind: "read", key: "b:1" }] } as const;
+    expect(may({ count: ["a:"] }, list as never)).toBe(false);
+    expect(may({ count: ["a:"], read: ["b:"] }, list as never)).toBe(true);
+    const watching = { ...list, watched: [{ key: "c:1", revision: 1 }] };
+    expect(may({ count: ["a:"], read: ["b:"] }, watching as never)).toBe(false);
+  });
+
+  it("for any key opens a session", () => {
+    expect(may({ count: ["a"] }, { kind: "openSession" })).toBe(true);
+    expect(may({ count: [] }, { kind: "openSession" })).toBe(false);
+    expect(may({ read: [""] }, { kind: "openSession" })).toBe(false);
+  });
+
+  it.each<[string, Operation]>([
+    ["an empty list", { kind: "list", operations: [] }],
+    ["an empty batch", { kind: "batch", changes: [] }],
+    ["a list that only reads", { kind: "list", operations: [{ kind: "read", key: "a" }] }],
+    ["a list that only watches", { kind: "list", operations: [], watched: [{ key: "a", revision: 0 }] }],
+  ])("to change some key is needed for %s", (_, operation) => {
+    expect(may({}, operation)).toBe(false);
+    expect(may({ read: [""], operate: [""] }, operation)).toBe(false);
+    expect(may({ read: [""], count: ["b"] }, operation)).toBe(true);
+  });
+
+  it("tells what is allowed when more was asked for", () => {
+    const shop = { permissions: { count: ["stock:", "views:"] }, token: "shop" };
+    expect(refusalText(shop, { permission: "count", start: "x" })).toBe(
+      'the token shop may count in keys that begin with "stock:" or "views:"',
+    );
+    expect(refusalText({ permissions: {}, token: undefined }, { permission: "read", start: "x" })).toBe(
+      "this needs a token with the right to read",
+    );
+  });
+});
+
+describe("a question", () => {
+  const reads = (prefix: string, query: Parameters<typeof needsOfQuery>[0]): boolean =>
+    unmet({ read: [prefix] }, needsOfQuery(query)) === undefined;
+
+  it("needs the right to everything that it could show", () => {
+    expect(reads("a:", { kind: "get", key: "a:1" })).toBe(true);
+    expect(reads("a:", { kind: "getMany", keys: ["a:1", "b:1"] })).toBe(false);
+    expect(reads("a:", { kind: "sum", prefix: "a", depth: 0, limit: 1 })).toBe(false);
+    expect(reads("a:", { kind: "sum", prefix: "a:b", depth: 0, limit: 1 })).toBe(true);
+    expect(reads("a:", { kind: "select", keys: [], globs: ["a:*", "?:1"], limit: 1 })).toBe(false);
+    expect(reads("a:", { kind: "changes", after: 0, limit: 1 })).toBe(false);
+  });
+
+  it("that names no key needs the permission to read some key", () => {
+    const query = { kind: "getMany", keys: [] } as const;
+    expect(unmet({ write: [""] }, needsOfQuery(query))).toBeDefined();
+    expect(reads("a:", query)).toBe(true);
+  });
+
+  it("with a glob needs the right to what both it and the prefix allow", () => {
+    const scan = { kind: "scan", order: "key", after: undefined, limit: 1 } as const;
+    expect(reads("a:", { ...scan, prefix: "", match: "a:*" })).toBe(true);
+    expect(reads("a:", { ...scan, prefix: "a:", match: "*1" })).toBe(true);
+    expect(reads("a:", { ...scan, prefix: "", match: "*a:" })).toBe(false);
+  });
+});
+
+describe("whatever the rights", () => {
+  const key = fc.string({ unit: fc.constantFrom("a", "b", ":"), minLength: 1, maxLength: 4 });
+  const prefixes = fc.array(fc.string({ unit: fc.constantFrom("a", "b", ":"), maxLength: 3 }), {
+    maxLength: 3,
+  });
+
+  it("a change is allowed exactly if one of the prefixes is the beginning of its key", () => {
+    fc.assert(
+      fc.property(key, prefixes, prefixes, (name, count, write) => {
+        const begins = (list: readonly string[]): boolean =>
+          list.some((prefix) => name.slice(0, prefix.length) === prefix);
+        expect(may({ count, write }, add(name))).toBe(begins(count) || begins(write));
+        expect(may({ count, write }, set(name))).toBe(begins(write));
+      }),
+    );
+  });
+
+  it("everything allows everything", () => {
+    fc.assert(fc.property(key, (name) => may(EVERYTHING, add(name)) && may(EVERYTHING, set(name))));
+  });
+});

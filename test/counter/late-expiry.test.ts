@@ -1,0 +1,86 @@
+/** Ends that entries clear away late, because very many are due at once: nobody sees a difference. */
+
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import {
+  applyPayload,
+  type Change,
+  type Item,
+  type Limits,
+  MemoryTable,
+  type Outcome,
+  outcomeOf,
+} from "../../src/counter/index.ts";
+import { cases } from "../support/cases.ts";
+import { add, anyChange, batch, item, periodsAt, ticketOf, WIDE } from "./commands.ts";
+
+/**
+ * Revisions depend on when what has ended is removed, so nothing may ask for one. What is held is not held here: that is given back
+ * late, and clients see it until then.
+ */
+const anyEnding = anyChange.map((change): Change => {
+  if (change.kind === "resolveHold") return add(change.key);
+  if (change.kind === "add") {
+    const { expiry, ...rest } = change;
+    const { holds: _, ...lasting } = expiry ?? { afterMs: 0 };
+    return expiry === undefined ? rest : { ...rest, expiry: lasting };
+  }
+  const { ifRevision: _, ...rest } = change;
+  return rest;
+});
+
+const anyItems: fc.Arbitrary<readonly Item[]> = fc.array(
+  fc.oneof(
+    anyEnding.map((change) => item(change)),
+    fc.array(anyEnding, { minLength: 1, maxLength: 4 }).map((changes) => item(batch(...changes))),
+  ),
+  { maxLength: 3 },
+);
+
+/** What ends first of all, and so stands before all other ends. */
+const CROWD = Array.from({ length: 60 }, (_, at) => item(add(`crowd${at}`, 1n, { expiry: { at: 2 } })));
+
+const anyEntries = fc.array(fc.tuple(fc.nat(40), anyItems), { minLength: 1, maxLength: 12, size: "max" });
+
+/** The values that clients see. */
+function valuesIn(table: MemoryTable): unknown {
+  const { time } = table.totals();
+  return [...table.counters()]
+    .filter(({ key }) => (table.expiry(key) ?? Number.POSITIVE_INFINITY) > time)
+    .map(({ key, value }) => `${key} ${value}`)
+    .sort();
+}
+
+function withoutRevisions(outcome: Outcome): unknown {
+  if (outcome.kind === "refused") return outcome;
+  return outcome.results.map(({ revision: _, ...result }) => result);
+}
+
+it("change no answer and no value, and no change is older than the state", () => {
+  const late: Limits = { ...WIDE, expiredRemoved: 0 };
+  fc.assert(
+    fc.property(anyEntries, (entries) => {
+      const [prompt, slow] = [new MemoryTable(), new MemoryTable()];
+      for (const table of [prompt, slow])
+        applyPayload(table, { format: 2, elapsed: 1, time: 1, items: CROWD }, WIDE);
+      let time = 1;
+      for (const [passed, items] of entries) {
+        time += passed;
+        const payload = { format: 2 as const, elapsed: passed, time, periods: periodsAt(time), items };
+        const told = ([table, limits]: readonly [MemoryTable, Limits]): unknown => {
+          const outcomes = applyPayload(table, payload, limits);
+          expect(table.digestOfRows()).toBe(table.totals().digest);
+          for (const { revision } of table.counters())
+            expect(revision).toBeLessThanOrEqual(table.totals().revision);
+          return items.map((one, at) => {
+            if (one.kind === "run") throw new Error("there are no runs here");
+            return withoutRevisions(outcomeOf(outcomes, ticketOf(one.command.operation, at)));
+          });
+        };
+        expect(told([slow, late])).toEqual(told([prompt, WIDE]));
+        expect(valuesIn(slow)).toEqual(valuesIn(prompt));
+      }
+    }),
+    { numRuns: cases(1_000) },
+  );
+});

@@ -1,0 +1,76 @@
+import { MessageChannel } from "node:worker_threads";
+import { expect, it, onTestFinished } from "vitest";
+import { Link } from "../../src/front-end/link.ts";
+
+interface Ours {
+  readonly half: (number: number) => number;
+  readonly later: (text: string) => Promise<string>;
+  readonly fail: (cause?: "uncopied") => Promise<never>;
+  readonly note: (text: string) => void;
+}
+
+interface Ends {
+  readonly here: Link<Ours>;
+  readonly notes: string[];
+  /** The number of messages that the other side has got. */
+  readonly messages: () => number;
+}
+
+function linked(): Ends {
+  const { port1, port2 } = new MessageChannel();
+  onTestFinished(() => port1.close());
+  const [here, there] = [
+    new Link<Ours>(port1, setImmediate),
+    new Link<Record<never, never>>(port2, setImmediate),
+  ];
+  const notes: string[] = [];
+  let messages = 0;
+  port2.on("message", () => {
+    messages += 1;
+  });
+  here.answer({});
+  there.answer<Ours>({
+    half: (number) => number / 2,
+    later: async (text) => `${text} later`,
+    fail: async (cause) => {
+      throw new RangeError("too far", cause && { cause: () => cause });
+    },
+    note: (text) => void notes.push(text),
+  });
+  return { here, notes, messages: () => messages };
+}
+
+it("answers calls with what the other side returns, promised or not", async () => {
+  const { here } = linked();
+  expect(
+    await Promise.all([here.call("half", 8), here.call("later", "see you"), here.call("half", 3)]),
+  ).toEqual([4, "see you later", 1.5]);
+});
+
+it("sends everything that is said within one turn as one message, in order", async () => {
+  const { here, notes, messages } = linked();
+  for (let note = 0; note < 100; note++) here.tell("note", String(note));
+  await here.call("half", 1);
+  expect(notes).toEqual(Array.from({ length: 100 }, (_, note) => String(note)));
+  expect(messages()).toBe(1);
+  await here.call("half", 1);
+  expect(messages()).toBe(2);
+});
+
+it("rejects with the error of the other side", async () => {
+  const { here } = linked();
+  await expect(here.call("fail")).rejects.toThrow("too far");
+});
+
+it("rejects with an error whose cause cannot be copied", async () => {
+  const { here } = linked();
+  await expect(here.call("fail", "uncopied")).rejects.toThrow("too far");
+  expect(await here.call("half", 4)).toBe(2);
+});
+
+it("rejects what waits when the other side has ended", async () => {
+  const { here } = linked();
+  const waiting = here.call("half", 1);
+  here.fail(new Error("it is gone"));
+  await expect(waiting).rejects.toThrow("it is gone");
+});

@@ -1,0 +1,22 @@
+import { once } from "node:events";
+import { MessageChannel } from "node:worker_threads";
+import { expect, it, onTestFinished } from "vitest";
+import type { NodeCalls } from "../../src/front-end/calls.ts";
+import { Link } from "../../src/front-end/link.ts";
+import { RemoteService } from "../../src/front-end/remote-service.ts";
+import { nodeId } from "../../src/raft/index.ts";
+
+/** A watch compares the answers of two reads, which must come from one state. */
+it("sends the reads of one turn as one message, so that one state answers them", async () => {
+  const { port1, port2 } = new MessageChannel();
+  onTestFinished(() => port1.close());
+  const node = new Link<NodeCalls>(port1, setImmediate);
+  const service = new RemoteService({ id: nodeId("n1"), version: "1.2.3" }, node);
+  void service.read({ kind: "changes", after: 7, limit: 1 }, "linearizable");
+  void service.read({ kind: "get", key: "a" }, "linearizable");
+  const [message] = (await once(port2, "message")) as [readonly unknown[]];
+  expect(message.filter((part) => Array.isArray(part)).map(([query]) => query.kind)).toEqual([
+    "changes",
+    "getMany",
+  ]);
+});
