@@ -6,7 +6,7 @@
  * |---|---|
  * | rights.ts | what a right allows, and which rights a command or question needs |
  * | tokens.ts | tokens, and how they are kept |
- * | desk.ts | tells a node who is asking |
+ * | authenticator.ts | tells a node who is asking |
  * | refusals.ts | counts refusals for the log |
  */
 

@@ -25,8 +25,8 @@
  * | combiner.ts | combines plain adds of one key into a run |
  * | codec.ts, wire.ts | the bytes of payloads, bundles and remembered outcomes |
  * | outcome-columns.ts | outcomes on their way between threads |
- * | apply.ts, cells.ts | what a command does; the counters that one entry has changed |
- * | once.ts | idempotency keys and client sessions |
+ * | apply.ts, transaction.ts | what a command does; the counters that one entry has changed |
+ * | idempotency.ts | idempotency keys and client sessions |
  * | periods.ts | counters of an hour, a day or a month |
  * | settings.ts | settings of the cluster |
  * | foresight.ts | predicts the outcomes of runs |

@@ -17,12 +17,12 @@
  * | decide/write-queue.ts, read-queue.ts | each request from its arrival to its response; group commit |
  * | decide/apply-queue.ts | what the state machine has to apply; answers plain adds ahead of it |
  * | decide/cluster-changes.ts, membership-plan.ts | changes of the membership, transfers of leadership; why one is refused |
- * | decide/soundness.ts | compares the digests of the replicas |
+ * | decide/divergence.ts | compares the digests of the replicas |
  * | decide/refusals.ts | the sentences with which a node refuses requests |
  * | options.ts, start.ts, join.ts | starting a node, founding a cluster, joining one |
  * | peers.ts | keeps the transport to the configuration of the log |
  * | snapshots.ts, catch-up.ts | sending and taking snapshots; the progress of learners |
- * | live.ts, live-events.ts, live-feed.ts, loop-delay.ts | pictures, events and counts for the dashboard and for metrics |
+ * | telemetry.ts, cluster-events.ts, telemetry-feed.ts, loop-delay.ts | pictures, events and counts for the dashboard and for metrics |
  * | notices.ts, errors.ts | lines for the log of the process; why a node has to end |
  */
 /** Backups, and the commands on the data directory of a stopped node. */

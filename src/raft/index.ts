@@ -26,7 +26,7 @@
  * | leader.ts | replication and commit, reads, leadership transfer, membership changes |
  * | backlog.ts | compacted entries that a leader sends from its disk |
  * | follower.ts | appends, heartbeats and snapshots from the leader |
- * | log.ts, ledger.ts | the log in memory; how much of it is on disk, and which messages wait for that |
+ * | log.ts, durability.ts | the log in memory; how much of it is on disk, and which messages wait for that |
  * | configuration.ts | quorums, and how one configuration becomes the next |
  * | progress.ts, reads.ts, proposals.ts | bookkeeping: each peer's log, open reads, open proposals |
  *

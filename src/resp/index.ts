@@ -9,7 +9,7 @@
  * | session.ts | protocol, name and transaction of a connection |
  * | rate-limit.ts | charges commands to a token or an address |
  * | commands.ts | the table of all commands |
- * | counting.ts, ends.ts, scripts.ts, keyspace.ts, info.ts | what they do |
+ * | counting.ts, expiry.ts, scripts.ts, keyspace.ts, info.ts | what they do |
  * | plan.ts | a command as operations on counters |
  * | runner.ts, to-leader.ts | has the operations carried out, here or at the leader |
  */

@@ -5,7 +5,7 @@
  * | file | contents |
  * |---|---|
  * | types.ts | `NodeService`: what the HTTP API asks of a node |
- * | bundler.ts, gathering.ts | gathers the writes of a moment into bundles; when the next one leaves |
+ * | bundler.ts, batching-delay.ts | gathers the writes of a moment into bundles; when the next one leaves |
  * | limits.ts | limits that hold for a node, whichever of its threads a request meets |
  * | probes.ts | what `/livez` and `/readyz` answer |
  * | secure-port.ts, trust.ts | TLS for clients, and whose certificates are trusted |
