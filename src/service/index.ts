@@ -9,6 +9,7 @@
  * | limits.ts | limits that hold for a node, whichever of its threads a request meets |
  * | probes.ts | what `/livez` and `/readyz` answer |
  * | secure-port.ts, trust.ts | TLS for clients, and whose certificates are trusted |
+ * | telemetry.ts | the counts, durations and events that a node reports |
  * | thread-use.ts | how busy a thread is |
  * | upgrade-gate.ts | which commands wait until every member understands them |
  * | time-zones.ts | which hour, day or month it is somewhere |
@@ -27,45 +28,47 @@ export {
 } from "./limits.ts";
 export { leadsCheck, type ProbeAnswer, probeAnswer } from "./probes.ts";
 export { type Certificate, SecurePort, type SecurePortOptions } from "./secure-port.ts";
-export { threadUse } from "./thread-use.ts";
-export { isTimeZone, type PeriodAt, periodAt } from "./time-zones.ts";
-export { trustOnly } from "./trust.ts";
 export {
-  type Backup,
-  type BackupResult,
-  type BundleResult,
-  type Check,
   type ClusterEvent,
-  type Consistency,
   type DiskSpace,
-  type FaultTolerance,
-  type FollowOptions,
-  type MemberStatus,
-  type MembershipPlan,
-  type MembershipRefusal,
-  type MembershipRequest,
-  type MembershipResult,
   type MessageCount,
-  type NodeMeasures,
-  type NodeRefusal,
-  type NodeService,
-  type NodeStatus,
-  type PeerStatus,
   type Percentiles,
-  type PlanResult,
-  type ReadResult,
   SLOW_WRITE_MS,
-  type StatusSnapshot,
   type StatusViewer,
   type TailEntry,
   type Tally,
   type TelemetryCounts,
   type TelemetryObserver,
-  type TelemetrySource,
-  type TelemetryUpdate,
   type ThreadUse,
   type Traffic,
-  type TransferResult,
-  type WriteResult,
+} from "./telemetry.ts";
+export { threadUse } from "./thread-use.ts";
+export { isTimeZone, type PeriodAt, periodAt } from "./time-zones.ts";
+export { trustOnly } from "./trust.ts";
+export type {
+  Backup,
+  BackupResult,
+  BundleResult,
+  Check,
+  Consistency,
+  FaultTolerance,
+  FollowOptions,
+  MemberStatus,
+  MembershipPlan,
+  MembershipRefusal,
+  MembershipRequest,
+  MembershipResult,
+  NodeMeasures,
+  NodeRefusal,
+  NodeService,
+  NodeStatus,
+  PeerStatus,
+  PlanResult,
+  ReadResult,
+  StatusSnapshot,
+  TelemetrySource,
+  TelemetryUpdate,
+  TransferResult,
+  WriteResult,
 } from "./types.ts";
 export { UpgradeGate } from "./upgrade-gate.ts";

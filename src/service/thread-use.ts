@@ -1,7 +1,7 @@
 /** How busy the calling thread is. */
 
 import { performance } from "node:perf_hooks";
-import type { ThreadUse } from "./types.ts";
+import type { ThreadUse } from "./telemetry.ts";
 
 export function threadUse(): ThreadUse {
   const activeSeconds = performance.eventLoopUtilization().active / 1_000;
