@@ -2,7 +2,7 @@
 
 import { type CertificateProblem, certificateProblem } from "../base/index.ts";
 import { baseUrlOf } from "./base-url.ts";
-import { type Json, parseExact } from "./json.ts";
+import { type Json, tryParse } from "./json.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -138,15 +138,6 @@ function baseOf(location: string, base: string, path: string): string | undefine
   if (!URL.canParse(location, base)) return undefined;
   const target = new URL(location, base).href;
   return target.endsWith(path) ? target.slice(0, target.length - path.length) : undefined;
-}
-
-function tryParse(text: string): Json | undefined {
-  if (text === "") return undefined;
-  try {
-    return parseExact(text);
-  } catch {
-    return undefined;
-  }
 }
 
 /** Errors of Node's fetch that come before a connection stands. Browsers do not say, so there it counts as lost. */

@@ -49,6 +49,7 @@ export {
   Unavailable,
 } from "./errors.ts";
 export { type Json, parseExact, printExact } from "./json.ts";
+export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
 export type {
   Age,
   AllocateOptions,

@@ -28,6 +28,16 @@ export function parseExact(text: string): Json {
   return (parseLongIntegers(text) as Json | undefined) ?? parseWithSources(text);
 }
 
+/** Like {@link parseExact}, but returns undefined instead of throwing. */
+export function tryParse(text: string): Json | undefined {
+  if (text === "") return undefined;
+  try {
+    return parseExact(text);
+  } catch {
+    return undefined;
+  }
+}
+
 function parseWithSources(text: string): Json {
   return JSON.parse(text, (_name: string, value: unknown, context?: { source?: string }): unknown => {
     if (typeof value !== "number" || Number.isSafeInteger(value)) return value;

@@ -1,0 +1,147 @@
+/** Requests to exactly one node, for tools that inspect or operate that node. Nothing is retried. */
+
+import { RaftallyClient } from "./client.ts";
+import { type Json, printExact, tryParse } from "./json.ts";
+import type { NodePicture } from "./types.ts";
+
+/** Without either option, a request has no time limit. Both also apply to reading the response body. */
+export interface NodeRequestOptions {
+  readonly signal?: AbortSignal;
+  readonly timeoutMs?: number;
+}
+
+/** The node sent no complete response. `cause` is the underlying error, such as one with the code ECONNREFUSED. */
+export class NoResponse extends Error {
+  override readonly name: string = "NoResponse";
+  /** True if `timeoutMs` passed, or if the caller's signal came from `AbortSignal.timeout`. */
+  readonly timedOut: boolean;
+
+  constructor(url: string, error: unknown) {
+    const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+    super(`${url} did not answer`, { cause });
+    this.timedOut = error instanceof Error && error.name === "TimeoutError";
+  }
+}
+
+/** The node refused the request, or the server is not a node. The message is the problem's `detail`, if it has one. */
+export class BadResponse extends Error {
+  override readonly name: string = "BadResponse";
+  /** The HTTP status. */
+  readonly status: number;
+
+  constructor(status: number, body: Json | undefined) {
+    const hasDetail = typeof body === "object" && body !== null && "detail" in body;
+    super(hasDetail ? String(body["detail"]) : `it answered ${status}`);
+    this.status = status;
+  }
+}
+
+interface NodeStatus {
+  readonly configuration?: {
+    readonly members: readonly { readonly id: string }[];
+    readonly removed: readonly { readonly id: string }[];
+  };
+}
+
+/** Every method throws {@link NoResponse} or {@link BadResponse}, unless its comment says otherwise. */
+export class NodeClient {
+  readonly url: string;
+  readonly #token: string | undefined;
+
+  /** @param url the node's base URL, without a trailing slash. */
+  constructor(url: string, { token }: { readonly token?: string | undefined } = {}) {
+    this.url = url;
+    this.#token = token;
+  }
+
+  /** Requests a health probe, which needs no token. Any HTTP status is a result, so this throws only {@link NoResponse}. */
+  async probe(
+    name: "livez" | "readyz" | "readyz?verbose",
+    options: NodeRequestOptions = {},
+  ): Promise<{ readonly status: number; readonly text: string }> {
+    const response = await this.#send(`/${name}`, options, { headers: {} });
+    return { status: response.status, text: await this.#readText(response) };
+  }
+
+  /** The node's full status, and the response's `Date` header, which shows the node's clock. */
+  async status(
+    options: NodeRequestOptions = {},
+  ): Promise<{ readonly status: NodeStatus; readonly date: string | undefined }> {
+    const response = await this.#expectOk(await this.#send("/v1/cluster", options));
+    const body = tryParse(await this.#readText(response));
+    if (typeof body !== "object" || body === null) throw new BadResponse(response.status, undefined);
+    return { status: body as NodeStatus, date: response.headers.get("date") ?? undefined };
+  }
+
+  /** The node's metrics, in the Prometheus text format. */
+  async metrics(options: NodeRequestOptions = {}): Promise<string> {
+    return this.#readText(await this.#expectOk(await this.#send("/metrics", options)));
+  }
+
+  /** Streams a backup of the node's state. If the download breaks off, reading the stream throws the error of `fetch`. */
+  async backup(options: NodeRequestOptions = {}): Promise<ReadableStream<Uint8Array>> {
+    const { body, status } = await this.#expectOk(await this.#send("/v1/backup", options));
+    if (body === null) throw new BadResponse(status, undefined);
+    return body;
+  }
+
+  /**
+   * Announces the next backup, so that an alert fires if it is missed. This is a write, so a redirect to the leader is followed.
+   * @param next a duration such as `90m`.
+   */
+  async announceBackup(next: string, options: NodeRequestOptions = {}): Promise<void> {
+    const headers = { ...this.#authorization(), "content-type": "application/json" };
+    const init: RequestInit = { method: "PUT", headers, body: printExact({ next }), redirect: "follow" };
+    await this.#readText(await this.#expectOk(await this.#send("/v1/backup", options, init)));
+  }
+
+  /**
+   * Yields a status snapshot every `intervalMs` until the signal aborts. `timeoutMs` limits the time to connect.
+   * @throws {Refused} | {Unavailable}, like {@link RaftallyClient.clusterEvents}.
+   */
+  async *statusSnapshots(
+    intervalMs: number,
+    { signal, timeoutMs = 10_000 }: NodeRequestOptions = {},
+  ): AsyncGenerator<NodePicture, void, void> {
+    const token = this.#token === undefined ? {} : { token: this.#token };
+    const client = new RaftallyClient({ urls: [this.url], timeoutMs, discoverMs: 0, ...token });
+    for await (const event of client.clusterEvents({ pictures: intervalMs, ...(signal && { signal }) })) {
+      if (event.kind === "picture") yield event.picture;
+    }
+  }
+
+  #authorization(): Record<string, string> {
+    return this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` };
+  }
+
+  async #send(path: string, options: NodeRequestOptions, init: RequestInit = {}): Promise<Response> {
+    const timeout = options.timeoutMs === undefined ? undefined : AbortSignal.timeout(options.timeoutMs);
+    const signal =
+      options.signal && timeout
+        ? AbortSignal.any([options.signal, timeout])
+        : (options.signal ?? timeout ?? null);
+    try {
+      return await fetch(this.url + path, {
+        headers: this.#authorization(),
+        redirect: "error",
+        signal,
+        ...init,
+      });
+    } catch (error) {
+      throw new NoResponse(this.url, error);
+    }
+  }
+
+  async #expectOk(response: Response): Promise<Response> {
+    if (response.status === 200) return response;
+    throw new BadResponse(response.status, tryParse(await this.#readText(response)));
+  }
+
+  async #readText(response: Response): Promise<string> {
+    try {
+      return await response.text();
+    } catch (error) {
+      throw new NoResponse(this.url, error);
+    }
+  }
+}
