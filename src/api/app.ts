@@ -4,11 +4,11 @@ import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
 import { InvariantViolation } from "../base/index.ts";
 import {
-  type NodeId,
   type NodeLimits,
   type NodeService,
   OwnLimits,
   type RateLimit,
+  withUpgradeGate,
 } from "../service/index.ts";
 import { AccessGate, type OperatorRequest } from "./access.ts";
 import { type BackupWriter, backupRoutes, writeBackupFile } from "./backup.ts";
@@ -17,7 +17,7 @@ import { type Api, type ApiContext, type ApiEnv, Call, type Route, targetOf } fr
 import { compatRoutes } from "./compat.ts";
 import { controlRoutes } from "./control.ts";
 import { eventRoutes } from "./events.ts";
-import { Forwarder, passOnForPages, redirectWithinScheme, type ToLeader } from "./forward.ts";
+import { forwarding, passOnForPages, redirectWithinScheme, type ToLeader } from "./forward.ts";
 import { Gate, Origins, preflightResponse } from "./gate.ts";
 import { healthRoutes, helpHandler } from "./health.ts";
 import { MemberAddresses } from "./member-addresses.ts";
@@ -121,31 +121,13 @@ interface RouteParts {
   readonly authenticator: Authenticator;
 }
 
-/** Requests that wait for their leader's answer share one question about who leads for this long, ms. */
-const LEADER_MS = 50;
-
-/** @param orRedirect of {@link Forwarder}. */
-function forwarding(service: NodeService, options: ApiOptions, orRedirect: boolean): ToLeader {
-  let known: { readonly id: Promise<NodeId | undefined>; readonly atMs: number } | undefined;
-  const leader = (): Promise<NodeId | undefined> => {
-    const now = performance.now();
-    if (known === undefined || now - known.atMs > LEADER_MS) known = { id: leaderOf(service), atMs: now };
-    return known.id;
-  };
-  const { forwardAnswerMs: answerMs = 6_000, forwardHoldMs: holdMs = 3_000 } = options;
-  return new Forwarder({ self: service.id, leader, answerMs, holdMs, orRedirect }).serve;
-}
-
-async function leaderOf(service: NodeService): Promise<NodeId | undefined> {
-  return (await service.status()).leader?.id;
-}
-
 /**
- * The HTTP API of the node behind `service`.
+ * The HTTP API of the node behind `node`.
  *
  * Routes are matched against the target as it was sent, not against a normalised URL.
  */
-export function createApi(service: NodeService, options: ApiOptions): Api {
+export function createApi(node: NodeService, options: ApiOptions): Api {
+  const service = withUpgradeGate(node);
   const api: Api = new Hono<ApiEnv>({
     getPath: (request, from) => pathOf(targetOf(request, from?.env)),
   });

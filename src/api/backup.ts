@@ -1,7 +1,7 @@
 /** Backups: a consistent copy of this node's counters, while the node keeps serving. */
 
 import type { BackupStream } from "../node/index.ts";
-import { type Backup, type NodeService, UpgradeGate } from "../service/index.ts";
+import type { Backup, NodeService } from "../service/index.ts";
 import { formatTimestamp } from "./answers.ts";
 import { type ApiHandler, Call, jsonTextOf, type Route } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
@@ -29,7 +29,7 @@ interface BackupOptions {
 
 /** Without HEAD, which would make the node copy its state for nothing. */
 export function backupRoutes({ service, toLeader }: NodeAccess, options: BackupOptions): readonly Route[] {
-  const writer = { service: new UpgradeGate(service), toLeader };
+  const writer = { service, toLeader };
   return [
     { method: "GET", path: "/v1/backup", handler: backupHandler(service, options), noHead: true },
     { method: "PUT", path: "/v1/backup", handler: dueHandler(writer) },

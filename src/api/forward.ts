@@ -160,6 +160,26 @@ interface ForwardProgress {
   unreached: LeaderRedirect | undefined;
 }
 
+/** Requests that wait for the leader's response share one status query for this long, ms. */
+const LEADER_MS = 50;
+
+/** Serves requests at this node if it leads, and otherwise forwards them. `orRedirect` is that of {@link ForwardOptions}. */
+export function forwarding(
+  service: NodeService,
+  options: { readonly forwardAnswerMs?: number; readonly forwardHoldMs?: number },
+  orRedirect: boolean,
+): ToLeader {
+  let known: { readonly id: Promise<NodeId | undefined>; readonly atMs: number } | undefined;
+  const query = async (): Promise<NodeId | undefined> => (await service.status()).leader?.id;
+  const leader = (): Promise<NodeId | undefined> => {
+    const now = performance.now();
+    if (known === undefined || now - known.atMs > LEADER_MS) known = { id: query(), atMs: now };
+    return known.id;
+  };
+  const { forwardAnswerMs: answerMs = 6_000, forwardHoldMs: holdMs = 3_000 } = options;
+  return new Forwarder({ self: service.id, leader, answerMs, holdMs, orRedirect }).serve;
+}
+
 export class Forwarder {
   readonly #options: ForwardOptions;
   readonly #relay = new Relay();

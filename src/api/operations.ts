@@ -14,7 +14,6 @@ import {
   type Operation,
   unpackOperation,
 } from "../counter/index.ts";
-import { UpgradeGate } from "../service/index.ts";
 import { type ApiHandler, Call, jsonTextOf, type Route } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
 import { parseIdempotencyToken, refuseConditions } from "./headers.ts";
@@ -25,7 +24,7 @@ import { refuseParameters } from "./target.ts";
 import { commandOf, headersOf, perform, type WriteAccess } from "./writes.ts";
 
 export function operationRoutes({ service, toLeader }: NodeAccess): readonly Route[] {
-  const writer = { service: new UpgradeGate(service), toLeader };
+  const writer = { service, toLeader };
   return [{ method: "POST", path: "/v1/operations", handler: operationHandler(writer) }];
 }
 

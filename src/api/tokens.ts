@@ -13,7 +13,7 @@ import {
   TOKEN_SETTING,
   tokenNameProblem,
 } from "../access/index.ts";
-import { type NodeService, UpgradeGate } from "../service/index.ts";
+import type { NodeService } from "../service/index.ts";
 import { formatTimestamp } from "./answers.ts";
 import { type ApiHandler, BODY_BYTES_MAX, Call, jsonTextOf, type Route } from "./call.ts";
 import type { NodeAccess } from "./forward.ts";
@@ -32,7 +32,7 @@ export function tokenRoutes(
   { service, toLeader }: NodeAccess,
   authenticator: Authenticator,
 ): readonly Route[] {
-  const writer = { service: new UpgradeGate(service), toLeader };
+  const writer = { service, toLeader };
   return [
     { method: "GET", path: "/v1/tokens", handler: listHandler(service, authenticator) },
     { method: "POST", path: "/v1/tokens", handler: createHandler(writer) },

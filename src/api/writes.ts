@@ -17,7 +17,7 @@ import {
   type SetExpiry,
   type SetValue,
 } from "../counter/index.ts";
-import { type NodeRefusal, type NodeService, UpgradeGate, type WriteResult } from "../service/index.ts";
+import type { NodeRefusal, NodeService, WriteResult } from "../service/index.ts";
 import { permit, refuseStrangers } from "./access.ts";
 import {
   allocatedText,
@@ -49,7 +49,7 @@ import {
 import { keyOf, pathOf, refuseParameters } from "./target.ts";
 
 export function writeRoutes({ service, toLeader }: NodeAccess): readonly Route[] {
-  const writer = { service: new UpgradeGate(service), toLeader };
+  const writer = { service, toLeader };
   const one = "/v1/counters/:key";
   return [
     { method: "POST", path: `${one}/increment`, handler: incrementHandler(writer) },

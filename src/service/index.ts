@@ -71,4 +71,4 @@ export type {
   TransferResult,
   WriteResult,
 } from "./types.ts";
-export { UpgradeGate } from "./upgrade-gate.ts";
+export { UpgradeGate, withUpgradeGate } from "./upgrade-gate.ts";

@@ -73,6 +73,26 @@ export class UpgradeGate implements Pick<NodeService, "write" | "status"> {
   }
 }
 
+/** Returns `service` with its `write` behind an {@link UpgradeGate}. */
+export function withUpgradeGate(service: NodeService): NodeService {
+  const gate = new UpgradeGate(service);
+  return {
+    id: service.id,
+    version: service.version,
+    telemetry: service.telemetry,
+    write: (command) => gate.write(command),
+    writeNow: (bundle) => service.writeNow(bundle),
+    read: (...args) => service.read(...args),
+    changeMembership: (request) => service.changeMembership(request),
+    planMembership: (request) => service.planMembership(request),
+    transferLeadership: (...args) => service.transferLeadership(...args),
+    backup: () => service.backup(),
+    status: () => service.status(),
+    members: () => service.members(),
+    checks: () => service.checks(),
+  };
+}
+
 function isLeaderless({ state, leader }: NodeStatus): boolean {
   return state === "running" && leader === undefined;
 }
