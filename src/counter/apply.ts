@@ -3,13 +3,13 @@
 import { assert, assertNever, defined } from "../base/index.ts";
 import { changesOf } from "./codec.ts";
 import {
+  effectiveWindow,
   expireOutcomes,
   expireSessions,
   flushSessions,
   openSession,
   performInSession,
   performKeyed,
-  windowNow,
 } from "./idempotency.ts";
 import { keyInPeriod } from "./periods.ts";
 import { applySetting } from "./settings.ts";
@@ -148,7 +148,7 @@ function finish(transaction: Transaction): void {
   const { table, totals } = transaction;
   transaction.writeSet.flush();
   flushSessions(transaction);
-  totals.idempotencyWindowMs = windowNow(table, totals, transaction.limits);
+  totals.idempotencyWindowMs = effectiveWindow(table, totals, transaction.limits);
   table.putTotals({ ...totals });
 }
 

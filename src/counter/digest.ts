@@ -3,7 +3,7 @@
  * their digests. Both are part of the replicated state, so a change needs a new format.
  */
 
-import { crc32c, digestAdd, HASH_MODULUS, type Hash52, hash52 } from "../base/index.ts";
+import { crc32c, HASH_MODULUS, type Hash52, hash52 } from "../base/index.ts";
 import type {
   CounterRow,
   ExpiryRow,
@@ -62,26 +62,4 @@ export function sessionRowHash(row: SessionRow): Hash52 {
     sum = (sum + hash52([seq, fingerprint, outcome.length, crc])) % HASH_MODULUS;
   }
   return hash52([SESSION, row.id, row.usedAt, row.firstUnanswered, row.outcomes.size, sum]);
-}
-
-interface AllRows {
-  readonly counters: Iterable<CounterRow>;
-  /** Pairs of key and member. */
-  readonly ids: Iterable<readonly [key: string, id: string]>;
-  readonly ends: Iterable<ExpiryRow>;
-  readonly outcomes: Iterable<RememberedOutcome>;
-  readonly sessions: Iterable<SessionRow>;
-  readonly settings: Iterable<SettingRow>;
-}
-
-/** Computes the digest from all rows, to check `Totals.digest`. */
-export function digestOfRows(rows: AllRows): Hash52 {
-  let digest: Hash52 = 0;
-  for (const row of rows.counters) digest = digestAdd(digest, counterRowHash(row));
-  for (const [key, id] of rows.ids) digest = digestAdd(digest, idRowHash(key, id));
-  for (const row of rows.ends) digest = digestAdd(digest, expiryRowHash(row));
-  for (const row of rows.outcomes) digest = digestAdd(digest, outcomeRowHash(row));
-  for (const row of rows.sessions) digest = digestAdd(digest, sessionRowHash(row));
-  for (const row of rows.settings) digest = digestAdd(digest, settingRowHash(row));
-  return digest;
 }

@@ -102,12 +102,7 @@ function isExpired(transaction: Transaction, row: RememberedOutcome): boolean {
  * This is exact, because outcomes are removed in the order of their age. If the memory has room again, some outcomes
  * have expired, and so would have all that were removed early.
  */
-export function effectiveWindow(table: Table, limits: Limits): number {
-  return windowNow(table, table.totals(), limits);
-}
-
-/** {@link effectiveWindow} for totals that are not in the table yet. */
-export function windowNow(table: Table, totals: Totals, limits: Limits): number {
+export function effectiveWindow(table: Table, totals: Totals, limits: Limits): number {
   if (totals.rememberedKeys < limits.capacity) return limits.windowMs;
   const age = totals.logTime - (table.oldestOutcome()?.at ?? totals.logTime);
   return Math.min(limits.windowMs, Math.max(limits.floorMs, age));

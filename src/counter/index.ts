@@ -31,7 +31,6 @@
  * | settings.ts | settings of the cluster |
  * | foresight.ts | predicts the outcomes of runs |
  * | digest.ts | row hashes, and the digest that is their sum |
- * | memory-table.ts | a table in memory, for the simulator and tests |
  *
  * The bytes of outcomes, the texts of remembered refusals, row hashes, fingerprints and limits are part of the
  * replicated state. Nodes that differ in any of them must not replicate the same log. A change needs a new payload
@@ -64,7 +63,6 @@ export { Combiner, outcomeOf, partOf, type Ticket } from "./combiner.ts";
 export { CounterCache } from "./counter-cache.ts";
 export {
   counterRowHash,
-  digestOfRows,
   expiryRowHash,
   idRowHash,
   outcomeRowHash,
@@ -73,8 +71,7 @@ export {
   settingRowHash,
 } from "./digest.ts";
 export { Foresight } from "./foresight.ts";
-export { effectiveWindow, sessionBytes } from "./idempotency.ts";
-export { MemoryTable } from "./memory-table.ts";
+export { sessionBytes } from "./idempotency.ts";
 export { type PackedOutcomes, packOutcomes, unpackOutcomes } from "./outcome-columns.ts";
 export {
   keyInPeriod,

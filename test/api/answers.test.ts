@@ -1,8 +1,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { batchText } from "../../src/api/answers.ts";
-import { applyPayload, INT64_MAX, MemoryTable, outcomeOf } from "../../src/counter/index.ts";
+import { applyPayload, INT64_MAX, outcomeOf } from "../../src/counter/index.ts";
 import { add, apply, item, saidOnce, set, ticketOf, WIDE } from "../counter/commands.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { cases } from "../support/cases.ts";
 
 const AT = { index: 12, term: 3 };

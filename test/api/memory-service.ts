@@ -12,7 +12,6 @@ import {
   type ItemOutcome,
   keyInPeriod,
   LIMITS,
-  MemoryTable,
   type Outcome,
   outcomeOf,
   payloadFormat,
@@ -39,6 +38,7 @@ import type {
 import { periodAt } from "../../src/service/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { ChangeHistory } from "../../src/store/state/change-history.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { answerMany } from "./memory-queries.ts";
 
 const TERM = 3;

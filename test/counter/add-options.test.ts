@@ -2,8 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { isPlain } from "../../src/counter/apply.ts";
-import { type Add, decodePayload, encodePayload, MemoryTable } from "../../src/counter/index.ts";
+import { type Add, decodePayload, encodePayload } from "../../src/counter/index.ts";
 import { add, apply, item, keyed, periodsAt } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 /** Every option that there is: a new one does not compile until it is here. */
 const EVERY: Required<Omit<Add, "kind" | "key" | "by">> = {

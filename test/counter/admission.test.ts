@@ -10,10 +10,10 @@ import {
   INT64_MAX,
   InvalidCommand,
   LIST_MAX,
-  MemoryTable,
   type Operation,
 } from "../../src/counter/index.ts";
 import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 const UNDECODABLE: readonly (readonly [string, Command])[] = [
   ["a negative TTL", command(add("a", 1n, { expiry: { afterMs: -2_000 } }))],

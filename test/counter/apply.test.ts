@@ -3,12 +3,12 @@ import {
   applyPayload,
   type CounterRow,
   type Item,
-  MemoryTable,
   type Operation,
   outcomeOf,
   type SessionRow,
 } from "../../src/counter/index.ts";
 import { add, apply, batch, item, OPEN, place, remove, SMALL, set, ticketOf, WIDE } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 /** Counts what an entry asks of its table. */
 class CountingTable extends MemoryTable {

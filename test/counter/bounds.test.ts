@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
-import { applyPayload, MemoryTable, outcomeOf, type Payload } from "../../src/counter/index.ts";
+import { applyPayload, outcomeOf, type Payload } from "../../src/counter/index.ts";
 import { add, item, SMALL, set, ticketOf } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 type Options = Parameters<typeof add>[2];
 

@@ -1,8 +1,9 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { applyPayload, INT64_MAX, INT64_MIN, MemoryTable, type Outcome } from "../../src/counter/index.ts";
+import { applyPayload, INT64_MAX, INT64_MIN, type Outcome } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, batch, item, keyed, remove, SMALL, seen, set } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 let table: MemoryTable;
 

@@ -10,7 +10,6 @@ import {
   INT64_MAX,
   type Item,
   type List,
-  MemoryTable,
   type Outcome,
   outcomeOf,
   type Payload,
@@ -36,6 +35,7 @@ import {
   ticketOf,
   told,
 } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 function combine(commands: readonly Command[]): { tickets: Ticket[]; payload: Payload; bytes: number } {
   const combiner = new Combiner();

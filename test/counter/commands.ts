@@ -18,7 +18,6 @@ import {
   type ItemOutcome,
   type Limits,
   type List,
-  type MemoryTable,
   type Operation,
   type Outcome,
   outcomeOf,
@@ -30,6 +29,7 @@ import {
   type Table,
   type Ticket,
 } from "../../src/counter/index.ts";
+import type { MemoryTable } from "./memory-table.ts";
 
 /** Limits that tests reach. */
 export const SMALL: Limits = {

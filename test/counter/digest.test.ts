@@ -2,14 +2,12 @@ import { describe, expect, it } from "vitest";
 import {
   type CounterRow,
   counterRowHash,
-  digestOfRows,
   EMPTY_TOTALS,
   expiryRowHash,
   INT64_MAX,
   INT64_MIN,
   idRowHash,
   LIMITS,
-  MemoryTable,
   outcomeRowHash,
   type RememberedOutcome,
   type SessionRow,
@@ -18,6 +16,7 @@ import {
   settingRowHash,
 } from "../../src/counter/index.ts";
 import { add, apply, keyed, OPEN, place, remove, setting } from "./commands.ts";
+import { digestOfRows, MemoryTable } from "./memory-table.ts";
 
 const COUNTER: CounterRow = { key: "a", value: 5n, revision: 3 };
 const OUTCOME: RememberedOutcome = {

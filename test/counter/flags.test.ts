@@ -1,7 +1,8 @@
 /** What an outcome says of itself besides its numbers. */
 
 import { expect, it } from "vitest";
-import { applyPayload, LIMITS, MemoryTable } from "../../src/counter/index.ts";
+import { applyPayload, LIMITS } from "../../src/counter/index.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 it("says of a batch that was just done that it is no replay, and of a run's first add that it changed something", () => {
   const table = new MemoryTable();

@@ -1,13 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  applyPayload,
-  Foresight,
-  type Item,
-  type ItemOutcome,
-  LIMITS,
-  MemoryTable,
-} from "../../src/counter/index.ts";
+import { applyPayload, Foresight, type Item, type ItemOutcome, LIMITS } from "../../src/counter/index.ts";
 import { cases, least } from "../support/cases.ts";
 import {
   add,
@@ -22,6 +15,7 @@ import {
   SMALL,
   set,
 } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 /** Applies items as an entry, of which `foresight` learns. */
 function applied(table: MemoryTable, foresight: Foresight, ...items: readonly Item[]): ItemOutcome[] {

@@ -1,14 +1,9 @@
 /** Deleting a counter with very many members, some at a time. */
 
 import { describe, expect, it } from "vitest";
-import {
-  applyPayload,
-  type Limits,
-  MemoryTable,
-  type Operation,
-  outcomeOf,
-} from "../../src/counter/index.ts";
+import { applyPayload, type Limits, type Operation, outcomeOf } from "../../src/counter/index.ts";
 import { add, item, remove, ticketOf, WIDE } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 const LIMITS: Limits = { ...WIDE, idsRemoved: 10 };
 

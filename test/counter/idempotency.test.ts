@@ -1,13 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  applyPayload,
-  effectiveWindow,
-  INT64_MAX,
-  type Limits,
-  MemoryTable,
-  type Outcome,
-} from "../../src/counter/index.ts";
+import { effectiveWindow } from "../../src/counter/idempotency.ts";
+import { applyPayload, INT64_MAX, type Limits, type Outcome } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import {
   add,
@@ -25,6 +19,11 @@ import {
   set,
   WIDE,
 } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
+
+function windowOf(table: MemoryTable): number {
+  return effectiveWindow(table, table.totals(), SMALL);
+}
 
 const K = keyed("k");
 
@@ -250,15 +249,15 @@ describe("the capacity", () => {
 
   it("shrinks the window in force to the age of the oldest key, and gives it back when keys expire", () => {
     const table = full([90, 60, 40]);
-    expect(effectiveWindow(table, SMALL)).toBe(90);
+    expect(windowOf(table)).toBe(90);
     apply(table, add("a"), { once: K });
-    expect(effectiveWindow(table, SMALL)).toBe(60);
+    expect(windowOf(table)).toBe(60);
     pass(table, 41);
     expect(table.totals()).toMatchObject({ rememberedKeys: 2, idempotencyWindowMs: SMALL.windowMs });
-    expect(effectiveWindow(new MemoryTable(), SMALL)).toBe(SMALL.windowMs);
+    expect(windowOf(new MemoryTable())).toBe(SMALL.windowMs);
   });
 
   it("shows at least the floor, which holds whatever happens", () => {
-    expect(effectiveWindow(full([5, 3, 0]), SMALL)).toBe(SMALL.floorMs);
+    expect(windowOf(full([5, 3, 0]))).toBe(SMALL.floorMs);
   });
 });

@@ -7,12 +7,12 @@ import {
   type Change,
   type Item,
   type Limits,
-  MemoryTable,
   type Outcome,
   outcomeOf,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, anyChange, batch, item, periodsAt, ticketOf, WIDE } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 /**
  * Revisions depend on when what has ended is removed, so nothing may ask for one. What is held is not held here: that is given back

@@ -1,8 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { digestAdd } from "../../src/base/index.ts";
-import { applyPayload, idRowHash, MemoryTable, type RememberedOutcome } from "../../src/counter/index.ts";
+import { applyPayload, idRowHash, type RememberedOutcome } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, item, keyed, OPEN, place, remove, SMALL, seen, WIDE } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 function outcome(key: string, serial: number): RememberedOutcome {
   return { key, serial, at: serial, fingerprint: 1, outcome: Uint8Array.of(1) };

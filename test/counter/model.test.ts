@@ -5,12 +5,12 @@ import {
   decodePayload,
   encodePayload,
   type Limits,
-  MemoryTable,
   type Payload,
 } from "../../src/counter/index.ts";
 import { idSetName } from "../../src/counter/transaction.ts";
 import { cases } from "../support/cases.ts";
 import { anyHistory, SMALL, WIDE } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 import { bareOutcomes, NaiveModel } from "./naive-model.ts";
 
 function agrees(limits: Limits, history: readonly Payload[]): void {

@@ -7,11 +7,11 @@ import {
   encodeOutcome,
   INT64_MIN,
   MalformedBytes,
-  MemoryTable,
   type Outcome,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, anyHistory, batch, SMALL } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 const packr = new Packr({ useRecords: false });
 

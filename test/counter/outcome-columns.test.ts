@@ -4,12 +4,12 @@ import {
   applyPayload,
   type ItemOutcome,
   LIMITS,
-  MemoryTable,
   packOutcomes,
   unpackOutcomes,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { anyHistory } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 type Outcomes = readonly (readonly ItemOutcome[])[];
 

@@ -8,6 +8,7 @@ import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { checkOutRelease, RELEASES } from "../support/released.ts";
 import { anyHistory, anyItem, periodsAt, SMALL } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 /** With the name that the releases use for `idsRemoved`. */
 const LIMITS = { ...SMALL, membersRemoved: SMALL.idsRemoved };
@@ -28,7 +29,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
   let checkout: ReturnType<typeof checkOutRelease> | undefined;
   afterAll(() => checkout?.remove());
 
-  function load(context: TestContext): Promise<typeof current> {
+  function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
     requires(context, "history");
     checkout ??= checkOutRelease(commit);
     return import(join(checkout.folder, "src/counter/index.ts"));
@@ -67,7 +68,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
     const released = await load(context);
     fc.assert(
       fc.property(anyHistory, (history) => {
-        const [ours, theirs] = [new current.MemoryTable(), new released.MemoryTable()];
+        const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
         for (const { items, elapsed, time = 1 } of history) {
           const entry = current.encodePayload(entryWith(items.filter(passesGate), elapsed, time));
           expect(outcomeBytes(current, ours, entry)).toEqual(outcomeBytes(released, theirs, entry));

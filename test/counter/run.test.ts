@@ -7,11 +7,11 @@ import {
   INT64_MAX,
   INT64_MIN,
   type Item,
-  MemoryTable,
   outcomeOf,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, item, SMALL, seen, set } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 /** Near either end, near 0, anywhere. */
 const start = fc.oneof(

@@ -7,7 +7,6 @@ import {
   INT64_MAX,
   INT64_MIN,
   type ItemOutcome,
-  MemoryTable,
   outcomeOf,
 } from "../../src/counter/index.ts";
 import { cases, least } from "../support/cases.ts";
@@ -25,6 +24,7 @@ import {
   told,
   WIDE,
 } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 const near = fc.constantFrom(0n, 7n, INT64_MAX, INT64_MAX - 3n, INT64_MIN, INT64_MIN + 2n);
 

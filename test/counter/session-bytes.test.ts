@@ -5,13 +5,13 @@ import {
   INT64_MIN,
   LIMITS,
   LIST_MAX,
-  MemoryTable,
   type Operation,
   type Outcome,
   outcomeOf,
   sessionBytes,
 } from "../../src/counter/index.ts";
 import { add, batch, item, OPEN, periodsAt, place, set, ticketOf } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 /** Its response names 1,000 keys of 490 bytes. */
 const LARGE = batch(

@@ -1,8 +1,9 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { applyPayload, MemoryTable } from "../../src/counter/index.ts";
+import { applyPayload } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, item, keyed, OPEN, pass, place, SMALL, seen } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 let table: MemoryTable;
 

@@ -2,12 +2,12 @@ import { describe, expect, it } from "vitest";
 import {
   decodePayload,
   encodePayload,
-  MemoryTable,
   type Outcome,
   requiredVersion,
   settingProblem,
 } from "../../src/counter/index.ts";
 import { add, apply, item, keyed, setting } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 const DONE: Outcome = { kind: "done", results: [], replayed: false };
 

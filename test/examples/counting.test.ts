@@ -3,7 +3,8 @@ import { describe, expect, it } from "vitest";
 import { readLog } from "../../examples/access-log.ts";
 import { counterKey, idempotencyKeyOf, operationsOf } from "../../examples/counting.ts";
 import { countDirectly, differences, type Totals } from "../../examples/totals.ts";
-import { applyPayload, idProblem, keyProblem, LIMITS, MemoryTable } from "../../src/counter/index.ts";
+import { applyPayload, idProblem, keyProblem, LIMITS } from "../../src/counter/index.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { anyText } from "../support/any-text.ts";
 import { some } from "../support/cases.ts";
 

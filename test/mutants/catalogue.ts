@@ -98,11 +98,10 @@ export type Sources = ReadonlyMap<string, string>;
 
 export function sourcesOf(root: string): Sources {
   const names = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" });
-  return new Map(
-    names
-      .filter((name) => name.endsWith(".ts"))
-      .map((name) => [`src/${name}`, readFileSync(join(root, "src", name), "utf8")]),
-  );
+  const paths = names.filter((name) => name.endsWith(".ts")).map((name) => `src/${name}`);
+  // The simulator takes its snapshots of this table, and some mutants check that it would notice a wrong one.
+  paths.push("test/counter/memory-table.ts");
+  return new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")]));
 }
 
 /**

@@ -10,7 +10,6 @@ import {
   type Command,
   decodePayload,
   LIMITS,
-  MemoryTable,
   type Ticket,
 } from "../../src/counter/index.ts";
 import { LOOK_TICKET } from "../../src/node/decide/foretelling.ts";
@@ -45,6 +44,7 @@ import {
 } from "../../src/service/index.ts";
 import type { Applied, Query, StateDigest } from "../../src/store/index.ts";
 import { answerScan, isScanQuery } from "../../src/store/state/scan.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { memorySource } from "../store/memory-source.ts";
 
 export const TICK_MS = 10;

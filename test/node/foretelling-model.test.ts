@@ -13,11 +13,11 @@ import {
   type Item,
   type ItemOutcome,
   LIMITS,
-  MemoryTable,
   type Totals,
 } from "../../src/counter/index.ts";
 import { ApplyQueue } from "../../src/node/decide/apply-queue.ts";
 import { type Entry, index, term } from "../../src/raft/index.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { cases, least } from "../support/cases.ts";
 
 const KEYS = ["a", "b", "c"] as const;

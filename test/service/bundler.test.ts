@@ -6,9 +6,9 @@ import {
   decodePayload,
   encodePayload,
   LIMITS,
-  MemoryTable,
 } from "../../src/counter/index.ts";
 import { type BundleResult, Bundler } from "../../src/service/index.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { until } from "../support/until.ts";
 
 function add(key: string, by: bigint = 1n): Command {

@@ -3,12 +3,13 @@
  */
 
 import Sqlite, { type Database } from "better-sqlite3";
-import { type CounterRow, MemoryTable, type Table, type Totals } from "../../src/counter/index.ts";
+import type { CounterRow, Table, Totals } from "../../src/counter/index.ts";
 import type { SnapshotMeta } from "../../src/raft/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { answerScan, isScanQuery, type RowSource } from "../../src/store/state/scan.ts";
 import { createState, MetaWriter, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { memorySource } from "../store/memory-source.ts";
 
 export interface StateTable {

@@ -3,12 +3,13 @@
 import Sqlite from "better-sqlite3";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { applyPayload, EMPTY_TOTALS, MemoryTable } from "../../src/counter/index.ts";
+import { applyPayload, EMPTY_TOTALS } from "../../src/counter/index.ts";
 import { type PackedRows, RowWriter } from "../../src/store/state/changed-rows.ts";
 import { compareKeys } from "../../src/store/state/scan.ts";
 import { createState, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
 import { anyHistory, SMALL } from "../counter/commands.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { cases } from "../support/cases.ts";
 import { CLUSTER, INITIAL } from "./state-log.ts";
 

@@ -3,12 +3,13 @@
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
-import { applyPayload, decodePayload, LIMITS, MemoryTable, type Totals } from "../../src/counter/index.ts";
+import { applyPayload, decodePayload, LIMITS, type Totals } from "../../src/counter/index.ts";
 import type { Entry } from "../../src/raft/index.ts";
 import { type CommitRequest, CommitThread } from "../../src/store/state/commit-thread.ts";
 import { Committer } from "../../src/store/state/committer.ts";
 import { openToRead, openToWrite, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 const WAL_BYTES_MAX = 1_000_000;

@@ -13,7 +13,6 @@ import {
   type Item,
   type ItemOutcome,
   LIMITS,
-  MemoryTable,
   type SetSetting,
 } from "../../src/counter/index.ts";
 import {
@@ -26,6 +25,7 @@ import {
   type SnapshotMeta,
   term,
 } from "../../src/raft/index.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
 
 export const CLUSTER = "test-cluster";
 

@@ -11,10 +11,10 @@ import {
   encodePayload,
   LIMITS,
   MalformedBytes,
-  MemoryTable,
   type Operation,
 } from "../../../src/counter/index.ts";
 import { add, anyHistory, batch, decodeValid, OPEN, remove, set, setting } from "../../counter/commands.ts";
+import { MemoryTable } from "../../counter/memory-table.ts";
 import { msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 

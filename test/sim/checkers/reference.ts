@@ -9,13 +9,13 @@ import {
   changesOf,
   type ItemOutcome,
   type Limits,
-  MemoryTable,
   type Outcome,
   outcomeOf,
   type Payload,
 } from "../../../src/counter/index.ts";
 import type { Entry } from "../../../src/raft/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
+import { MemoryTable } from "../../counter/memory-table.ts";
 import { Violation } from "../observer.ts";
 import type { CommittedLog } from "./committed-log.ts";
 

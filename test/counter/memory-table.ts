@@ -1,18 +1,23 @@
 /** A table in memory, for the simulator and tests. */
 
-import { assert, digestAdd, type Hash52 } from "../base/index.ts";
-import { digestOfRows, expiryRowHash, idRowHash } from "./digest.ts";
+import { assert, digestAdd, type Hash52 } from "../../src/base/index.ts";
 import {
   type CounterRow,
+  counterRowHash,
   type DeletedIds,
   EMPTY_TOTALS,
   type ExpiryRow,
+  expiryRowHash,
+  idRowHash,
+  outcomeRowHash,
   type RememberedOutcome,
   type SessionRow,
   type SettingRow,
+  sessionRowHash,
+  settingRowHash,
   type Table,
   type Totals,
-} from "./types.ts";
+} from "../../src/counter/index.ts";
 
 /** A copy-on-write map. */
 class SharedMap<K, V> {
@@ -277,4 +282,26 @@ export class MemoryTable implements Table {
       for (const id of ids) yield [key, id];
     }
   }
+}
+
+interface AllRows {
+  readonly counters: Iterable<CounterRow>;
+  /** Pairs of key and member. */
+  readonly ids: Iterable<readonly [key: string, id: string]>;
+  readonly ends: Iterable<ExpiryRow>;
+  readonly outcomes: Iterable<RememberedOutcome>;
+  readonly sessions: Iterable<SessionRow>;
+  readonly settings: Iterable<SettingRow>;
+}
+
+/** Computes the digest from all rows, to check `Totals.digest`. */
+export function digestOfRows(rows: AllRows): Hash52 {
+  let digest: Hash52 = 0;
+  for (const row of rows.counters) digest = digestAdd(digest, counterRowHash(row));
+  for (const [key, id] of rows.ids) digest = digestAdd(digest, idRowHash(key, id));
+  for (const row of rows.ends) digest = digestAdd(digest, expiryRowHash(row));
+  for (const row of rows.outcomes) digest = digestAdd(digest, outcomeRowHash(row));
+  for (const row of rows.sessions) digest = digestAdd(digest, sessionRowHash(row));
+  for (const row of rows.settings) digest = digestAdd(digest, settingRowHash(row));
+  return digest;
 }
