@@ -232,7 +232,7 @@ describe("the capacity", () => {
           const outcome = apply(table, add("a"), { once: keyed(name), elapsed });
           const { logTime, idempotencyWindowMs } = table.totals();
           if (outcome.kind === "done" && !outcome.replayed) madeAt.set(name, logTime);
-          const inForce = effectiveWindow(table, SMALL);
+          const inForce = windowOf(table);
           expect(inForce).toBe(idempotencyWindowMs);
           expect(inForce).toBeGreaterThanOrEqual(SMALL.floorMs);
           expect(inForce).toBeLessThanOrEqual(SMALL.windowMs);
