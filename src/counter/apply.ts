@@ -65,31 +65,31 @@ export function applyPayload(table: Table, payload: DecodedPayload, limits: Limi
   const budget = Math.max(limits.expiredRemoved, 2 * payload.items.length);
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
-  removeEnded(transaction, budget);
+  removeExpired(transaction, budget);
   const outcomes = payload.items.map((item) => applyItem(transaction, item));
   finish(transaction);
   return outcomes;
 }
 
 /** Removes at most `budget` counters and members that have ended. Others are removed when a command names them, and hidden until then. */
-function removeEnded(transaction: Transaction, budget: number): void {
+function removeExpired(transaction: Transaction, budget: number): void {
   const { table, totals, writeSet } = transaction;
   if (totals.ends === 0 || totals.nextEnd > totals.time) return;
   for (const row of table.expiriesUpTo(totals.time, budget)) {
-    if (row.generation !== undefined) writeSet.removeEarlierMembers(row);
+    if (row.generation !== undefined) writeSet.removeEarlierIds(row);
     else if (row.hold === undefined) writeSet.at(row.key);
     else {
       const counter = writeSet.at(ownerOf(row.key));
       const hold = writeSet.heldBy(counter, row);
       if (hold === undefined) continue;
       totals.revision++;
-      takeBack(transaction, counter, hold, totals.revision);
+      releaseHold(transaction, counter, hold, totals.revision);
     }
   }
 }
 
 /** Ignores bounds: they were for the increment. */
-function takeBack(
+function releaseHold(
   { writeSet, totals }: Transaction,
   counter: OpenCounter,
   { hold }: ExpiryRow,
@@ -98,7 +98,7 @@ function takeBack(
   const { id, by } = defined(hold, "hold: the row is of a member");
   const value = counter.value - by;
   writeSet.write(counter, value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value, revision);
-  writeSet.putMember(counter, id, { isPresent: false, hold: undefined });
+  writeSet.putId(counter, id, { isPresent: false, hold: undefined });
   totals.holdsEnded++;
 }
 
@@ -108,18 +108,19 @@ function applyItem(transaction: Transaction, item: Item | InvalidItem): ItemOutc
     return { kind: "command", outcome: refused({ code: "INVALID_BODY", detail }) };
   }
   if (item.kind === "run") return applyRun(transaction, item.key, item.by, item.count);
-  const { operation, idempotency: once } = item.command;
-  if (operation.kind === "batch" && once === undefined) {
+  const { operation, idempotency } = item.command;
+  if (operation.kind === "batch" && idempotency === undefined) {
     const series = applySeries(transaction, operation);
     if (series !== undefined) return series;
   }
   return { kind: "command", outcome: applyCommand(transaction, item.command) };
 }
 
-function applyCommand(transaction: Transaction, { operation, idempotency: once }: Command): Outcome {
-  if (once === undefined) return perform(transaction, operation);
-  if (once.kind === "key") return performKeyed(transaction, { key: once.key, operation }, perform);
-  return performInSession(transaction, { place: once, operation }, perform);
+function applyCommand(transaction: Transaction, { operation, idempotency }: Command): Outcome {
+  if (idempotency === undefined) return perform(transaction, operation);
+  if (idempotency.kind === "key")
+    return performKeyed(transaction, { key: idempotency.key, operation }, perform);
+  return performInSession(transaction, { token: idempotency, operation }, perform);
 }
 
 function perform(transaction: Transaction, operation: Operation): Outcome {
@@ -164,7 +165,7 @@ function applyBatch(transaction: Transaction, changes: readonly Change[]): Outco
   let refusal: CommandRefusal | undefined;
   // What has ended is removed whatever becomes of the batch, and keeps its revision.
   if (transaction.totals.ends > 0)
-    for (const change of changes) transaction.writeSet.at(keyIn(transaction, change));
+    for (const change of changes) transaction.writeSet.at(targetKey(transaction, change));
   const { revision, holdsEnded } = transaction.totals;
   const isDone = transaction.writeSet.atomically(() => {
     for (const change of changes) {
@@ -183,20 +184,20 @@ function applyBatch(transaction: Transaction, changes: readonly Change[]): Outco
 }
 
 /** The part of `EntryWork` that a run changes. Foresight has its own. */
-interface RunWork {
+interface RunTransaction {
   readonly writeSet: Pick<WriteSet, "at" | "write">;
   readonly totals: Pick<OpenTotals, "revision">;
 }
 
 /** Adds `by` `count` times at once. After the first add that overflows, all others are refused as well. */
-export function applyRun(transaction: RunWork, key: string, by: bigint, count: number): ItemOutcome {
+export function applyRun(transaction: RunTransaction, key: string, by: bigint, count: number): ItemOutcome {
   assert(by !== 0n && count > 0, "run: adds something at least once");
   const counter = transaction.writeSet.at(key);
   const before = counter.value;
   const room = by > 0n ? (INT64_MAX - before) / by : (INT64_MIN - before) / by;
   const applied = room < BigInt(count) ? Number(room) : count;
   const revision = transaction.totals.revision + 1;
-  const first = { key, value: before + by, revision, changed: true, ...endOf(counter) };
+  const first = { key, value: before + by, revision, changed: true, ...expiryField(counter) };
   if (applied > 0) {
     transaction.totals.revision += applied;
     transaction.writeSet.write(counter, before + by * BigInt(applied), transaction.totals.revision);
@@ -215,9 +216,9 @@ function tryChange(transaction: Transaction, change: Change, base: number): Chan
     case "delete":
       return tryDelete(transaction, change, base);
     case "expire":
-      return tryEnd(transaction, change, base);
+      return trySetExpiry(transaction, change, base);
     case "resolveHold":
-      return trySettle(transaction, change, base);
+      return tryResolveHold(transaction, change, base);
     default:
       return assertNever(change);
   }
@@ -228,7 +229,7 @@ function tryAdd(transaction: Transaction, change: Add, base: number): Changed | 
   if (change.saturate === true) return trySaturate(transaction, change, base);
   const { by, once } = change;
   const { min, max } = boundsFor(transaction, change);
-  const counter = transaction.writeSet.at(keyIn(transaction, change));
+  const counter = transaction.writeSet.at(targetKey(transaction, change));
   if (isCounted(transaction, counter, { once, base })) return countedBefore(transaction, counter, change);
   const sum = counter.value + by;
   // A bound lies within the range, so it is passed first.
@@ -241,13 +242,13 @@ function tryAdd(transaction: Transaction, change: Add, base: number): Changed | 
 
   transaction.writeSet.write(counter, sum, nextRevision(transaction, counter, base));
   addId(transaction, counter, change, by);
-  giveEnd(transaction, counter, change);
+  applyExpiry(transaction, counter, change);
   return changedTo(transaction, counter);
 }
 
 function tryStrict(transaction: Transaction, change: Add, base: number): Changed | CommandRefusal {
   const { by, min = INT64_MIN, max = INT64_MAX, saturate, expiry } = change;
-  const counter = transaction.writeSet.at(keyIn(transaction, change));
+  const counter = transaction.writeSet.at(targetKey(transaction, change));
   const sum = counter.value + by;
   const goal = sum < min ? min : sum > max ? max : sum;
   if (goal !== sum && saturate !== true) {
@@ -260,12 +261,12 @@ function tryStrict(transaction: Transaction, change: Add, base: number): Changed
   const added = saturate === true ? { applied } : {};
   if (counter.exists && applied === 0n && expiry === undefined) return { ...unchanged(counter), ...added };
   transaction.writeSet.write(counter, goal, nextRevision(transaction, counter, base));
-  giveEnd(transaction, counter, change);
+  applyExpiry(transaction, counter, change);
   return { ...changedTo(transaction, counter), ...added };
 }
 
 /** The counter that a change is for: that of the current period, if it names one. */
-function keyIn(transaction: Transaction, change: Change): string {
+function targetKey(transaction: Transaction, change: Change): string {
   const period = change.kind === "add" ? periodOf(transaction, change) : undefined;
   return period === undefined ? change.key : keyInPeriod(change.key, period);
 }
@@ -280,9 +281,9 @@ function addId(transaction: Transaction, counter: OpenCounter, { once, expiry }:
   if (once === undefined) return;
   const hold =
     expiry?.holds === true
-      ? { key: counter.key, at: momentOf(transaction, expiry), hold: { id: once, by } }
+      ? { key: counter.key, at: expiryTime(transaction, expiry), hold: { id: once, by } }
       : undefined;
-  transaction.writeSet.putMember(counter, once, { isPresent: true, hold });
+  transaction.writeSet.putId(counter, once, { isPresent: true, hold });
 }
 
 /** Whether the member has counted and still does: what it should have given back before this entry is taken back first. */
@@ -294,7 +295,7 @@ function isCounted(
   if (once === undefined) return false;
   const { isPresent, hold, storedHold } = transaction.writeSet.id(counter, once);
   if (hold === undefined || hold !== storedHold || hold.at > transaction.totals.time) return isPresent;
-  takeBack(transaction, counter, hold, nextRevision(transaction, counter, base));
+  releaseHold(transaction, counter, hold, nextRevision(transaction, counter, base));
   return false;
 }
 
@@ -302,26 +303,25 @@ function isCounted(
 function countedBefore(transaction: Transaction, counter: OpenCounter, { once = "", expiry }: Add): Changed {
   const { hold } = transaction.writeSet.id(counter, once);
   if (hold === undefined) return unchanged(counter);
-  if (expiry?.holds !== true)
-    transaction.writeSet.putMember(counter, once, { isPresent: true, hold: undefined });
+  if (expiry?.holds !== true) transaction.writeSet.putId(counter, once, { isPresent: true, hold: undefined });
   else if (expiry.renews === true) {
-    const moved = { ...hold, at: momentOf(transaction, expiry) };
-    transaction.writeSet.putMember(counter, once, { isPresent: true, hold: moved });
+    const moved = { ...hold, at: expiryTime(transaction, expiry) };
+    transaction.writeSet.putId(counter, once, { isPresent: true, hold: moved });
   }
   return unchanged(counter);
 }
 
-function giveEnd(transaction: Transaction, counter: OpenCounter, add: Add): void {
+function applyExpiry(transaction: Transaction, counter: OpenCounter, add: Add): void {
   const { expiry } = add;
   if (expiry === undefined || expiry.holds === true) return;
   if (counter.expiry !== undefined && expiry.renews !== true) return;
   const period = periodOf(transaction, add);
   const after = period === undefined || "at" in expiry ? undefined : period.until + expiry.afterMs;
-  transaction.writeSet.setEnd(counter, after ?? momentOf(transaction, expiry));
+  transaction.writeSet.setExpiry(counter, after ?? expiryTime(transaction, expiry));
 }
 
 /** In the cluster's time, ms. */
-function momentOf({ totals }: Transaction, expiry: Expiry): number {
+function expiryTime({ totals }: Transaction, expiry: Expiry): number {
   return "at" in expiry ? expiry.at : totals.time + expiry.afterMs;
 }
 
@@ -340,7 +340,7 @@ function trySaturate(transaction: Transaction, change: Add, base: number): Chang
   const { by, once } = change;
   assert(change.min !== undefined || change.max !== undefined, "add: one that saturates has a bound");
   const { min, max } = boundsFor(transaction, change);
-  const counter = transaction.writeSet.at(keyIn(transaction, change));
+  const counter = transaction.writeSet.at(targetKey(transaction, change));
   if (isCounted(transaction, counter, { once, base }))
     return { ...countedBefore(transaction, counter, change), applied: 0n };
   const sum = counter.value + by;
@@ -357,7 +357,7 @@ function trySaturate(transaction: Transaction, change: Add, base: number): Chang
 
   transaction.writeSet.write(counter, goal, nextRevision(transaction, counter, base));
   addId(transaction, counter, change, applied);
-  giveEnd(transaction, counter, change);
+  applyExpiry(transaction, counter, change);
   return { ...changedTo(transaction, counter), applied };
 }
 
@@ -370,10 +370,10 @@ function trySet(
   const counter = transaction.writeSet.at(key);
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   const kept = keepExpiry === true ? counter.expiry : undefined;
-  const ends = expiry === undefined ? kept : momentOf(transaction, expiry);
-  if (counter.exists && counter.value === value && counter.expiry === ends) return unchanged(counter);
+  const expiresAt = expiry === undefined ? kept : expiryTime(transaction, expiry);
+  if (counter.exists && counter.value === value && counter.expiry === expiresAt) return unchanged(counter);
   transaction.writeSet.write(counter, value, nextRevision(transaction, counter, base));
-  if (counter.expiry !== ends) transaction.writeSet.setEnd(counter, ends);
+  if (counter.expiry !== expiresAt) transaction.writeSet.setExpiry(counter, expiresAt);
   return changedTo(transaction, counter);
 }
 
@@ -389,7 +389,7 @@ function tryDelete(
   return changedTo(transaction, counter);
 }
 
-function tryEnd(
+function trySetExpiry(
   transaction: Transaction,
   { key, expiry, ifRevision, ifExpiry }: SetExpiry,
   base: number,
@@ -397,17 +397,17 @@ function tryEnd(
   const counter = transaction.writeSet.at(key);
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   if (!counter.exists) return { code: "COUNTER_NOT_FOUND", detail: "There is no such counter." };
-  const ends = expiry === undefined ? undefined : momentOf(transaction, expiry);
-  if (ifExpiry !== undefined && !mayEnd(counter.expiry, ifExpiry, ends)) {
+  const expiresAt = expiry === undefined ? undefined : expiryTime(transaction, expiry);
+  if (ifExpiry !== undefined && !meetsCondition(counter.expiry, ifExpiry, expiresAt)) {
     return { code: "REVISION_MISMATCH", detail: "The counter has another end than was expected." };
   }
-  if (counter.expiry === ends) return unchanged(counter);
+  if (counter.expiry === expiresAt) return unchanged(counter);
   transaction.writeSet.write(counter, counter.value, nextRevision(transaction, counter, base));
-  transaction.writeSet.setEnd(counter, ends);
+  transaction.writeSet.setExpiry(counter, expiresAt);
   return changedTo(transaction, counter);
 }
 
-function mayEnd(
+function meetsCondition(
   before: number | undefined,
   condition: NonNullable<SetExpiry["ifExpiry"]>,
   after: number = NEVER,
@@ -418,7 +418,7 @@ function mayEnd(
   return condition === "later" ? after > (before ?? NEVER) : after < (before ?? NEVER);
 }
 
-function trySettle(
+function tryResolveHold(
   transaction: Transaction,
   { key, id, confirms }: ResolveHold,
   base: number,
@@ -436,8 +436,8 @@ function trySettle(
   const revision = nextRevision(transaction, counter, base);
   if (confirms) {
     transaction.writeSet.write(counter, counter.value, revision);
-    transaction.writeSet.putMember(counter, id, { isPresent: true, hold: undefined });
-  } else takeBack(transaction, counter, hold, revision);
+    transaction.writeSet.putId(counter, id, { isPresent: true, hold: undefined });
+  } else releaseHold(transaction, counter, hold, revision);
   return changedTo(transaction, counter);
 }
 
@@ -460,18 +460,18 @@ function isAt(counter: OpenCounter, expected: ExpectedRevision): boolean {
 /** The result of a change. If it has given the counter an end that is over, the counter goes with it. */
 function changedTo({ writeSet, totals }: Transaction, counter: OpenCounter): Changed {
   const { key, value, revision, expiry } = counter;
-  const result = { key, value, revision, changed: true, ...endOf(counter) };
+  const result = { key, value, revision, changed: true, ...expiryField(counter) };
   if (expiry !== undefined && expiry <= totals.time) writeSet.expire(counter, revision);
   return result;
 }
 
-function endOf({ expiry }: Pick<OpenCounter, "expiry">): Pick<Changed, "expiresAt"> {
+function expiryField({ expiry }: Pick<OpenCounter, "expiry">): Pick<Changed, "expiresAt"> {
   return expiry === undefined ? {} : { expiresAt: expiry };
 }
 
 function unchanged(counter: OpenCounter): Changed {
   const { key, value } = counter;
-  return { key, value, revision: currentRevision(counter), changed: false, ...endOf(counter) };
+  return { key, value, revision: currentRevision(counter), changed: false, ...expiryField(counter) };
 }
 
 function overflow(value: bigint, by: bigint): CommandRefusal {
@@ -491,8 +491,8 @@ function limitReached(
   if (transaction.format === undefined) return refusal;
   // Then the count starts over, in the same counter or in that of the next period.
   const at = Math.min(expiry ?? NEVER, periodOf(transaction, add)?.until ?? NEVER);
-  const ends = at === NEVER ? {} : { expiry: { at, inMs: at - transaction.totals.time } };
-  return { ...refusal, limit: { value, ...ends } };
+  const expiresAt = at === NEVER ? {} : { expiry: { at, inMs: at - transaction.totals.time } };
+  return { ...refusal, limit: { value, ...expiresAt } };
 }
 
 function mismatch(counter: OpenCounter, expected: ExpectedRevision): CommandRefusal {
@@ -517,18 +517,18 @@ function mismatch(counter: OpenCounter, expected: ExpectedRevision): CommandRefu
 function applySeries(transaction: Transaction, batch: Batch): SeriesOutcome | undefined {
   const adds = batch.changes.filter(isPlain);
   if (adds.length < batch.changes.length) return undefined;
-  const writeSet = adds.map(({ key }) => transaction.writeSet.at(key));
+  const counters = adds.map(({ key }) => transaction.writeSet.at(key));
   const totals = totalsOf(adds, batch.order);
   // Results with an end have another form.
-  if (!isWithinRange(writeSet, totals) || writeSet.some(({ expiry }) => expiry !== undefined))
+  if (!isWithinRange(counters, totals) || counters.some(({ expiry }) => expiry !== undefined))
     return undefined;
   const base = transaction.totals.revision;
-  const values = BigInt64Array.from(writeSet, ({ value }) => value);
-  for (const [at, counter] of writeSet.entries()) {
+  const values = BigInt64Array.from(counters, ({ value }) => value);
+  for (const [at, counter] of counters.entries()) {
     const total = defined(totals[at], "series: each add has a total");
     transaction.writeSet.write(counter, counter.value + total, nextRevision(transaction, counter, base));
   }
-  const revisions = Float64Array.from(writeSet, ({ revision }) => revision);
+  const revisions = Float64Array.from(counters, ({ revision }) => revision);
   return { kind: "series", values, revisions, changes: batch.order?.length ?? batch.changes.length };
 }
 
@@ -543,14 +543,14 @@ export function isPlain(change: Change): change is Add {
 function totalsOf(adds: readonly Add[], order: Batch["order"]): readonly bigint[] {
   if (order === undefined) return adds.map(({ by }) => by);
   const uses = new Uint16Array(adds.length);
-  for (const place of order) uses[place] = (uses[place] ?? 0) + 1;
+  for (const index of order) uses[index] = (uses[index] ?? 0) + 1;
   return adds.map(({ by }, at) => by * BigInt(uses[at] ?? 0));
 }
 
 /** Whether no counter can overflow, in any order of the adds. */
-function isWithinRange(writeSet: readonly OpenCounter[], totals: readonly bigint[]): boolean {
+function isWithinRange(counters: readonly OpenCounter[], totals: readonly bigint[]): boolean {
   const reach = new Map<OpenCounter, { low: bigint; high: bigint }>();
-  return writeSet.every((counter, at) => {
+  return counters.every((counter, at) => {
     const total = totals[at] ?? 0n;
     const range = reach.get(counter) ?? { low: counter.value, high: counter.value };
     if (total > 0n) range.high += total;
@@ -583,7 +583,7 @@ export function eachResult<Common>(
     take(common, counter.value);
   };
   if (order === undefined) steps.forEach(carryOut);
-  else for (const place of order) carryOut(defined(steps[place], "series: each place is that of a change"));
+  else for (const index of order) carryOut(defined(steps[index], "series: each place is that of a change"));
 }
 
 /** The results of a series, in order. */

@@ -88,7 +88,7 @@ const BATCH = 3;
 const OPEN_SESSION = 4;
 const SATURATING_ADD = 5;
 const REPEATING_BATCH = 6;
-const LATER_ADD = 7;
+const EXTENDED_ADD = 7;
 const SET_WITH_EXPIRY = 8;
 const EXPIRY = 9;
 const RESOLVE_HOLD = 10;
@@ -96,7 +96,7 @@ const LIST = 11;
 const READ = 12;
 const SETTING = 13;
 
-const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, LATER_ADD, SET_WITH_EXPIRY, EXPIRY, RESOLVE_HOLD];
+const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, EXTENDED_ADD, SET_WITH_EXPIRY, EXPIRY, RESOLVE_HOLD];
 const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, READ];
 const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING];
 
@@ -153,8 +153,13 @@ export function packBundle({ items }: Pick<Bundle, "items">): Uint8Array {
 export function unpackBundle(bytes: Uint8Array): Bundle["items"] {
   return wire.unpackArray(bytes).map((item) => {
     if (item instanceof Uint8Array) return { kind: "packed", bytes: item };
-    const [key, by, count] = wire.arrayOf(item);
-    return { kind: "run", key: wire.stringOf(key), by: wire.int64Of(by), count: wire.countOf(count) };
+    const [key, by, count] = wire.decodeArray(item);
+    return {
+      kind: "run",
+      key: wire.decodeString(key),
+      by: wire.decodeInt64(by),
+      count: wire.decodeCount(count),
+    };
   });
 }
 
@@ -175,13 +180,13 @@ export function decodePayload(bytes: Uint8Array): DecodedPayload {
       `payload format ${shown} is not known; this program knows ${FORMAT} to ${NEWEST_FORMAT}`,
     );
   }
-  const periods = format === FORMAT ? undefined : wire.optionalOf(named, periodsOf);
+  const periods = format === FORMAT ? undefined : wire.decodeOptional(named, decodePeriods);
   const payload = {
-    elapsed: wire.countOf(elapsed),
-    items: wire.arrayOf(items).map((item) => decodeLoggedItem(item, periods)),
+    elapsed: wire.decodeCount(elapsed),
+    items: wire.decodeArray(items).map((item) => decodeLoggedItem(item, periods)),
   };
   if (format === FORMAT) return payload;
-  const time = wire.optionalOf(at, wire.countOf);
+  const time = wire.decodeOptional(at, wire.decodeCount);
   return {
     format,
     ...payload,
@@ -205,17 +210,17 @@ function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | I
 
 /** Checks only the kinds of an item and its operations. @throws {MalformedBytes} */
 function assertKnownItem(value: unknown): void {
-  const [tag, operation] = wire.arrayOf(value);
+  const [tag, operation] = wire.decodeArray(value);
   if (tag === COMMAND) assertKnownOperation(operation, OPERATION_KINDS);
   else if (tag !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
 }
 
 function assertKnownOperation(value: unknown, kinds: readonly unknown[]): void {
-  const [tag, parts] = wire.arrayOf(value);
+  const [tag, parts] = wire.decodeArray(value);
   if (!kinds.includes(tag)) throw new MalformedBytes("an operation of an unknown kind");
-  if (tag === LIST) for (const part of wire.arrayOf(parts)) assertKnownOperation(part, LISTED_KINDS);
+  if (tag === LIST) for (const part of wire.decodeArray(parts)) assertKnownOperation(part, LISTED_KINDS);
   if (tag === BATCH || tag === REPEATING_BATCH)
-    for (const part of wire.arrayOf(parts)) assertKnownOperation(part, CHANGE_KINDS);
+    for (const part of wire.decodeArray(parts)) assertKnownOperation(part, CHANGE_KINDS);
 }
 
 /** Why the decoder would reject this command; undefined if it would accept it. The decoder itself decides. */
@@ -236,37 +241,37 @@ function hasPeriods(item: Item, periods: Payload["periods"]): boolean {
   );
 }
 
-function periodsOf(value: unknown): ReadonlyMap<string, Period> {
-  const fields = wire.arrayOf(value);
+function decodePeriods(value: unknown): ReadonlyMap<string, Period> {
+  const fields = wire.decodeArray(value);
   const periods = new Map<string, Period>();
   for (let at = 0; at < fields.length; at += 3) {
     const [per, name, until] = fields.slice(at, at + 3);
-    periods.set(wire.stringOf(per), { name: wire.stringOf(name), until: wire.countOf(until) });
+    periods.set(wire.decodeString(per), { name: wire.decodeString(name), until: wire.decodeCount(until) });
   }
   return periods;
 }
 
 function encodeItem(item: Item): Wire {
   if (item.kind === "run") return [RUN, wire.wireString(item.key), wire.wireInt64(item.by), item.count];
-  const { operation, idempotency: once } = item.command;
-  if (once === undefined) return [COMMAND, encodeOperation(operation)];
-  return [COMMAND, encodeOperation(operation), encodeOnce(once)];
+  const { operation, idempotency } = item.command;
+  if (idempotency === undefined) return [COMMAND, encodeOperation(operation)];
+  return [COMMAND, encodeOperation(operation), encodeIdempotency(idempotency)];
 }
 
 function decodeItem(value: unknown): Item {
-  const [tag, first, second, third] = wire.arrayOf(value);
+  const [tag, first, second, third] = wire.decodeArray(value);
   if (tag === COMMAND) return { kind: "command", command: decodeCommand(first, second) };
   if (tag !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
-  const by = wire.int64Of(second);
-  const count = wire.countOf(third);
-  if (by === 0n || count === 0) throw new MalformedBytes("a run adds something at least once");
-  return { kind: "run", key: wire.stringOf(first), by, count };
+  const by = wire.decodeInt64(second);
+  const count = wire.decodeCount(third);
+  if (by === 0n || count === 0) throw new MalformedBytes("a run adds something at least idempotency");
+  return { kind: "run", key: wire.decodeString(first), by, count };
 }
 
-function decodeCommand(operation: unknown, once: unknown): Command {
+function decodeCommand(operation: unknown, idempotency: unknown): Command {
   const decoded = decodeOperation(operation);
-  if (once === undefined || once === null) return { operation: decoded };
-  return { operation: decoded, idempotency: decodeOnce(once) };
+  if (idempotency === undefined || idempotency === null) return { operation: decoded };
+  return { operation: decoded, idempotency: decodeIdempotency(idempotency) };
 }
 
 /** An operation on its way from one node to another. */
@@ -305,9 +310,9 @@ function encodeBatch({ changes, order }: Batch): Wire {
   if (order === undefined) return [BATCH, encoded];
   if (changes.length <= BYTE_VALUES) return [REPEATING_BATCH, encoded, Uint8Array.from(order)];
   const bytes = new Uint8Array(2 * order.length);
-  for (const [at, place] of order.entries()) {
-    bytes[2 * at] = place % BYTE_VALUES;
-    bytes[2 * at + 1] = Math.floor(place / BYTE_VALUES);
+  for (const [at, index] of order.entries()) {
+    bytes[2 * at] = index % BYTE_VALUES;
+    bytes[2 * at + 1] = Math.floor(index / BYTE_VALUES);
   }
   return [REPEATING_BATCH, encoded, bytes];
 }
@@ -332,56 +337,56 @@ function encodeChange(change: Change): Wire {
         (renews === true ? RENEWS : 0) +
         (holds === true ? HOLDS : 0) +
         (strict === true ? STRICT : 0);
-      return wire.wireTuple([LATER_ADD, ...fields, wireEnd(expiry), flags, per]);
+      return wire.wireTuple([EXTENDED_ADD, ...fields, encodeExpiry(expiry), flags, per]);
     }
     case "set": {
-      const fields = [key, wire.wireInt64(change.value), wireExpected(change.ifRevision)];
+      const fields = [key, wire.wireInt64(change.value), encodeExpected(change.ifRevision)];
       if (change.expiry === undefined && change.keepExpiry === undefined)
         return wire.wireTuple([SET, ...fields]);
-      return wire.wireTuple([SET_WITH_EXPIRY, ...fields, wireEnd(change.expiry), change.keepExpiry]);
+      return wire.wireTuple([SET_WITH_EXPIRY, ...fields, encodeExpiry(change.expiry), change.keepExpiry]);
     }
     case "expire":
       return wire.wireTuple([
         EXPIRY,
         key,
-        wireEnd(change.expiry),
-        wireExpected(change.ifRevision),
+        encodeExpiry(change.expiry),
+        encodeExpected(change.ifRevision),
         change.ifExpiry === undefined ? undefined : EXPIRY_CONDITIONS.indexOf(change.ifExpiry),
       ]);
     case "resolveHold":
       return [RESOLVE_HOLD, key, wire.wireString(change.id), change.confirms];
     case "delete":
-      return wire.wireTuple([DELETE, key, wireExpected(change.ifRevision)]);
+      return wire.wireTuple([DELETE, key, encodeExpected(change.ifRevision)]);
     default:
       return assertNever(change);
   }
 }
 
-function wireEnd(expiry: Expiry | undefined): Wire | undefined {
+function encodeExpiry(expiry: Expiry | undefined): Wire | undefined {
   if (expiry === undefined) return undefined;
   return "at" in expiry ? expiry.at : [expiry.afterMs];
 }
 
-function endOf(value: unknown): Expiry {
+function decodeExpiry(value: unknown): Expiry {
   const ms: unknown = Array.isArray(value) ? value[0] : value;
   if (typeof ms === "number" && (ms < 0 || ms > EXPIRY_MS_MAX))
     throw new MalformedBytes(`an expiry must be between 0 and ${EXPIRY_MS_MAX} ms`);
-  return Array.isArray(value) ? { afterMs: wire.countOf(ms) } : { at: wire.countOf(ms) };
+  return Array.isArray(value) ? { afterMs: wire.decodeCount(ms) } : { at: wire.decodeCount(ms) };
 }
 
 /** Negative, so that versions which do not know it refuse it. */
 const MUST_EXIST = -1;
 
-function wireExpected(expected: ExpectedRevision | undefined): Wire | undefined {
+function encodeExpected(expected: ExpectedRevision | undefined): Wire | undefined {
   return expected === "any" ? MUST_EXIST : expected;
 }
 
-function expectedOf(value: unknown): ExpectedRevision {
-  return value === MUST_EXIST ? "any" : wire.countOf(value);
+function decodeExpected(value: unknown): ExpectedRevision {
+  return value === MUST_EXIST ? "any" : wire.decodeCount(value);
 }
 
 function decodeOperation(value: unknown): Operation {
-  const fields = wire.arrayOf(value);
+  const fields = wire.decodeArray(value);
   if (fields[0] === OPEN_SESSION) return { kind: "openSession" } satisfies OpenSession;
   if (fields[0] === LIST) return decodeList(fields[1], fields[2]);
   if (fields[0] === SETTING) return decodeSetting(fields);
@@ -389,37 +394,37 @@ function decodeOperation(value: unknown): Operation {
 }
 
 function decodeList(list: unknown, watched: unknown): List {
-  const operations = wire.arrayOf(list).map((one) => decodeListed(wire.arrayOf(one)));
+  const operations = wire.decodeArray(list).map((one) => decodeListed(wire.decodeArray(one)));
   if (operations.length > LIST_MAX) throw new MalformedBytes("a list that is too long");
-  const pairs = wire.optionalOf(watched, wire.arrayOf);
+  const pairs = wire.decodeOptional(watched, wire.decodeArray);
   if (pairs === undefined) return { kind: "list", operations };
   const revisions: Watched[] = [];
   for (let at = 0; at < pairs.length; at += 2)
-    revisions.push({ key: wire.stringOf(pairs[at]), revision: wire.countOf(pairs[at + 1]) });
+    revisions.push({ key: wire.decodeString(pairs[at]), revision: wire.decodeCount(pairs[at + 1]) });
   return { kind: "list", operations, watched: revisions };
 }
 
 function decodeSetting([, name, value, ifAbsent]: readonly unknown[]): SetSetting {
-  const setting = { name: wire.stringOf(name), value: wire.optionalOf(value, wire.stringOf) };
+  const setting = { name: wire.decodeString(name), value: wire.decodeOptional(value, wire.decodeString) };
   return { kind: "setting", ...setting, ...(ifAbsent === true ? { ifAbsent } : {}) };
 }
 
 function decodeListed(fields: readonly unknown[]): ListedOperation {
-  if (fields[0] === READ) return { kind: "read", key: wire.stringOf(fields[1]) };
+  if (fields[0] === READ) return { kind: "read", key: wire.decodeString(fields[1]) };
   if (fields[0] === BATCH) return decodeBatch(fields[1]);
   if (fields[0] === REPEATING_BATCH) return decodeRepeatingBatch(fields[1], fields[2]);
   return decodeChange(fields);
 }
 
 function decodeBatch(list: unknown): Batch {
-  const changes = wire.arrayOf(list).map(decodeChange);
+  const changes = wire.decodeArray(list).map(decodeChange);
   if (changes.length === 0 || changes.length > BATCH_MAX) throw new MalformedBytes("a batch of a wrong size");
   return { kind: "batch", changes };
 }
 
 function decodeRepeatingBatch(list: unknown, written: unknown): Batch {
   const { changes } = decodeBatch(list);
-  const bytes = wire.bytesOf(written);
+  const bytes = wire.decodeBytes(written);
   const width = changes.length <= BYTE_VALUES ? 1 : 2;
   const size = bytes.length / width;
   if (!Number.isInteger(size) || size > BATCH_MAX) throw new MalformedBytes("a batch of a wrong size");
@@ -428,7 +433,8 @@ function decodeRepeatingBatch(list: unknown, written: unknown): Batch {
     const low = bytes[at * width] ?? 0;
     order[at] = width === 1 ? low : low + BYTE_VALUES * (bytes[at * width + 1] ?? 0);
   }
-  if (!arePlaces(order, changes.length)) throw new MalformedBytes("a batch repeats what it does not hold");
+  if (!isCanonicalOrder(order, changes.length))
+    throw new MalformedBytes("a batch repeats what it does not hold");
   return { kind: "batch", changes, order };
 }
 
@@ -436,36 +442,41 @@ function decodeRepeatingBatch(list: unknown, written: unknown): Batch {
  * Whether `places` uses all changes, in the order of their first use, and one of them twice. So each batch has only one
  * encoding.
  */
-function arePlaces(order: Uint16Array<ArrayBuffer>, changes: number): boolean {
+function isCanonicalOrder(order: Uint16Array<ArrayBuffer>, changes: number): boolean {
   let used = 0;
-  for (const place of order) {
-    if (place > used) return false;
-    if (place === used) used++;
+  for (const index of order) {
+    if (index > used) return false;
+    if (index === used) used++;
   }
   return used === changes && order.length > changes;
 }
 
 function decodeChange(value: unknown): Change {
-  const [tag, key, number, third, fourth, fifth, ...later] = wire.arrayOf(value);
+  const [tag, key, number, third, fourth, fifth, ...later] = wire.decodeArray(value);
   switch (tag) {
-    case LATER_ADD:
-      return decodeLaterAdd([key, number, third, fourth, fifth], later);
+    case EXTENDED_ADD:
+      return decodeExtendedAdd([key, number, third, fourth, fifth], later);
     case SET_WITH_EXPIRY:
-      return decodeEndingSet([key, number, third, fourth, fifth]);
+      return decodeSetWithExpiry([key, number, third, fourth, fifth]);
     case EXPIRY: {
-      const ifRevision = wire.optionalOf(third, expectedOf);
-      const ifExpiry = wire.optionalOf(fourth, (at) => EXPIRY_CONDITIONS[wire.countOf(at)]);
+      const ifRevision = wire.decodeOptional(third, decodeExpected);
+      const ifExpiry = wire.decodeOptional(fourth, (at) => EXPIRY_CONDITIONS[wire.decodeCount(at)]);
       return {
         kind: "expire",
-        key: wire.stringOf(key),
-        expiry: wire.optionalOf(number, endOf),
+        key: wire.decodeString(key),
+        expiry: wire.decodeOptional(number, decodeExpiry),
         ...(ifRevision === undefined ? {} : { ifRevision }),
         ...(ifExpiry === undefined ? {} : { ifExpiry }),
       };
     }
     case RESOLVE_HOLD:
       if (typeof third !== "boolean") throw new MalformedBytes("a hold is kept or not");
-      return { kind: "resolveHold", key: wire.stringOf(key), id: wire.stringOf(number), confirms: third };
+      return {
+        kind: "resolveHold",
+        key: wire.decodeString(key),
+        id: wire.decodeString(number),
+        confirms: third,
+      };
     case ADD:
       return decodeAdd([key, number, third, fourth, fifth]);
     case SATURATING_ADD:
@@ -473,8 +484,8 @@ function decodeChange(value: unknown): Change {
     case SET:
       return decodeSet([key, number, third]);
     case DELETE: {
-      const remove: Delete = { kind: "delete", key: wire.stringOf(key) };
-      const ifRevision = wire.optionalOf(number, expectedOf);
+      const remove: Delete = { kind: "delete", key: wire.decodeString(key) };
+      const ifRevision = wire.decodeOptional(number, decodeExpected);
       return ifRevision === undefined ? remove : { ...remove, ifRevision };
     }
     default:
@@ -483,13 +494,13 @@ function decodeChange(value: unknown): Change {
 }
 
 function decodeAdd([key, by, lowest, highest, id]: readonly unknown[]): Add {
-  const min = wire.optionalOf(lowest, wire.int64Of);
-  const max = wire.optionalOf(highest, wire.int64Of);
-  const once = wire.optionalOf(id, wire.stringOf);
+  const min = wire.decodeOptional(lowest, wire.decodeInt64);
+  const max = wire.decodeOptional(highest, wire.decodeInt64);
+  const once = wire.decodeOptional(id, wire.decodeString);
   return {
     kind: "add",
-    key: wire.stringOf(key),
-    by: wire.int64Of(by),
+    key: wire.decodeString(key),
+    by: wire.decodeInt64(by),
     ...(min === undefined ? {} : { min }),
     ...(max === undefined ? {} : { max }),
     ...(once === undefined ? {} : { once }),
@@ -497,13 +508,13 @@ function decodeAdd([key, by, lowest, highest, id]: readonly unknown[]): Add {
 }
 
 function decodeSet([key, value, expected]: readonly unknown[]): SetValue {
-  const set: SetValue = { kind: "set", key: wire.stringOf(key), value: wire.int64Of(value) };
-  const ifRevision = wire.optionalOf(expected, expectedOf);
+  const set: SetValue = { kind: "set", key: wire.decodeString(key), value: wire.decodeInt64(value) };
+  const ifRevision = wire.decodeOptional(expected, decodeExpected);
   return ifRevision === undefined ? set : { ...set, ifRevision };
 }
 
-function decodeEndingSet(fields: readonly unknown[]): SetValue {
-  const expiry = wire.optionalOf(fields[3], endOf);
+function decodeSetWithExpiry(fields: readonly unknown[]): SetValue {
+  const expiry = wire.decodeOptional(fields[3], decodeExpiry);
   const confirms = fields[4] === true;
   if (expiry === undefined && !confirms) throw new MalformedBytes("a set that gives an end has one");
   return {
@@ -513,18 +524,18 @@ function decodeEndingSet(fields: readonly unknown[]): SetValue {
   };
 }
 
-function decodeLaterAdd(fields: readonly unknown[], later: readonly unknown[]): Add {
-  const flags = wire.countOf(later[1]);
+function decodeExtendedAdd(fields: readonly unknown[], later: readonly unknown[]): Add {
+  const flags = wire.decodeCount(later[1]);
   const [saturates, strict] = [(flags & SATURATES) !== 0, (flags & STRICT) !== 0];
   const plain = saturates && !strict ? decodeSaturatingAdd(fields) : decodeAdd(fields);
-  const per = wire.optionalOf(later[2], wire.stringOf);
+  const per = wire.decodeOptional(later[2], wire.decodeString);
   const add: Add = {
     ...plain,
     ...(saturates ? { saturate: true } : {}),
     ...(per === undefined ? {} : { per }),
     ...(strict ? { strict } : {}),
   };
-  const expiry = wire.optionalOf(later[0], endOf);
+  const expiry = wire.decodeOptional(later[0], decodeExpiry);
   if (expiry === undefined) {
     const isOther = per !== undefined || strict;
     if (!isOther || (flags & (RENEWS | HOLDS)) !== 0) throw new MalformedBytes("an add lacks its end");
@@ -550,21 +561,21 @@ function decodeSaturatingAdd(fields: readonly unknown[]): Add {
   return { ...add, saturate: true };
 }
 
-function encodeOnce(once: IdempotencyToken): Wire {
-  if (once.kind === "key") return wire.wireString(once.key);
-  return [once.session, once.seq, once.firstUnanswered];
+function encodeIdempotency(token: IdempotencyToken): Wire {
+  if (token.kind === "key") return wire.wireString(token.key);
+  return [token.session, token.seq, token.firstUnanswered];
 }
 
-function decodeOnce(value: unknown): IdempotencyToken {
+function decodeIdempotency(value: unknown): IdempotencyToken {
   // wire.ts wraps some strings in an array.
   if (!Array.isArray(value) || typeof value[0] === "string")
-    return { kind: "key", key: wire.stringOf(value) };
-  const [session, seq, firstUnanswered] = wire.arrayOf(value);
+    return { kind: "key", key: wire.decodeString(value) };
+  const [session, seq, firstUnanswered] = wire.decodeArray(value);
   return {
     kind: "session",
-    session: wire.countOf(session),
-    seq: wire.countOf(seq),
-    firstUnanswered: wire.countOf(firstUnanswered),
+    session: wire.decodeCount(session),
+    seq: wire.decodeCount(seq),
+    firstUnanswered: wire.decodeCount(firstUnanswered),
   };
 }
 
@@ -594,10 +605,10 @@ const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
 
 /** @param operation that it is the outcome of. */
 export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
-  return wire.pack(outcomeWire(outcome, operation));
+  return wire.pack(encodeOutcomeFields(outcome, operation));
 }
 
-function outcomeWire(outcome: Outcome, operation: Operation): Wire {
+function encodeOutcomeFields(outcome: Outcome, operation: Operation): Wire {
   if (outcome.kind === "refused") {
     const { code, detail, position, limit } = outcome;
     const met = limit === undefined ? [] : [wire.wireInt64(limit.value), limit.expiry?.at];
@@ -605,14 +616,14 @@ function outcomeWire(outcome: Outcome, operation: Operation): Wire {
   }
   if (operation.kind === "list") {
     const parts = operation.operations.map((one, at) =>
-      outcomeWire(defined(outcome.parts?.[at], "list: each operation has an outcome"), one),
+      encodeOutcomeFields(defined(outcome.parts?.[at], "list: each operation has an outcome"), one),
     );
     return [OUTCOME_FORMAT, DONE_LIST, parts, outcome.time ?? 0];
   }
   const results: Wire[] = [];
   const amounts: Wire[] = [];
-  const hasEnds = outcome.results.some(({ expiresAt: ends }) => ends !== undefined);
-  const ends = hasEnds ? outcome.results.map((result) => result.expiresAt ?? null) : undefined;
+  const hasExpiries = outcome.results.some(({ expiresAt: expiries }) => expiries !== undefined);
+  const expiries = hasExpiries ? outcome.results.map((result) => result.expiresAt ?? null) : undefined;
   for (const { value, revision, changed, applied } of outcome.results) {
     results.push(wire.wireInt64(value), revision, changed);
     if (applied !== undefined) amounts.push(wire.wireInt64(applied));
@@ -622,7 +633,7 @@ function outcomeWire(outcome: Outcome, operation: Operation): Wire {
     isInPeriod(change) ? (outcome.results[at]?.key ?? []) : [],
   );
   const named = keys.length > 0 ? keys.map(wire.wireString) : undefined;
-  return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, ends, named]);
+  return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, expiries, named]);
 }
 
 /** The bytes are a valid outcome, but of an operation with another shape. */
@@ -639,33 +650,40 @@ export class OutcomeMismatch extends MalformedBytes {
  * @throws {MalformedBytes} if the bytes are no outcome of this operation, or have a newer format.
  */
 export function decodeOutcome(bytes: Uint8Array, operation: Operation, time = 0): Outcome {
-  return outcomeOf(wire.unpackArray(bytes), operation, time);
+  return decodeOutcomeFields(wire.unpackArray(bytes), operation, time);
 }
 
-function outcomeOf(fields: readonly unknown[], operation: Operation, time: number): Outcome {
+function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, time: number): Outcome {
   const [format, kind, first, second, third, fourth, fifth] = fields;
   if (format !== OUTCOME_FORMAT)
     throw new MalformedBytes("a remembered outcome has a format that is not known");
   if (kind === DONE_LIST && operation.kind === "list") {
-    const written = wire.arrayOf(first);
+    const written = wire.decodeArray(first);
     if (written.length !== operation.operations.length) throw new OutcomeMismatch();
-    const parts = operation.operations.map((one, at) => outcomeOf(wire.arrayOf(written[at]), one, time));
-    return { kind: "done", results: [], parts, time: wire.countOf(second), replayed: true };
+    const parts = operation.operations.map((one, at) =>
+      decodeOutcomeFields(wire.decodeArray(written[at]), one, time),
+    );
+    return { kind: "done", results: [], parts, time: wire.decodeCount(second), replayed: true };
   }
   if (kind === DONE_LIST || (kind === DONE && operation.kind === "list")) throw new OutcomeMismatch();
   if (kind === DONE) {
-    const amounts = wire.optionalOf(third, wire.arrayOf) ?? [];
-    const ends = wire.optionalOf(fourth, wire.arrayOf) ?? [];
-    const keys = wire.optionalOf(fifth, wire.arrayOf) ?? [];
-    return decodeDone(wire.arrayOf(first), second, { operation, amounts, ends, keys });
+    const amounts = wire.decodeOptional(third, wire.decodeArray) ?? [];
+    const expiries = wire.decodeOptional(fourth, wire.decodeArray) ?? [];
+    const keys = wire.decodeOptional(fifth, wire.decodeArray) ?? [];
+    return decodeDone(wire.decodeArray(first), second, { operation, amounts, expiries, keys });
   }
   if (kind !== REFUSED) throw new MalformedBytes("a remembered outcome is neither done nor refused");
   const code = CODES.get(first);
   if (code === undefined) throw new MalformedBytes("a remembered refusal has an unknown code");
-  const refusal = { code, detail: wire.stringOf(second), position: wire.countOf(third), replayed: true };
-  const value = wire.optionalOf(fourth, wire.int64Of);
+  const refusal = {
+    code,
+    detail: wire.decodeString(second),
+    position: wire.decodeCount(third),
+    replayed: true,
+  };
+  const value = wire.decodeOptional(fourth, wire.decodeInt64);
   if (value === undefined) return { kind: "refused", ...refusal };
-  const at = wire.optionalOf(fifth, wire.countOf);
+  const at = wire.decodeOptional(fifth, wire.decodeCount);
   const limit = at === undefined ? { value } : { value, expiry: { at, inMs: at - time } };
   return { kind: "refused", ...refusal, limit };
 }
@@ -676,7 +694,7 @@ interface Extras {
   /** How much each saturating add added. */
   readonly amounts: readonly unknown[];
   /** For each result when its counter ends; empty if none does. */
-  readonly ends: readonly unknown[];
+  readonly expiries: readonly unknown[];
   /** The counter of each add to a period. */
   readonly keys: readonly unknown[];
 }
@@ -684,24 +702,24 @@ interface Extras {
 function decodeDone(
   fields: readonly unknown[],
   session: unknown,
-  { operation, amounts, ends, keys }: Extras,
+  { operation, amounts, expiries, keys }: Extras,
 ): Outcome {
   const changes: readonly (Change | Read)[] = operation.kind === "read" ? [operation] : changesOf(operation);
   const saturating = changes.filter(isSaturating);
   const fits = amounts.length === saturating.length && keys.length === changes.filter(isInPeriod).length;
-  const opened = wire.optionalOf(session, wire.countOf);
+  const opened = wire.decodeOptional(session, wire.decodeCount);
   const lacksSession = operation.kind === "openSession" && opened === undefined;
   if (fields.length !== changes.length * 3 || !fits || lacksSession) throw new OutcomeMismatch();
   const [left, named] = [amounts.values(), keys.values()];
   const results = changes.map((change, at): Changed => {
     const changed = fields[at * 3 + 2];
     if (typeof changed !== "boolean") throw new MalformedBytes("a boolean was expected");
-    const value = wire.int64Of(fields[at * 3]);
-    const revision = wire.countOf(fields[at * 3 + 1]);
-    const expiry = wire.optionalOf(ends[at], wire.countOf);
-    const key = isInPeriod(change) ? wire.stringOf(named.next().value) : change.key;
+    const value = wire.decodeInt64(fields[at * 3]);
+    const revision = wire.decodeCount(fields[at * 3 + 1]);
+    const expiry = wire.decodeOptional(expiries[at], wire.decodeCount);
+    const key = isInPeriod(change) ? wire.decodeString(named.next().value) : change.key;
     const result = { key, value, revision, changed, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
-    return isSaturating(change) ? { ...result, applied: wire.int64Of(left.next().value) } : result;
+    return isSaturating(change) ? { ...result, applied: wire.decodeInt64(left.next().value) } : result;
   });
   if (opened === undefined) return { kind: "done", results, replayed: true };
   return { kind: "done", results, session: opened, replayed: true };
@@ -723,7 +741,7 @@ export function changesOf(operation: Operation): readonly Change[] {
   if (operation.kind !== "batch") return [operation];
   const { changes, order } = operation;
   if (order === undefined) return changes;
-  return Array.from(order, (place) => defined(changes[place], "batch: each place is that of a change"));
+  return Array.from(order, (index) => defined(changes[index], "batch: each place is that of a change"));
 }
 
 /** The changes of an operation. One that a batch repeats comes once. */

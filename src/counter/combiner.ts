@@ -53,8 +53,8 @@ export class Combiner {
     const problem = commandProblem(command);
     if (problem !== undefined) throw new InvalidCommand(problem);
     this.#commands += times;
-    const { operation, idempotency: once } = command;
-    if (once === undefined && operation.kind === "add" && isPlain(operation)) {
+    const { operation, idempotency } = command;
+    if (idempotency === undefined && operation.kind === "add" && isPlain(operation)) {
       const ticket = this.#addToRun(operation.key, operation.by, times);
       if (ticket.offset === 0) this.#bytes += ITEM_BYTES + utf8Bytes(operation.key);
       return ticket;
@@ -160,7 +160,7 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
   if (found.kind === "series") {
     const batch = defined(ticket.batch, "combiner: a series is the outcome of a batch");
     const series = { outcome: found, batch };
-    // Computed on access: the results of all batches of a group would take much memory at once.
+    // Computed on access: the results of all batches of a group would take much memory at idempotency.
     return {
       kind: "done",
       get results() {
@@ -187,8 +187,8 @@ function keysRead(operation: Operation): readonly string[] {
   return [...operation.operations.flatMap(keysRead), ...(operation.watched ?? []).map(({ key }) => key)];
 }
 
-function commandBytes({ operation, idempotency: once }: Command): number {
-  let bytes = ITEM_BYTES + (once?.kind === "key" ? utf8Bytes(once.key) : 0);
+function commandBytes({ operation, idempotency }: Command): number {
+  let bytes = ITEM_BYTES + (idempotency?.kind === "key" ? utf8Bytes(idempotency.key) : 0);
   for (const change of distinctChanges(operation)) bytes += changeBytes(change);
   if (operation.kind === "batch") bytes += 2 * (operation.order?.length ?? 0);
   if (operation.kind === "setting") bytes += utf8Bytes(operation.name) + utf8Bytes(operation.value ?? "");

@@ -15,7 +15,7 @@ import type {
 
 /** The first part of each hash, so that rows of different tables have different hashes. */
 const COUNTER = 1;
-const MEMBER = 2;
+const ID = 2;
 const OUTCOME = 3;
 const SESSION = 4;
 const EXPIRY = 5;
@@ -33,7 +33,7 @@ export function counterRowHash(row: CounterRow): Hash52 {
 }
 
 export function idRowHash(key: string, id: string): Hash52 {
-  return hash52([MEMBER, key, id]);
+  return hash52([ID, key, id]);
 }
 
 export function expiryRowHash({ key, at, hold, generation }: ExpiryRow): Hash52 {

@@ -170,7 +170,7 @@ class KnownCells implements Pick<WriteSet, "at" | "write"> {
   add(key: string, value: bigint): void {
     const nothing = {
       stored: undefined,
-      storedEnd: undefined,
+      storedExpiry: undefined,
       expiry: undefined,
       ids: undefined,
       set: undefined,

@@ -31,7 +31,7 @@ export function performKeyed(
   const fingerprint = fingerprintOf(operation);
   const known = remembered(transaction, key);
   if (known !== undefined) {
-    const outcome = again(transaction, { known, fingerprint, operation });
+    const outcome = replay(transaction, { known, fingerprint, operation });
     if (!mayDiffer(outcome)) return outcome;
     forget(transaction, known);
   }
@@ -115,41 +115,41 @@ export function effectiveWindow(table: Table, totals: Totals, limits: Limits): n
  * are forgotten, all others are kept: a number without an outcome was never executed. A late retry in an expired
  * session is refused, since session ids are never reused.
  */
-type SessionPlace = Extract<IdempotencyToken, { readonly kind: "session" }>;
+type SessionToken = Extract<IdempotencyToken, { readonly kind: "session" }>;
 
 /** Like {@link performKeyed}, in a session. Refusals by this function are not remembered. */
 export function performInSession(
   transaction: Transaction,
-  request: { readonly place: SessionPlace; readonly operation: Operation },
+  request: { readonly token: SessionToken; readonly operation: Operation },
   perform: (transaction: Transaction, operation: Operation) => Outcome,
 ): Outcome {
-  const { place, operation } = request;
-  const session = liveSession(transaction, place.session);
+  const { token, operation } = request;
+  const session = liveSession(transaction, token.session);
   if (session === undefined) return expired("This session has expired or never existed.");
-  const first = Math.max(session.firstUnanswered, place.firstUnanswered);
-  if (place.seq < first) return expired("The client has said that it has the answer to this number.");
-  if (place.seq - first >= transaction.limits.sessionPendingMax) {
+  const first = Math.max(session.firstUnanswered, token.firstUnanswered);
+  if (token.seq < first) return expired("The client has said that it has the answer to this number.");
+  if (token.seq - first >= transaction.limits.sessionPendingMax) {
     const detail =
       "This session has too many numbers in use: the client has to take in earlier answers first.";
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
   const fingerprint = fingerprintOf(operation);
-  const known = session.outcomes.get(place.seq);
+  const known = session.outcomes.get(token.seq);
   const reused = known !== undefined && known.fingerprint !== fingerprint;
   if (!reused) use(transaction, session, first);
   if (known !== undefined) {
-    const outcome = again(transaction, { known, fingerprint, operation });
+    const outcome = replay(transaction, { known, fingerprint, operation });
     if (!mayDiffer(outcome)) return outcome;
   }
   // The first unanswered request always runs: the client cannot acknowledge later responses before it has that one.
-  if (place.seq > first && isFull(transaction, session)) {
+  if (token.seq > first && isFull(transaction, session)) {
     const detail =
       "This session remembers too many bytes of responses. Retry when earlier requests are answered.";
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
   const outcome = perform(transaction, operation);
   if (isRemembered(outcome)) {
-    session.outcomes.set(place.seq, sessionResponse(fingerprint, encodeOutcome(outcome, operation)));
+    session.outcomes.set(token.seq, sessionResponse(fingerprint, encodeOutcome(outcome, operation)));
     // Again, because `openSession` may have flushed this session meanwhile.
     session.changed = true;
   }
@@ -271,7 +271,7 @@ interface Retry {
 }
 
 /** Returns the remembered outcome, unless the key belongs to another operation. */
-function again({ totals }: Transaction, { known, fingerprint, operation }: Retry): Outcome {
+function replay({ totals }: Transaction, { known, fingerprint, operation }: Retry): Outcome {
   try {
     if (known.fingerprint === fingerprint) return decodeOutcome(known.outcome, operation, totals.time);
   } catch (error) {
@@ -309,8 +309,8 @@ function operationParts(operation: Exclude<Operation, OpenSession>): (number | s
       ifAbsent === true ? "new" : "any",
     ];
   }
-  if (operation.kind === "batch") return [operation.kind, ...changesOf(operation).flatMap(partsOf)];
-  if (operation.kind !== "list") return partsOf(operation);
+  if (operation.kind === "batch") return [operation.kind, ...changesOf(operation).flatMap(changeParts)];
+  if (operation.kind !== "list") return changeParts(operation);
   const { operations, watched = [] } = operation;
   const revisions = watched.flatMap(({ key, revision }) => [key, revision]);
   const listed = operations.flatMap((one) => {
@@ -320,13 +320,13 @@ function operationParts(operation: Exclude<Operation, OpenSession>): (number | s
   return ["list", watched.length, ...revisions, ...listed];
 }
 
-function endParts(expiry: Expiry | undefined): (number | string)[] {
+function expiryParts(expiry: Expiry | undefined): (number | string)[] {
   if (expiry === undefined) return ["never", 0];
   return "at" in expiry ? ["at", expiry.at] : ["after", expiry.afterMs];
 }
 
 /** Each kind has a fixed number of parts, so that different lists of changes never have the same parts. */
-function partsOf(change: Change): (number | string)[] {
+function changeParts(change: Change): (number | string)[] {
   switch (change.kind) {
     case "add": {
       const plain = [
@@ -342,18 +342,18 @@ function partsOf(change: Change): (number | string)[] {
       if (change.expiry === undefined) return parts;
       const { renews, holds } = change.expiry;
       const kind = holds === true ? "holding" : "ending";
-      return [kind, ...parts, ...endParts(change.expiry), renews === true ? "renewed" : "once"];
+      return [kind, ...parts, ...expiryParts(change.expiry), renews === true ? "renewed" : "once"];
     }
     case "set": {
       const parts = ["set", change.key, change.value.toString(), change.ifRevision ?? "none"];
       if (change.expiry === undefined && change.keepExpiry !== true) return parts;
-      return ["ending", ...parts, ...endParts(change.expiry), change.keepExpiry === true ? "kept" : "new"];
+      return ["ending", ...parts, ...expiryParts(change.expiry), change.keepExpiry === true ? "kept" : "new"];
     }
     case "expire":
       return [
         "end",
         change.key,
-        ...endParts(change.expiry),
+        ...expiryParts(change.expiry),
         change.ifRevision ?? "none",
         ...(change.ifExpiry === undefined ? [] : [change.ifExpiry]),
       ];

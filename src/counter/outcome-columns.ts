@@ -29,7 +29,7 @@ interface OutcomeColumns {
   readonly others: readonly ItemOutcome[];
   /** Of each result, in order: the keys, one after the other, and where each of them ends. */
   readonly keys: string;
-  readonly ends: Int32Array<ArrayBuffer>;
+  readonly keyEnds: Int32Array<ArrayBuffer>;
   readonly values: BigInt64Array<ArrayBuffer>;
   readonly revisions: Float64Array<ArrayBuffer>;
   readonly changed: Uint8Array<ArrayBuffer>;
@@ -79,7 +79,7 @@ function isPlain(item: Extract<ItemOutcome, { kind: "command" }>): item is typeo
   const { outcome } = item;
   if (outcome.kind !== "done" || outcome.replayed) return false;
   if (outcome.session !== undefined || outcome.parts !== undefined) return false;
-  return outcome.results.every(({ applied, expiresAt: ends }) => applied === undefined && ends === undefined);
+  return outcome.results.every(({ applied, expiresAt }) => applied === undefined && expiresAt === undefined);
 }
 
 /** Whether a run was applied whole, to a counter without an end. */
@@ -90,14 +90,14 @@ function isWhole({ refusal, first }: Extract<ItemOutcome, { kind: "run" }>): boo
 class Packer {
   #keys = "";
   readonly #others: ItemOutcome[] = [];
-  readonly #ends: Int32Array<ArrayBuffer>;
+  readonly #keyEnds: Int32Array<ArrayBuffer>;
   readonly #values: BigInt64Array<ArrayBuffer>;
   readonly #revisions: Float64Array<ArrayBuffer>;
   readonly #changed: Uint8Array<ArrayBuffer>;
   #row = 0;
 
   constructor(results: number) {
-    this.#ends = new Int32Array(results);
+    this.#keyEnds = new Int32Array(results);
     this.#values = new BigInt64Array(results);
     this.#revisions = new Float64Array(results);
     this.#changed = new Uint8Array(results);
@@ -126,7 +126,7 @@ class Packer {
       kinds: Int32Array.from(kinds),
       others: this.#others,
       keys: this.#keys,
-      ends: this.#ends,
+      keyEnds: this.#keyEnds,
       values: this.#values,
       revisions: this.#revisions,
       changed: this.#changed,
@@ -136,7 +136,7 @@ class Packer {
   #addRow({ key, value, revision, changed }: Changed): void {
     const at = this.#row++;
     this.#keys += key;
-    this.#ends[at] = this.#keys.length;
+    this.#keyEnds[at] = this.#keys.length;
     this.#values[at] = value;
     this.#revisions[at] = revision;
     this.#changed[at] = changed ? 1 : 0;
@@ -168,10 +168,10 @@ class Rows {
   }
 
   #next(): Changed {
-    const { keys, ends, values, revisions, changed } = this.#columns;
+    const { keys, keyEnds, values, revisions, changed } = this.#columns;
     const at = this.#row++;
     const start = this.#keyStart;
-    this.#keyStart = ends[at] ?? start;
+    this.#keyStart = keyEnds[at] ?? start;
     return {
       key: keys.slice(start, this.#keyStart),
       value: values[at] ?? 0n,

@@ -77,12 +77,12 @@ export function ownerOf(set: string): string {
   return expiry === -1 ? set : set.slice(0, expiry);
 }
 
-function endRow(key: string, at: number | undefined): ExpiryRow | undefined {
+function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {
   return at === undefined ? undefined : { key, at };
 }
 
 /** A `once` member after the commands so far, and as the table has it. */
-interface MemberState {
+interface IdState {
   readonly isPresent: boolean;
   /** Set if what it added is taken back at a time. */
   readonly hold: ExpiryRow | undefined;
@@ -103,11 +103,11 @@ export interface OpenCounter {
   /** Whether the members in the table were deleted. */
   cleared: boolean;
   /** Members that have changed since then. */
-  ids: Map<string, MemberState> | undefined;
+  ids: Map<string, IdState> | undefined;
   /** Whether it was removed because it has ended. */
   expired: boolean;
   /** Its end in the table. */
-  readonly storedEnd: number | undefined;
+  readonly storedExpiry: number | undefined;
   /** When it ends; undefined if it does not. */
   expiry: number | undefined;
   /** The set of its members in the table, once it was looked up. */
@@ -120,7 +120,7 @@ type Undo =
       readonly kind: "member";
       readonly counter: OpenCounter;
       readonly name: string;
-      readonly before: MemberState | undefined;
+      readonly before: IdState | undefined;
     };
 
 /**
@@ -129,21 +129,21 @@ type Undo =
 export class WriteSet {
   readonly #table: Table;
   readonly #totals: OpenTotals;
-  readonly #cells: Map<string, OpenCounter> = new Map();
+  readonly #counters: Map<string, OpenCounter> = new Map();
   /** Set while a batch is applied. */
   #journal: Undo[] | undefined;
   /** Members of deleted counters that may still be removed with this entry. */
-  #membersRemovable: number;
-  #haveEndsMoved = false;
+  #idsRemovable: number;
+  #haveExpiriesChanged = false;
 
   /**
    * @param totals of the entry: its time says which counters have ended.
    * @param membersRemovable infinity for entries of the first format.
    */
-  constructor(table: Table, totals: OpenTotals, membersRemovable: number) {
+  constructor(table: Table, totals: OpenTotals, idsRemovable: number) {
     this.#table = table;
     this.#totals = totals;
-    this.#membersRemovable = membersRemovable;
+    this.#idsRemovable = idsRemovable;
   }
 
   /**
@@ -151,7 +151,7 @@ export class WriteSet {
    * batch before it begins, because what it changes may be undone.
    */
   at(key: string): OpenCounter {
-    const known = this.#cells.get(key);
+    const known = this.#counters.get(key);
     if (known !== undefined) return known;
     const stored = this.#table.counter(key);
     const expiry = stored === undefined || this.#totals.ends === 0 ? undefined : this.#table.expiry(key);
@@ -164,11 +164,11 @@ export class WriteSet {
       cleared: false,
       ids: undefined,
       expired: false,
-      storedEnd: expiry,
+      storedExpiry: expiry,
       expiry,
       set: undefined,
     };
-    this.#cells.set(key, counter);
+    this.#counters.set(key, counter);
     if (expiry !== undefined && expiry <= this.#totals.time) {
       assert(this.#journal === undefined, "counter: what has ended is removed before a batch");
       this.#totals.revision++;
@@ -207,13 +207,13 @@ export class WriteSet {
   }
 
   /** With a change of the counter, which gives it a revision. */
-  setEnd(counter: OpenCounter, expiry: number | undefined): void {
+  setExpiry(counter: OpenCounter, expiry: number | undefined): void {
     assert(counter.exists, "counter: only what exists ends");
     this.#journal?.push({ kind: "row", counter, before: { ...counter } });
     counter.expiry = expiry;
   }
 
-  id(counter: OpenCounter, name: string): MemberState {
+  id(counter: OpenCounter, name: string): IdState {
     const known = counter.ids?.get(name);
     if (known !== undefined) return known;
     const { cleared, stored } = counter;
@@ -224,11 +224,7 @@ export class WriteSet {
   }
 
   /** With a change of the counter, unless only the end of a hold moves. */
-  putMember(
-    counter: OpenCounter,
-    name: string,
-    { isPresent, hold }: Pick<MemberState, "isPresent" | "hold">,
-  ): void {
+  putId(counter: OpenCounter, name: string, { isPresent, hold }: Pick<IdState, "isPresent" | "hold">): void {
     assert(counter.exists, "counter: a member belongs to a counter that exists");
     const before = counter.ids?.get(name);
     const { isStored, storedHold } = this.id(counter, name);
@@ -252,17 +248,17 @@ export class WriteSet {
    * Removes some of the members that a deleted counter has left.
    * @param row of its generation.
    */
-  removeEarlierMembers(row: ExpiryRow): void {
+  removeEarlierIds(row: ExpiryRow): void {
     const { key } = row;
     const limit = this.#removable();
-    if (this.#removeMembers(key, idSetName(key, row), limit) === limit) {
-      if (row.at !== this.#dueNow) this.#moveEnd(row, { ...row, at: this.#dueNow });
+    if (this.#removeIds(key, idSetName(key, row), limit) === limit) {
+      if (row.at !== this.#dueNow) this.#replaceExpiry(row, { ...row, at: this.#dueNow });
       return;
     }
     const counter = this.at(key);
     // If the counter exists, its own members stay in the later set. Otherwise those to come have the first one again.
     counter.set = undefined;
-    this.#moveEnd(row, counter.stored === undefined ? undefined : { ...row, at: NOTHING_LEFT });
+    this.#replaceExpiry(row, counter.stored === undefined ? undefined : { ...row, at: NOTHING_LEFT });
   }
 
   /** The hold in a row of the table; undefined if the counter has been deleted since. */
@@ -270,21 +266,21 @@ export class WriteSet {
     const { id = "" } = hold ?? {};
     if (key === this.#setOf(counter)) return this.id(counter, id).hold;
     // Unless its member was removed a moment ago.
-    this.#moveEnd(this.#table.hold(key, id), undefined);
+    this.#replaceExpiry(this.#table.hold(key, id), undefined);
     return undefined;
   }
 
   /** Writes all changes to the table, and updates the digest and the numbers of rows. */
   flush(): void {
     const totals = this.#totals;
-    for (const counter of this.#cells.values()) {
-      const { key, expiry, storedEnd, stored, cleared, ids } = counter;
+    for (const counter of this.#counters.values()) {
+      const { key, expiry, storedExpiry, stored, cleared, ids } = counter;
       if (cleared && stored !== undefined) this.#clear(counter);
-      for (const [name, state] of ids ?? []) this.#flushMember(this.#setOf(counter), name, state);
+      for (const [name, state] of ids ?? []) this.#flushId(this.#setOf(counter), name, state);
       this.#flushRow(counter, totals);
-      if (expiry !== storedEnd) this.#moveEnd(endRow(key, storedEnd), endRow(key, expiry));
+      if (expiry !== storedExpiry) this.#replaceExpiry(expiryRow(key, storedExpiry), expiryRow(key, expiry));
     }
-    if (this.#haveEndsMoved) totals.nextEnd = this.#table.firstExpiry() ?? 0;
+    if (this.#haveExpiriesChanged) totals.nextEnd = this.#table.firstExpiry() ?? 0;
   }
 
   /** Removes the members of a deleted counter. Of very many, some stay, and those that it gets later are apart from them. */
@@ -294,10 +290,10 @@ export class WriteSet {
     const set = idSetName(key, generation);
     const limit = this.#removable();
     counter.set = undefined;
-    if (this.#removeMembers(set, `${set}${SEPARATOR}`, limit) === limit) {
+    if (this.#removeIds(set, `${set}${SEPARATOR}`, limit) === limit) {
       const since = this.#totals.revision;
-      this.#moveEnd(generation, { key, at: this.#dueNow, generation: { since } });
-    } else if (generation?.at === NOTHING_LEFT) this.#moveEnd(generation, undefined);
+      this.#replaceExpiry(generation, { key, at: this.#dueNow, generation: { since } });
+    } else if (generation?.at === NOTHING_LEFT) this.#replaceExpiry(generation, undefined);
   }
 
   /** 0 would say that nothing ends. */
@@ -307,17 +303,17 @@ export class WriteSet {
 
   /** How many members may be removed at once: at least one, which shows whether there are more. */
   #removable(): number {
-    return Math.max(1, this.#membersRemovable);
+    return Math.max(1, this.#idsRemovable);
   }
 
   /** Returns their number. */
-  #removeMembers(from: string, to: string, limit: number): number {
+  #removeIds(from: string, to: string, limit: number): number {
     const totals = this.#totals;
     const { ids, holds, hash } = this.#table.deleteIds(from, to, limit);
     totals.digest = digestRemove(totals.digest, hash);
     totals.ends -= holds;
-    if (holds > 0) this.#haveEndsMoved = true;
-    this.#membersRemovable -= ids;
+    if (holds > 0) this.#haveExpiriesChanged = true;
+    this.#idsRemovable -= ids;
     return ids;
   }
 
@@ -331,7 +327,7 @@ export class WriteSet {
     return counter.set;
   }
 
-  #flushMember(set: string, name: string, { isPresent, hold, isStored, storedHold }: MemberState): void {
+  #flushId(set: string, name: string, { isPresent, hold, isStored, storedHold }: IdState): void {
     const totals = this.#totals;
     if (isPresent && !isStored) {
       this.#table.addId(set, name);
@@ -341,13 +337,13 @@ export class WriteSet {
       totals.digest = digestRemove(totals.digest, idRowHash(set, name));
     }
     if (hold !== storedHold)
-      this.#moveEnd(storedHold, hold === undefined ? undefined : { ...hold, key: set });
+      this.#replaceExpiry(storedHold, hold === undefined ? undefined : { ...hold, key: set });
   }
 
   /** Replaces a row of the ends. */
-  #moveEnd(before: ExpiryRow | undefined, after: ExpiryRow | undefined): void {
+  #replaceExpiry(before: ExpiryRow | undefined, after: ExpiryRow | undefined): void {
     const totals = this.#totals;
-    this.#haveEndsMoved = true;
+    this.#haveExpiriesChanged = true;
     if (before !== undefined) {
       if (after === undefined) this.#table.deleteExpiry(before);
       totals.digest = digestRemove(totals.digest, expiryRowHash(before));

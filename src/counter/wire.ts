@@ -67,7 +67,7 @@ export function unpackArray(bytes: Uint8Array): readonly unknown[] {
   } catch (cause) {
     throw new MalformedBytes("the bytes are not one MessagePack value", { cause });
   }
-  return arrayOf(value);
+  return decodeArray(value);
 }
 
 /** Small values take fewer bytes as numbers. */
@@ -88,12 +88,12 @@ export function wireTuple(values: readonly Wire[]): Wire {
   return values.slice(0, length).map((value) => (value === undefined ? null : value));
 }
 
-export function arrayOf(value: unknown): readonly unknown[] {
+export function decodeArray(value: unknown): readonly unknown[] {
   if (!Array.isArray(value)) throw new MalformedBytes("an array was expected");
   return value;
 }
 
-export function stringOf(value: unknown): string {
+export function decodeString(value: unknown): string {
   if (typeof value === "string") return value;
   const wrapped = Array.isArray(value) ? (value[0] as unknown) : undefined;
   if (typeof wrapped !== "string" || !wrapped.startsWith("="))
@@ -101,7 +101,7 @@ export function stringOf(value: unknown): string {
   return wrapped.slice(1);
 }
 
-export function int64Of(value: unknown): bigint {
+export function decodeInt64(value: unknown): bigint {
   if (typeof value === "number" && Number.isSafeInteger(value)) return BigInt(value);
   if (typeof value !== "bigint" || value < INT64_MIN || value > INT64_MAX) {
     throw new MalformedBytes("a signed 64-bit integer was expected");
@@ -109,13 +109,13 @@ export function int64Of(value: unknown): bigint {
   return value;
 }
 
-export function bytesOf(value: unknown): Uint8Array {
+export function decodeBytes(value: unknown): Uint8Array {
   if (!(value instanceof Uint8Array)) throw new MalformedBytes("bytes were expected");
   return value;
 }
 
 /** A whole number in [0, 2^53). */
-export function countOf(value: unknown): number {
+export function decodeCount(value: unknown): number {
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
     throw new MalformedBytes("a whole number was expected");
   }
@@ -124,6 +124,6 @@ export function countOf(value: unknown): number {
 }
 
 /** Returns undefined where a tuple has null or has ended. */
-export function optionalOf<T>(value: unknown, read: (value: unknown) => T): T | undefined {
+export function decodeOptional<T>(value: unknown, read: (value: unknown) => T): T | undefined {
   return value === undefined || value === null ? undefined : read(value);
 }
