@@ -1,7 +1,6 @@
 /**
  * Measures the same work with more and more callers. Writes that wait while an entry is written share the next one. So
- * more callers make an increment cheaper, and on slow disks or networks the rate grows with them. `model.ts` takes the
- * costs of the steps from these figures.
+ * more callers make an increment cheaper, and on slow disks or networks the rate grows with them.
  */
 
 import { increments, openSessions, probeRaftally } from "../contenders/raftally.ts";

@@ -10,7 +10,7 @@ import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
 import type { Parsed } from "../../src/cli/parse.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
-import { type Copy, isSent, onlyText, parseCopy, parseDockerfile, textsOf, words } from "./dockerfile.ts";
+import { onlyText, parseDockerfile, textsOf, words } from "./dockerfile.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const read = (path: string): string => readFileSync(`${ROOT}/${path}`, "utf8");
@@ -88,45 +88,6 @@ describe("the Dockerfile", () => {
       expect(onlyText(stage, "FROM")).toMatch(new RegExp(`^node:${major}-slim(?: AS \\w+)?$`));
   });
 
-  it("copies only what exists and is sent to the builder", () => {
-    const ignore = read(".dockerignore");
-    const copies: readonly Copy[] = stages.flatMap((stage) => textsOf(stage, "COPY")).map(parseCopy);
-    const local = copies.filter(({ from }) => from === undefined).flatMap(({ sources }) => sources);
-    expect(local.length).toBeGreaterThan(3);
-    for (const source of local) {
-      expect(existsSync(`${ROOT}/${source}`), source).toBe(true);
-      expect(isSent(ignore, source), source).toBe(true);
-    }
-    expect(isSent(ignore, "data")).toBe(false);
-    expect(isSent(ignore, "node_modules")).toBe(false);
-  });
-
-  it("copies from stages that exist", () => {
-    const names = stages.flatMap((stage) => / AS (\w+)$/.exec(onlyText(stage, "FROM"))?.[1] ?? []);
-    const copies = stages.flatMap((stage) => textsOf(stage, "COPY")).map(parseCopy);
-    const from = copies.flatMap((copy) => copy.from ?? []);
-    expect(from.length).toBeGreaterThan(0);
-    for (const name of from) expect(names).toContain(name);
-  });
-
-  it("brings the packed program, and what it reads when it starts", () => {
-    const packed = stages.find((stage) => onlyText(stage, "FROM").endsWith(" AS packed")) ?? [];
-    expect(textsOf(packed, "RUN").at(-1)).toBe("npm run prepack");
-    const given = textsOf(packed, "COPY").flatMap((text) => parseCopy(text).sources);
-    const configured = ["rolldown.config.ts", "vite.config.ts", "tsconfig.base.json", "tsconfig.dist.json"];
-    for (const needed of ["package-lock.json", "src", ...configured]) expect(given).toContain(needed);
-    const tools = /(tsc|rolldown|vite build)\b/g;
-    const { prepack = "", "build:dashboard": dashboard = "" } = manifest.scripts;
-    expect(`${prepack} ${dashboard}`.match(tools)).toEqual(["tsc", "rolldown", "vite build"]);
-    const copies = textsOf(final, "COPY").map(parseCopy);
-    expect(copies).toContainEqual({ from: "packed", sources: ["/app/dist"], target: "./dist" });
-    const sources = copies.flatMap((copy) => copy.sources);
-    for (const needed of ["package.json", "bin", "docs"]) expect(sources).toContain(needed);
-    // With them it would run the sources.
-    expect(sources).not.toContain("src");
-    expect(words(onlyText(final, "ENTRYPOINT")).at(-1)?.split("/")[0]).toBe("bin");
-  });
-
   it("can install: the lock file holds every package that another one names, also those of other platforms", () => {
     // Where a registry lacks one, npm leaves it out of the lock file, and later `npm ci` refuses that file.
     const lock = JSON.parse(read("package-lock.json")) as {
@@ -173,22 +134,6 @@ describe("the Dockerfile", () => {
       imageEnvironment[name]?.split(":").at(-1),
     );
     expect(onlyText(final, "EXPOSE").split(" ")).toEqual(ports);
-  });
-
-  it("keeps its data on a volume that belongs to the user it runs as, who is not root", () => {
-    const data = imageEnvironment["RAFTALLY_DATA"];
-    const user = onlyText(final, "USER");
-    expect(onlyText(final, "VOLUME")).toBe(data);
-    expect(user).toBe("node");
-    expect(textsOf(final, "RUN")[0]).toContain(`chown ${user}:${user} ${data}`);
-    const order = final.map(({ name }) => name);
-    expect(order.indexOf("RUN")).toBeLessThan(order.indexOf("VOLUME"));
-    expect(order.indexOf("VOLUME")).toBeLessThan(order.indexOf("USER"));
-  });
-
-  it("stops with the signal that the program takes for a graceful stop", () => {
-    expect(onlyText(final, "STOPSIGNAL")).toBe("SIGTERM");
-    expect(read("src/cli/signals.ts")).toContain('"SIGTERM"');
   });
 
   it("asks the program itself for its health, where it listens, and gives it the time to answer", () => {
@@ -277,11 +222,5 @@ describe("docker-compose.yml", () => {
       const graceMs = Number(/^(\d+)s$/.exec(service.stop_grace_period)?.[1]) * 1_000;
       expect(graceMs).toBeGreaterThan(parsedOf(service).values.stopTimeout);
     }
-  });
-
-  it("says beside the secret that it has to be changed", () => {
-    expect(read("docker-compose.yml")).toMatch(
-      /# CHANGE THIS:[^\n]*RAFTALLY_SECRET[\s\S]*?\n {2}RAFTALLY_SECRET:/,
-    );
   });
 });

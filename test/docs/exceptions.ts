@@ -13,8 +13,7 @@ function all(file: string, reason: string, begins: readonly string[]): readonly 
 }
 
 const OWN_PACKAGES = "installs packages, or starts what this test starts by itself";
-export const LONG_RUN =
-  "takes minutes to hours; long-runs.test.ts runs its short lines and checks the others";
+const LONG_RUN = "takes minutes to hours; .ci/run runs these programs for a shorter time";
 
 export const EXCEPTIONS: readonly Exception[] = [
   ...all("README.md", OWN_PACKAGES, ["npm install && npm start", "npm install && npm test"]),

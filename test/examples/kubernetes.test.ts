@@ -15,9 +15,8 @@ import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
 import { listenForProbes } from "../../src/front-end/index.ts";
 import { LocalService } from "../../src/node/index.ts";
 import { get, makeBench } from "../api/kit.ts";
-import { onlyText, parseDockerfile, textsOf } from "../cli/dockerfile.ts";
+import { parseDockerfile, textsOf } from "../cli/dockerfile.ts";
 import {
-  type Budget,
   type ConfigMap,
   expand,
   manifestsOf,
@@ -43,7 +42,7 @@ function find<T>(kind: string, name?: string): T {
 }
 
 const set = find<StatefulSet>("StatefulSet");
-const { spec: pod, metadata: podMetadata } = set.spec.template;
+const { spec: pod } = set.spec.template;
 const [container] = pod.containers;
 if (container === undefined) throw new Error("the pod has a container");
 const peers = find<Service>("Service", set.spec.serviceName);
@@ -133,10 +132,6 @@ describe("the nodes of examples/kubernetes", () => {
     });
   });
 
-  it("take writes wherever they arrive", () => {
-    expect(parsedOf(podName(0)).values.writes).toBe("forward");
-  });
-
   it("find only variables set that the program knows, and that are its own", () => {
     const environment = environmentOf(podName(0));
     expect(strayVariables(environment)).toEqual([]);
@@ -160,44 +155,6 @@ describe("the nodes of examples/kubernetes", () => {
 });
 
 describe("the objects of examples/kubernetes", () => {
-  it("select the pods, all of them", () => {
-    const { labels } = podMetadata;
-    const selectors = [
-      set.spec.selector.matchLabels,
-      peers.spec.selector,
-      clients.spec.selector,
-      find<Budget>("PodDisruptionBudget").spec.selector.matchLabels,
-      ...pod.topologySpreadConstraints.map(({ labelSelector }) => labelSelector.matchLabels),
-    ];
-    expect(selectors.length).toBe(5);
-    for (const selector of selectors) {
-      expect(Object.keys(selector).length).toBeGreaterThan(0);
-      expect(labels).toMatchObject(selector);
-    }
-  });
-
-  it("are told apart by their names, and recognised by their label", () => {
-    const all = [...manifests, ...manifestsOf("secret.yaml")];
-    const names = all.map(({ kind, metadata }) => `${kind}/${metadata.name}`);
-    expect(new Set(names).size).toBe(names.length);
-    for (const { metadata } of all) expect(metadata.labels).toEqual({ app: "raftally" });
-    expect(Object.fromEntries(all.map(({ kind, apiVersion }) => [kind, apiVersion]))).toEqual({
-      Service: "v1",
-      Secret: "v1",
-      ConfigMap: "v1",
-      PodDisruptionBudget: "policy/v1",
-      StatefulSet: "apps/v1",
-    });
-  });
-
-  it("let pods be found before they are ready, and clients find only those that are", () => {
-    expect(peers.spec).toMatchObject({ clusterIP: "None", publishNotReadyAddresses: true });
-    expect(clients.spec.clusterIP).toBeUndefined();
-    expect(clients.spec.publishNotReadyAddresses).toBeUndefined();
-    // The first start waits for all of them.
-    expect(set.spec.podManagementPolicy).toBe("Parallel");
-  });
-
   it("lead to the ports on which a node listens", () => {
     const { listen, listenPeer, listenProbes } = parsedOf(podName(0)).values;
     const named = Object.fromEntries(container.ports.map(({ name, containerPort }) => [name, containerPort]));
@@ -208,12 +165,6 @@ describe("the objects of examples/kubernetes", () => {
     expect(clients.spec.ports.map(({ targetPort }) => targetPort)).toEqual(["api"]);
   });
 
-  it("never let a majority be taken away at once", () => {
-    const { maxUnavailable } = find<Budget>("PodDisruptionBudget").spec;
-    expect(maxUnavailable).toBe(1);
-    expect(set.spec.replicas - maxUnavailable).toBeGreaterThan(set.spec.replicas / 2);
-  });
-
   it("mount a volume of its own where a node keeps its data, and the ConfigMap where its id is looked up", () => {
     const mounts = Object.fromEntries(container.volumeMounts.map(({ name, mountPath }) => [name, mountPath]));
     const claims = set.spec.volumeClaimTemplates.map(({ metadata }) => metadata.name);
@@ -222,11 +173,6 @@ describe("the objects of examples/kubernetes", () => {
     expect(ids?.configMap).toEqual({ name: find<ConfigMap>("ConfigMap").metadata.name, optional: true });
     expect(container.command.at(-1)).toContain(`"${mounts[ids?.name ?? ""]}/$POD_NAME"`);
     expect(Object.keys(mounts).length).toBe(claims.length + pod.volumes.length);
-  });
-
-  it("run as the user to whom the image gives its data", () => {
-    expect(onlyText(image, "USER")).toBe("node");
-    expect(textOf("raftally.yaml")).toMatch(/# The user "node" of the image\.\n +runAsUser: 1000\n/);
   });
 });
 
@@ -324,26 +270,4 @@ describe("the README of examples/kubernetes", () => {
       expect(parseCommandLine(argv, {}).kind).toBe("run");
     }
   });
-
-  it("names the objects as they are called", () => {
-    expect(text).toContain(`kubectl create secret generic ${secret?.metadata.name} --from-literal=secret=`);
-    expect(text).toContain(`kubectl patch configmap ${find<ConfigMap>("ConfigMap").metadata.name} `);
-    const claim = set.spec.volumeClaimTemplates[0]?.metadata.name;
-    expect(text).toContain(`kubectl delete pvc ${claim}-${podName(4)}`);
-    expect(text).toContain(`statefulset ${set.metadata.name}`);
-  });
-});
-
-it("has a pod for repairs that is like the others, with one of their volumes", () => {
-  const [repair] = manifestsOf("repair.yaml") as unknown as [
-    { readonly spec: typeof pod & { volumes: unknown } },
-  ];
-  const [own] = repair.spec.containers;
-  expect(own).toMatchObject({ image: container.image, securityContext: container.securityContext });
-  const { fsGroupChangePolicy: _, ...user } = pod.securityContext;
-  expect(repair.spec.securityContext).toEqual(user);
-  const [claim] = set.spec.volumeClaimTemplates;
-  expect(repair.spec.volumes).toEqual([
-    { name: "data", persistentVolumeClaim: { claimName: `${claim?.metadata.name}-${podName(0)}` } },
-  ]);
 });

@@ -115,7 +115,7 @@ export const LAYERS: readonly Layer[] = [
     folder: "bench",
     imports: ["src/base", "src/client", "chaos"],
     // The benchmark compares the product with the same HTTP and SQLite packages alone.
-    packages: ["hono", "@hono/node-server", "better-sqlite3"],
+    packages: ["hono", "@hono/node-server", "better-sqlite3", "undici"],
     node: true,
     baseWordsOnly: true,
   },

@@ -2,16 +2,16 @@
  * Many connections that each send one increment at the same moment, again and again. Every one must be answered, and the
  * leader must stay.
  *
- *     node test/load/waves.ts --connections 19000 --waves 6
+ *     node bench/scale/waves.ts --connections 19000 --waves 6
  *
  * The client and the leader each need a file for every connection: see `ulimit -Hn`.
  */
 
 import { connect, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { boundBetween, type Metrics, sampleOf, scrape } from "../../bench/rows/metrics.ts";
 import { LocalCluster } from "../../chaos/index.ts";
-import { until } from "../support/until.ts";
+import { boundBetween, type Metrics, sampleOf, scrape } from "../rows/metrics.ts";
 
 interface Plan {
   readonly connections: number;
@@ -79,10 +79,7 @@ export async function playWaves({ connections, waves }: Plan): Promise<Report> {
   const clients: Client[] = [];
   try {
     const [first = ""] = cluster.urls;
-    const { term, leader } = await until(async () => {
-      const seen = await clusterOf(first);
-      return seen.leader !== undefined && { term: seen.term, leader: seen.leader.url };
-    }, "somebody leads");
+    const { term, leader } = await waitForLeader(first);
     const before = await scrape(leader);
     while (clients.length < connections) {
       const some = Math.min(OPENING, connections - clients.length);
@@ -123,6 +120,14 @@ function memoryOf(metrics: Metrics): number {
 interface Cluster {
   readonly term: number;
   readonly leader?: { readonly url: string };
+}
+
+async function waitForLeader(url: string): Promise<{ readonly term: number; readonly leader: string }> {
+  for (const deadline = performance.now() + 60_000; performance.now() < deadline; await sleep(20)) {
+    const { term, leader } = await clusterOf(url);
+    if (leader !== undefined) return { term, leader: leader.url };
+  }
+  throw new Error("no leader was elected");
 }
 
 async function clusterOf(url: string): Promise<Cluster> {

@@ -1,7 +1,7 @@
 /**
  * What many counters need: a new cluster imports them, exports them, and starts again. Every row that comes out must be as it went in.
  *
- *     node test/load/size.ts --counters 1000000 --nodes 3
+ *     node bench/scale/size.ts --counters 1000000 --nodes 3
  */
 
 import { createHash } from "node:crypto";
@@ -10,8 +10,8 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { parseArgs } from "node:util";
-import { type Metrics, sampleOf, scrape } from "../../bench/rows/metrics.ts";
 import { Cluster, startProgram } from "../../chaos/index.ts";
+import { type Metrics, sampleOf, scrape } from "../rows/metrics.ts";
 
 interface Plan {
   readonly counters: number;

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
+import { playWaves } from "../../bench/scale/waves.ts";
 import { requires } from "../support/capability.ts";
-import { playWaves } from "./waves.ts";
 
 it("keeps its leader when 4,000 connections send at the same moment, and answers them all", {
   timeout: 180_000,

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
+import { measureSize } from "../../bench/scale/size.ts";
 import { requires } from "../support/capability.ts";
-import { measureSize } from "./size.ts";
 
 it("gives 50,000 counters back as they came in, to the last digit", { timeout: 180_000 }, async (context) => {
   requires(context, "patience");

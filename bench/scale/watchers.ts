@@ -2,7 +2,7 @@
  * Puts many watchers on one node of a real cluster, while one counter is incremented at a steady rate. The ranges of
  * every watcher must have no gaps and add up to the total, and the node's memory must stay bounded.
  *
- *     node test/load/watchers.ts --seconds 60 --watchers 1000 --rate 1000
+ *     node bench/scale/watchers.ts --seconds 60 --watchers 1000 --rate 1000
  */
 
 import { existsSync, readFileSync } from "node:fs";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
+import { playWatchers } from "../../bench/scale/watchers.ts";
 import { requires } from "../support/capability.ts";
-import { playWatchers } from "./watchers.ts";
 
 it("tells fifty watchers of a real cluster every one of a thousand increments, in ranges that tile", {
   timeout: 180_000,
