@@ -46,10 +46,11 @@ export const LAYERS: readonly Layer[] = [
     packages: ["msgpackr", "undici"],
     node: true,
   },
-  // Only types of the store: this folder is also loaded where no store is.
+  { folder: "src/schemas", imports: ["src/base", "src/raft"], packages: ["zod"], node: false },
+  // Only types of the store and of the schemas: this folder is also loaded where no store is.
   {
     folder: "src/service",
-    imports: ["src/base", "src/raft", "src/counter", "src/store"],
+    imports: ["src/base", "src/raft", "src/counter", "src/store", "src/schemas"],
     packages: ["rate-limiter-flexible"],
     node: true,
   },
@@ -62,7 +63,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: "src/api",
-    imports: ["src/base", "src/counter", "src/service", "src/access", "src/node"],
+    imports: ["src/base", "src/counter", "src/schemas", "src/service", "src/access", "src/node"],
     packages: ["hono", "@hono/node-server", "undici", "zod", "prom-client"],
     node: true,
   },

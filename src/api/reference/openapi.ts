@@ -5,6 +5,7 @@
 
 import { z } from "zod";
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
+import { EVENT_SCHEMAS, RESPONSE_SCHEMAS } from "../../schemas/index.ts";
 import { needOf, type RouteNeed } from "../access.ts";
 import { problemText } from "../problem.ts";
 import {
@@ -26,9 +27,7 @@ import {
   tokenBody,
   transferBody,
 } from "../schemas.ts";
-import { ANSWER_SCHEMAS } from "./answer-schemas.ts";
 import { EXPLANATIONS } from "./docs-errors.ts";
-import { EVENT_SCHEMAS } from "./event-schemas.ts";
 import { ACCESS_OPERATIONS } from "./openapi-access.ts";
 import { CLUSTER_OPERATIONS } from "./openapi-cluster.ts";
 import { COMPAT_OPERATIONS } from "./openapi-compat.ts";
@@ -388,7 +387,7 @@ const CONVERSION = { io: "input", unrepresentable: "any" } as const;
 
 function schemas(): Readonly<Record<string, JsonSchema>> {
   const registry = z.registry<{ id: string }>();
-  const all = { ...BODY_SCHEMAS, ...ANSWER_SCHEMAS, ...EVENT_SCHEMAS, OpenApiDocument: documentSchema };
+  const all = { ...BODY_SCHEMAS, ...RESPONSE_SCHEMAS, ...EVENT_SCHEMAS, OpenApiDocument: documentSchema };
   for (const [id, schema] of Object.entries(all)) registry.add(schema, { id });
   const uri = (id: string): string => `#/components/schemas/${id}`;
   const converted = z.toJSONSchema(registry, { ...CONVERSION, uri }).schemas;

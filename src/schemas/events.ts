@@ -1,13 +1,8 @@
-/** The zod schema of the `data` of every server-sent event, as answer-schemas.ts has those of other answers. */
+/** The zod schema of the `data` of every server-sent event. */
 
 import { z } from "zod";
-import { ANSWER_SCHEMAS } from "./answer-schemas.ts";
-
-const whole = z.int().nonnegative().meta({ maximum: undefined });
-const int64 = z
-  .custom((value) => typeof value === "bigint" || Number.isSafeInteger(value))
-  .meta({ type: "integer", format: "int64" });
-const ms = z.number().nonnegative();
+import { int64, ms, nodeId, whole } from "./fields.ts";
+import { RESPONSE_SCHEMAS } from "./responses.ts";
 
 const opened = z.object({
   revision: whole.meta({ description: "The watch starts after this revision" }),
@@ -41,19 +36,19 @@ const resync = z.object({
 const clusterEvent = z.object({
   seq: whole.meta({ description: "Counts from 1 since the process started" }),
   atMs: whole.meta({ description: "Unix time in ms, by the node's clock; only for display" }),
-  node: z.string(),
+  node: nodeId,
   kind: z
     .string()
     .meta({ description: "election, role, leader, configuration, snapshot, link, disk, alarm, …" }),
   term: whole,
-  peer: z.string().meta({ description: "The other node, if any" }).optional(),
+  peer: nodeId.meta({ description: "The other node, if any" }).optional(),
   text: z.string().meta({ description: "One sentence" }),
 });
 const clusterResync = z.object({ reason: z.string() });
 
 const spread = z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ description: "ms" });
 const picture = z.looseObject({
-  status: ANSWER_SCHEMAS["NodeStatus"] ?? z.unknown(),
+  status: RESPONSE_SCHEMAS.NodeStatus,
   atMs: whole.meta({ description: "Unix time in ms, by the node's clock" }),
   checks: z.array(z.object({ name: z.string(), ok: z.boolean(), detail: z.string() })),
   election: z
@@ -68,13 +63,13 @@ const picture = z.looseObject({
   fsync: spread.optional(),
   apply: spread.optional(),
   eventLoopDelay: spread.optional(),
-  messages: z.array(z.looseObject({ to: z.string(), kind: z.string(), count: whole })),
+  messages: z.array(z.looseObject({ to: nodeId, kind: z.string(), count: whole })),
   digests: z.array(z.object({ index: whole, digest: z.number() })),
   memoryBytes: whole,
 });
 
 /** By name under components/schemas. */
-export const EVENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
+export const EVENT_SCHEMAS = {
   WatchOpened: opened,
   WatchChange: change,
   WatchResync: resync,

@@ -4,47 +4,24 @@
  */
 
 import { z } from "zod";
-import { ERRORS } from "../../base/index.ts";
-
-const isWhole = (value: unknown): boolean => typeof value === "bigint" || Number.isSafeInteger(value);
-
-/** A signed 64-bit integer. */
-function int64(description: string): z.ZodType {
-  return z.custom(isWhole).meta({ type: "integer", format: "int64", description });
-}
-
-/** An integer of any size: sums of many counters may need more than 64 bits. */
-function integer(description: string): z.ZodType {
-  return z.custom(isWhole).meta({ type: "integer", description });
-}
-
-/** A non-negative integer below 2^53. */
-function count(description: string): z.ZodType {
-  return z.int().nonnegative().meta({ description, maximum: undefined });
-}
-
-function ms(description: string): z.ZodType {
-  return z
-    .number()
-    .nonnegative()
-    .meta({ description: `${description}, ms` });
-}
+import { ERRORS } from "../base/index.ts";
+import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 
 const key = z.string().meta({ description: "The counter's key" });
-const value = int64("The counter's value");
-const revision = count("The number of the latest change, and the ETag");
+const value = int64.describe("The counter's value");
+const revision = whole.describe("The number of the latest change, and the ETag");
 const place = {
-  index: count("The log entry that the answer belongs to; pass it as `minIndex` of a read"),
-  term: count("The term of that entry"),
+  index: whole.describe("The log entry that the answer belongs to; pass it as `minIndex` of a read"),
+  term: whole.describe("The term of that entry"),
 };
 const changed = z.boolean().meta({
   description: "False if nothing changed, for example because the `once` member had counted before",
 });
-const applied = int64('With `"onLimit":"saturate"`: how much was added').optional();
+const applied = int64.describe('With `"onLimit":"saturate"`: how much was added').optional();
 const age = {
-  ageMs: count(
-    "For stale reads: ms since this node last heard from a leader; absent if it never has",
-  ).optional(),
+  ageMs: whole
+    .describe("For stale reads: ms since this node last heard from a leader; absent if it never has")
+    .optional(),
 };
 
 const expiresAt = z.iso
@@ -52,23 +29,23 @@ const expiresAt = z.iso
   .meta({ description: "When the counter ends; absent if it does not" })
   .optional();
 const counterRow = z.object({ key, value, revision, expiresAt });
-const leader = z.object({ id: z.string(), url: z.string() });
+const leader = z.object({ id: nodeId, url: z.string() });
 
 const counter = counterRow.extend({ ...place, ...age });
 const incremented = counterRow.extend({ changed, applied, ...place });
 const changedCounter = counterRow.extend({ changed, ...place });
 const batchDone = z.object({ results: z.array(counterRow.extend({ changed, applied })), ...place });
-const session = z.object({ session: count("The id, for `Raftally-Session`"), ...place });
+const session = z.object({ session: whole.describe("The id, for `Raftally-Session`"), ...place });
 const carriedOut = z.object({
   outcome: z.string().meta({ description: "In the form of the log, in base64" }),
   ...place,
 });
 const allocated = z.object({
   key,
-  from: int64("The first number of the range"),
-  to: int64("The last number of the range"),
-  count: count("The size of the range"),
-  value: int64("The counter's value: the last allocated number"),
+  from: int64.describe("The first number of the range"),
+  to: int64.describe("The last number of the range"),
+  count: whole.describe("The size of the range"),
+  value: int64.describe("The counter's value: the last allocated number"),
   revision,
   ...place,
 });
@@ -85,14 +62,14 @@ const page = z.object({
 });
 const group = z.object({
   prefix: z.string().meta({ description: "Ends with `:` unless it is the key of one counter" }),
-  sum: integer("Exact, of any size"),
-  counters: count("The number of counters"),
+  sum: bigInteger.describe("Exact, of any size"),
+  counters: whole.describe("The number of counters"),
   expiresAt,
 });
 const sum = z.object({
   prefix: z.string(),
-  sum: integer("The sum of all values below the prefix; exact, of any size"),
-  counters: count("The number of counters"),
+  sum: bigInteger.describe("The sum of all values below the prefix; exact, of any size"),
+  counters: whole.describe("The number of counters"),
   groups: z.array(group),
   more,
   ...place,
@@ -108,36 +85,38 @@ const selection = z.object({
 });
 
 const member = z.object({
-  id: z.string(),
+  id: nodeId,
   incarnation: z.string().meta({ description: "The random identity of its data directory: 32 hex digits" }),
   peer: z.string().meta({ description: "host:port for other nodes" }),
   api: z.string().meta({ description: "The URL for clients" }),
 });
-const ids = z.array(z.string());
+const ids = z.array(nodeId);
 const configuration = z.object({
   voters: ids,
   outgoing: ids.meta({ description: "The previous voters, while the set of voters is changing" }),
   learners: ids,
   members: z.array(member),
   removed: z.array(member.pick({ id: true, incarnation: true })),
-  version: count("What every member understands, raised once all are upgraded; 2 if absent").optional(),
+  version: whole
+    .describe("What every member understands, raised once all are upgraded; 2 if absent")
+    .optional(),
 });
 const memberStatus = member.extend({
   role: z.enum(["voter", "learner", "joining", "leaving"]),
   leads: z.boolean(),
   reachable: z.boolean().meta({ description: "Whether the answering node is connected to it" }),
-  match: count("The last entry that it is known to have; only on the leader").optional(),
+  match: whole.describe("The last entry that it is known to have; only on the leader").optional(),
   catchUp: z
     .object({ percent: z.number(), msLeft: z.number().optional() })
     .meta({ description: "The progress of a learner, until it has caught up" })
     .optional(),
 });
-const members = z.object({ members: z.array(memberStatus), seenBy: z.string(), leader: leader.optional() });
-const change = z.object({ index: count("The log entry of the change"), configuration });
+const members = z.object({ members: z.array(memberStatus), seenBy: nodeId, leader: leader.optional() });
+const change = z.object({ index: whole.describe("The log entry of the change"), configuration });
 const tolerance = z.object({
-  voters: count("Voters"),
-  mayFail: count("How many voters may fail when all are healthy"),
-  reachable: count("Voters that are reachable now"),
+  voters: whole.describe("Voters"),
+  mayFail: whole.describe("How many voters may fail when all are healthy"),
+  reachable: whole.describe("Voters that are reachable now"),
 });
 const code = z.enum(Object.keys(ERRORS));
 const plan = z.object({
@@ -145,23 +124,27 @@ const plan = z.object({
   before: tolerance,
   after: tolerance,
   refusal: z
-    .object({ code, detail: z.string(), retryAfterMs: count("Wait this long before a retry").optional() })
+    .object({
+      code,
+      detail: z.string(),
+      retryAfterMs: whole.describe("Wait this long before a retry").optional(),
+    })
     .meta({ description: "Why the change would be refused now; absent if it would not" })
     .optional(),
 });
 const transferred = z.object({ leader });
 
 const peer = z.object({
-  id: z.string(),
+  id: nodeId,
   api: z.string(),
   peer: z.string(),
   reachable: z.boolean(),
   roundTripMs: z.number().optional(),
-  match: count("Only on the leader").optional(),
+  match: whole.describe("Only on the leader").optional(),
   state: z.enum(["probe", "replicate", "snapshot"]).optional(),
 });
 const status = z.object({
-  id: z.string(),
+  id: nodeId,
   incarnation: z.string(),
   clusterId: z.string().meta({ description: "Empty until the node knows its cluster" }),
   peerAddress: z.string(),
@@ -169,16 +152,16 @@ const status = z.object({
   state: z.enum(["joining", "forming", "running"]),
   version: z.string(),
   role: z.enum(["follower", "preCandidate", "candidate", "leader", "learner"]),
-  term: count("The current term"),
+  term: whole.describe("The current term"),
   leader: leader.optional(),
-  commit: count("The commit index"),
-  applied: count("The last entry applied to the counters"),
-  last: count("The last log entry"),
-  first: count("The first entry still in the log"),
-  snapshot: count("The last entry in the latest snapshot"),
-  revision: count("The number of the latest change"),
-  counters: count("The number of counters"),
-  ends: count("Ends of counters and of holds that are to come"),
+  commit: whole.describe("The commit index"),
+  applied: whole.describe("The last entry applied to the counters"),
+  last: whole.describe("The last log entry"),
+  first: whole.describe("The first entry still in the log"),
+  snapshot: whole.describe("The last entry in the latest snapshot"),
+  revision: whole.describe("The number of the latest change"),
+  counters: whole.describe("The number of counters"),
+  ends: whole.describe("Ends of counters and of holds that are to come"),
   digest: z
     .number()
     .meta({
@@ -186,11 +169,13 @@ const status = z.object({
         "The digest of the whole state; equal on all nodes with the same `applied`. Only for callers who may read every counter",
     })
     .optional(),
-  rememberedKeys: count("The number of remembered idempotency keys"),
-  idempotencyWindowMs: count("How long a key is remembered, in ms of log time"),
-  settingsChanged: count("How often a setting of the cluster has changed"),
+  rememberedKeys: whole.describe("The number of remembered idempotency keys"),
+  idempotencyWindowMs: whole.describe("How long a key is remembered, in ms of log time"),
+  settingsChanged: whole.describe("How often a setting of the cluster has changed"),
   configuration,
-  clusterVersion: count("The committed cluster version, which decides the features that can be used"),
+  clusterVersion: whole.describe(
+    "The committed cluster version, which decides the features that can be used",
+  ),
   upgradeAwaits: ids
     .meta({
       description:
@@ -199,15 +184,17 @@ const status = z.object({
     .optional(),
   peers: z.array(peer),
   alarm: z.string().meta({ description: "Present when the digests of the nodes differ" }).optional(),
-  electionTimeoutMs: count("The value of `--election-timeout`, ms").optional(),
+  electionTimeoutMs: whole.describe("The value of `--election-timeout`, ms").optional(),
   clockAheadMs: z
     .int()
     .meta({ description: "How far this node's clock is ahead of the time by which counters end, ms" })
     .optional(),
-  ageMs: ms(
-    "This node has every write that was acknowledged that long ago; absent before it has heard from a leader",
-  ).optional(),
-  uptimeMs: ms("Since the process started"),
+  ageMs: ms
+    .describe(
+      "This node has every write that was acknowledged that long ago; absent before it has heard from a leader, ms",
+    )
+    .optional(),
+  uptimeMs: ms.describe("Since the process started, ms"),
   accessRequired: z
     .boolean()
     .meta({
@@ -229,15 +216,15 @@ const problem = z
       description:
         "`not-applied`: nothing has changed and nothing will. `unknown`: the write may or may not count",
     }),
-    retryAfterMs: count("Wait this long before a retry; also in `Retry-After`").optional(),
-    position: count("The operation of a batch that was refused, from 0").optional(),
+    retryAfterMs: whole.describe("Wait this long before a retry; also in `Retry-After`").optional(),
+    position: whole.describe("The operation of a batch that was refused, from 0").optional(),
     leader: leader.meta({ description: "The node that takes writes" }).optional(),
     prefixes: z
       .array(z.string())
       .meta({ description: "With NOT_ALLOWED: how the keys begin that you may ask for" })
       .optional(),
-    value: int64("With LIMIT_REACHED: the counter's value").optional(),
-    remaining: int64("With LIMIT_REACHED: how much could still be added").optional(),
+    value: int64.describe("With LIMIT_REACHED: the counter's value").optional(),
+    remaining: int64.describe("With LIMIT_REACHED: how much could still be added").optional(),
     expiresAt,
   })
   .meta({ description: "A problem document (RFC 9457)" });
@@ -253,8 +240,8 @@ const control = z.object({
 const elsewhere = {
   DataValue: z.object({ data: z.object({ value }) }),
   ItemsCounted: z.object({
-    received: count("Items in the request"),
-    counted: count("Items that had not been counted before"),
+    received: whole.describe("Items in the request"),
+    counted: whole.describe("Items that had not been counted before"),
     counts: z.record(z.string(), value).meta({ description: "Each tenant's count" }),
     index: place.index.optional(),
     term: place.term.optional(),
@@ -265,7 +252,7 @@ const elsewhere = {
     error: z.string(),
     code: code.optional(),
     outcome: z.enum(["not-applied", "unknown"]).optional(),
-    position: count("The item or label that was refused, from 0").optional(),
+    position: whole.describe("The item or label that was refused, from 0").optional(),
   }),
   ErrorsByField: z.object({
     errors: z.record(z.string(), z.union([z.string(), z.array(z.string())])).meta({
@@ -283,7 +270,7 @@ const anyone = z.union([z.literal("everything"), rights]);
 
 const backupDue = z.object({ due: moment });
 
-const access: Readonly<Record<string, z.ZodType>> = {
+const access = {
   Tokens: z.object({
     tokens: z.array(
       z.object({
@@ -302,7 +289,7 @@ const access: Readonly<Record<string, z.ZodType>> = {
 };
 
 /** By name under components/schemas. */
-export const ANSWER_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
+export const RESPONSE_SCHEMAS = {
   Counter: counter,
   CounterRow: counterRow,
   Incremented: incremented,
