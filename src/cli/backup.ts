@@ -6,15 +6,16 @@ import { dirname, resolve } from "node:path";
 import { type Json, parseExact, printExact, Refused } from "../client/index.ts";
 import { type BackupManifest, readBackup } from "../node/index.ts";
 import { asking } from "./ask.ts";
-import { EXIT } from "./commands.ts";
+import type { Parsed } from "./command.ts";
+import { EXIT } from "./command.ts";
 import { bearer } from "./credentials.ts";
 import { GaveUp } from "./gave-up.ts";
 import { withLocalNodes } from "./local/here.ts";
+import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { systemReason, type Terminal } from "./output.ts";
-import type { Parsed } from "./parse.ts";
 import { cleaningUp } from "./signals.ts";
 
-export async function backup(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
   return asking(parsed, terminal, `back the cluster up to ${file}`, async () => {
     const { json } = parsed.values;
@@ -63,7 +64,7 @@ interface Copying {
 
 /** Copies the state of the first node that is ready. @throws {GaveUp | Refused} */
 export async function copyState(
-  { values: { url, timeout, data, token } }: Parsed,
+  { values: { url, timeout, data = DEFAULT_DATA, token } }: Parsed<ClientValues>,
   part: string,
   { terminal, onNode, stop }: Copying,
 ): Promise<void> {

@@ -8,10 +8,11 @@ import { restoreBackup } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
 import { asking } from "./ask.ts";
 import { copyState, failed, giveName, refusalOf, tellOf } from "./backup.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT, UsageError } from "./command.ts";
+import type { backupCommand } from "./commands/data.ts";
 import { bearer } from "./credentials.ts";
 import { systemReason, type Terminal } from "./output.ts";
-import { type Parsed, UsageError } from "./parse.ts";
 import { onStopSignal } from "./signals.ts";
 
 /** By name the oldest come first. */
@@ -24,7 +25,10 @@ const AGAIN_MS = 60_000;
 const LATE_MS = 600_000;
 
 /** Runs until it is told to stop, and goes on with the schedule of an earlier run. */
-export async function backupOften(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function backupOften(
+  parsed: ParsedBy<typeof backupCommand>,
+  terminal: Terminal,
+): Promise<number> {
   const [given = ""] = parsed.positionals;
   const { every } = parsed.values;
   if (every === undefined) throw new UsageError("--keep and --then need --every", "backup");
@@ -121,7 +125,7 @@ interface Making {
 }
 
 async function backupNow(
-  parsed: Parsed,
+  parsed: ParsedBy<typeof backupCommand>,
   terminal: Terminal,
   { folder, stop, onMade }: Making,
 ): Promise<number> {
@@ -190,7 +194,10 @@ function handOn(file: string, command: string, signal: AbortSignal): Promise<voi
 }
 
 /** Tells the cluster when the next one is due, so that monitoring notices if it does not come. */
-async function announce({ values: { url, token, every = 0 } }: Parsed, terminal: Terminal): Promise<void> {
+async function announce(
+  { values: { url, token, every = 0 } }: ParsedBy<typeof backupCommand>,
+  terminal: Terminal,
+): Promise<void> {
   const body = JSON.stringify({ next: `${Math.ceil((every + LATE_MS) / 1_000)}s` });
   const headers = { ...bearer(token), "Content-Type": "application/json" };
   const reasons: string[] = [];

@@ -5,12 +5,15 @@
 
 import { operatorToken } from "../access/index.ts";
 import { OutcomeUnknown, type RaftallyError } from "../client/index.ts";
+import { type Parsed, UsageError } from "./command.ts";
 import { storedPlan } from "./local/cluster-file.ts";
 import { localSecret } from "./local/here.ts";
-import { OPTIONS } from "./options.ts";
+import { type ClientValues, DEFAULT_DATA, SHARED } from "./options.ts";
 import { StartRefusal } from "./output.ts";
-import { type Parsed, UsageError } from "./parse.ts";
 import { secretOf } from "./serve-config.ts";
+
+/** Not every command has all of these options. */
+type ClientArguments = Parsed<Partial<ClientValues>>;
 
 interface Credentials {
   /** The option or variable that has them, or a few words. */
@@ -23,7 +26,7 @@ interface Credentials {
 
 /** `parsed` with the token to send, if the command sends one and any is known. */
 export function withCredentials(asked: Parsed): Parsed {
-  if (!asked.command.options.includes("token")) return asked;
+  if (!("token" in asked.command.options)) return asked;
   const parsed = atNamedCluster(asked);
   const { secret } = credentialsOf(parsed) ?? {};
   if (secret === undefined) return parsed;
@@ -34,23 +37,24 @@ export function withCredentials(asked: Parsed): Parsed {
  * A local cluster can be named by its directory alone. To the doctor, that means to look at the directory; and the variable may be
  * that of a node on this machine.
  */
-function atNamedCluster(parsed: Parsed): Parsed {
+function atNamedCluster(parsed: ClientArguments): ClientArguments {
   const { command, source, values } = parsed;
   if (command.name === "doctor" || source("data") !== "flag" || source("url") !== "default") return parsed;
-  const plan = storedPlan(values.data);
-  if (plan === undefined) throw new StartRefusal(`${values.data} holds no local cluster: give --url.`);
+  const { data = DEFAULT_DATA } = values;
+  const plan = storedPlan(data);
+  if (plan === undefined) throw new StartRefusal(`${data} holds no local cluster: give --url.`);
   return { ...parsed, values: { ...values, url: plan.members.map(({ api }) => api) } };
 }
 
 /** The secret that the command was told or finds, also that of a local cluster that is stopped. */
-export function secretKnownTo(parsed: Parsed): string | undefined {
+export function secretKnownTo(parsed: ClientArguments): string | undefined {
   const found = parsed.source("data") === "flag" ? givenBy(parsed, "flag") : credentialsOf(parsed);
-  return found?.secret ?? storedPlan(parsed.values.data)?.secret;
+  return found?.secret ?? storedPlan(parsed.values.data ?? DEFAULT_DATA)?.secret;
 }
 
 /** What a person typed goes before variables. The secret of a local cluster is certainly that of its nodes. */
-function credentialsOf(parsed: Parsed): Credentials | undefined {
-  const { url, data } = parsed.values;
+function credentialsOf(parsed: ClientArguments): Credentials | undefined {
+  const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;
   const typed = givenBy(parsed, "flag");
   if (typed !== undefined) return typed;
   const found = givenBy(parsed, "environment");
@@ -60,12 +64,12 @@ function credentialsOf(parsed: Parsed): Credentials | undefined {
 }
 
 /** @throws {UsageError} for an option that cannot be used. A variable may be meant for a node, and does no harm. */
-function givenBy(parsed: Parsed, source: "flag" | "environment"): Credentials | undefined {
+function givenBy(parsed: ClientArguments, source: "flag" | "environment"): Credentials | undefined {
   const { values, command } = parsed;
   const names = (["token", "secretFile", "secret"] as const).filter((name) => parsed.source(name) === source);
   const [first] = names;
   if (first === undefined) return undefined;
-  const { flag, env } = OPTIONS[first];
+  const { flag, env } = SHARED[first];
   const from = source === "flag" ? `--${flag}` : `${env}`;
   if (first === "token") return { from, token: values.token };
   const secret = names.includes("secret") ? values.secret : undefined;
@@ -85,7 +89,7 @@ export function bearer(token: string | undefined): Record<string, string> {
 }
 
 /** What to try after a failure that has to do with tokens; undefined for others. */
-export function adviceOnAccess(parsed: Parsed, error: RaftallyError): string | undefined {
+export function adviceOnAccess(parsed: ClientArguments, error: RaftallyError): string | undefined {
   const { name } = parsed.command;
   if (error instanceof OutcomeUnknown) {
     if (name === "token create")
@@ -98,7 +102,7 @@ export function adviceOnAccess(parsed: Parsed, error: RaftallyError): string | u
   if (problem !== undefined) return `${asOperator}: ${problem}`;
   if (from === undefined) return `--token (or RAFTALLY_TOKEN) with a token of this cluster, or ${asOperator}`;
   if (token === undefined) return `the secret that the nodes have: that of ${from} is another one`;
-  const { url, data } = parsed.values;
+  const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;
   const orElse = localSecret(url, data) === undefined ? asOperator : "none, which asks as the operator";
   return `another token than that of ${from} (raftally token create makes one), or ${orElse}`;
 }

@@ -3,15 +3,19 @@
 import { type Operation, RaftallyError } from "../client/index.ts";
 import { asking, clientFor, given } from "./ask.ts";
 import { failed } from "./backup.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT, UsageError } from "./command.ts";
+import type { deleteCommand } from "./commands/counters.ts";
 import { keyFor, type Terminal } from "./output.ts";
-import { type Parsed, UsageError } from "./parse.ts";
 
 /** Of a batch, and of a page. */
 const TOGETHER = 1_000;
 const SHOWN = 5;
 
-export async function removeMany(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function removeMany(
+  parsed: ParsedBy<typeof deleteCommand>,
+  terminal: Terminal,
+): Promise<number> {
   const { prefix, match, dryRun, yes, json, ifRevision, ifExists, idempotencyKey } = parsed.values;
   if (prefix === "" && match === undefined)
     throw new UsageError("a KEY is needed, or --prefix or --match for many", "delete");

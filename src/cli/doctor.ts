@@ -1,16 +1,16 @@
 /** `raftally doctor`: looks at a cluster and at a data directory, and says what is wrong and what to do. */
 
 import { printExact } from "../client/index.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT } from "./command.ts";
+import type { doctorCommand } from "./commands/diagnostics.ts";
 import { judgeCluster, summary } from "./doctor/cluster.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
 import { lookAtCluster, type NodeLook } from "./doctor/look.ts";
-import { wrap } from "./help.ts";
 import { withLocalNodes } from "./local/here.ts";
-import { printable, type Terminal } from "./output.ts";
-import type { Parsed } from "./parse.ts";
+import { printable, type Terminal, wrap } from "./output.ts";
 
-export async function doctor(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function doctor(parsed: ParsedBy<typeof doctorCommand>, terminal: Terminal): Promise<number> {
   const { data, url, timeout, json, token } = parsed.values;
   const hasData = parsed.source("data") !== "default";
   const hasUrl = parsed.source("url") !== "default" || !hasData;

@@ -9,13 +9,17 @@ import { compileGlob } from "../base/index.ts";
 import { countersIn } from "../node/index.ts";
 import { asking } from "./ask.ts";
 import { copyState, failed, giveName, refusalOf, taken } from "./backup.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT } from "./command.ts";
+import type { exportCommand } from "./commands/data.ts";
 import { type Exported, formatOf, linesOf } from "./formats.ts";
 import type { Terminal } from "./output.ts";
-import type { Parsed } from "./parse.ts";
 import { cleaningUp } from "./signals.ts";
 
-export async function exportCounters(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function exportCounters(
+  parsed: ParsedBy<typeof exportCommand>,
+  terminal: Terminal,
+): Promise<number> {
   const [given] = parsed.positionals;
   // As in `raftally import -`.
   const file = given === "-" ? undefined : given;
@@ -65,7 +69,7 @@ async function begun(rows: AsyncGenerator<Exported, void, void>): Promise<AsyncI
 
 async function* wanted(
   { backup, scratch }: { readonly backup: string; readonly scratch: string },
-  { values: { prefix, match } }: Parsed,
+  { values: { prefix, match } }: ParsedBy<typeof exportCommand>,
   counted: { rows: number },
 ): AsyncGenerator<Exported, void, void> {
   const glob = match === undefined ? undefined : compileGlob(match);

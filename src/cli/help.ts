@@ -1,10 +1,9 @@
 /** Help, made from the tables. */
 
-import type { Command, CommandGroup, Example } from "./commands.ts";
-import { COMMANDS, EXIT, EXIT_MEANINGS, GROUPS } from "./commands.ts";
-import { OPTIONS, type Option, type OptionName } from "./options.ts";
-
-const WIDTH = 92;
+import { type Command, type CommandGroup, EXIT, EXIT_MEANINGS, type Example } from "./command.ts";
+import { COMMANDS, GROUPS } from "./commands.ts";
+import { type Option, SHARED } from "./options.ts";
+import { wrap } from "./output.ts";
 
 /** The text of `raftally --help`. */
 export function generalHelp(): string {
@@ -48,9 +47,8 @@ function list(rows: readonly { readonly name: string; readonly summary: string }
 
 /** The text of `raftally COMMAND --help`. */
 export function commandHelp(command: Command): string {
-  const names: readonly OptionName[] = [...command.options, "help"];
-  const rows = names.map(
-    (name) => [head(OPTIONS[name]), body(OPTIONS[name], command.defaults?.[name])] as const,
+  const rows = Object.entries({ ...command.options, help: SHARED.help }).map(
+    ([name, option]) => [head(option), body(option, command.defaults?.[name])] as const,
   );
   const column = Math.max(...rows.map(([left]) => left.length)) + 4;
   return `${[
@@ -70,8 +68,8 @@ export function commandHelp(command: Command): string {
 }
 
 /** A further argument, which stands for an option. */
-function unflagged({ unflagged: [name] = [] }: Command): readonly string[] {
-  return name === undefined ? [] : [`[${OPTIONS[name].placeholder}]`];
+function unflagged({ options, unflagged: [name] = [] }: Command): readonly string[] {
+  return name === undefined ? [] : [`[${options[name]?.placeholder}]`];
 }
 
 function otherNames({ aliases = [] }: Command): readonly string[] {
@@ -96,19 +94,4 @@ function showExample({ does, line }: Example): string[] {
 function hang(left: string, right: string, column: number): string[] {
   const lines = wrap(right, column);
   return lines.map((line, at) => (at === 0 ? left.padEnd(column) + line.slice(column) : line));
-}
-
-/** Lines of at most WIDTH characters, each indented. */
-export function wrap(text: string, indent: number): string[] {
-  const lines: string[] = [];
-  let line = "";
-  for (const word of text.split(" ")) {
-    if (line !== "" && indent + line.length + 1 + word.length > WIDTH) {
-      lines.push(line);
-      line = word;
-    } else {
-      line = line === "" ? word : `${line} ${word}`;
-    }
-  }
-  return [...lines, line].map((each) => " ".repeat(indent) + each);
 }

@@ -2,8 +2,10 @@
 
 import { type Logger, pino } from "pino";
 import { LogWriter } from "./log-writer.ts";
-import type { LogFormat, LogLevel } from "./options.ts";
 import { printable } from "./output.ts";
+
+type LogLevel = "debug" | "info" | "warn" | "error";
+type LogFormat = "auto" | "json" | "text";
 
 interface LogOptions {
   readonly level: LogLevel;

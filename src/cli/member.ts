@@ -2,7 +2,6 @@
 
 import {
   type CallOptions,
-  type Json,
   type MembershipChange,
   type MemberView,
   type NewMember,
@@ -12,128 +11,31 @@ import {
   RaftallyError,
   Refused,
 } from "../client/index.ts";
-import { asking, clientFor, given } from "./ask.ts";
-import { EXIT } from "./commands.ts";
+import { clientFor, given } from "./ask.ts";
+import type { Parsed } from "./command.ts";
+import { EXIT } from "./command.ts";
 import { GaveUp } from "./gave-up.ts";
 import {
+  membershipJson,
+  roleOf,
   showCatchUp,
   showChange,
-  showMembership,
   showPlan,
   showTolerance,
   toleranceOf,
 } from "./membership.ts";
+import type { ClientValues } from "./options.ts";
 import { isSilence, printable, type Terminal } from "./output.ts";
-import type { Parsed } from "./parse.ts";
 import { url as readUrl } from "./values.ts";
 
-export async function memberList(parsed: Parsed, terminal: Terminal): Promise<number> {
-  return asking(parsed, terminal, "list the members", async () => {
-    const { members } = await clientFor(parsed.values).members();
-    if (parsed.values.json) terminal.out(printExact(membershipJson(members), 2));
-    else for (const line of showMembership(members)) terminal.out(line);
-    return EXIT.done;
-  });
-}
-
-export async function memberAdd(parsed: Parsed, terminal: Terminal): Promise<number> {
-  const [url = ""] = parsed.positionals;
-  return asking(parsed, terminal, `add the node at ${url}`, async () => {
-    const work = new MemberCommand(parsed, terminal);
-    const member = await work.waitingNode(url);
-    const request: MembershipChange = { kind: "add", member };
-    if (parsed.values.dryRun) return work.plan(request);
-    const members = await work.add(member);
-    const role = members.find(({ id }) => id === member.id)?.role;
-    const vote = `It has no vote: raftally member promote ${member.id} gives it one.`;
-    return work.done(request, [
-      `${member.id} is a ${role ?? "learner"} and has caught up.`,
-      ...(role === "learner" ? [vote] : []),
-    ]);
-  });
-}
-
-export async function memberPromote(parsed: Parsed, terminal: Terminal): Promise<number> {
-  const [id = ""] = parsed.positionals;
-  return asking(parsed, terminal, `give ${id} a vote`, async () => {
-    const work = new MemberCommand(parsed, terminal);
-    const request: MembershipChange = { kind: "promote", id };
-    if (parsed.values.dryRun) return work.plan(request);
-    const before = await work.members();
-    if (roleOf(before, id) === "voter") return work.done(request, [`${id} has a vote already.`]);
-    if (roleOf(before, id) === "learner") await work.change.caughtUp(id);
-    await work.change.carryOut(request, (members) => roleOf(members, id) === "voter");
-    return work.done(request, [`${id} votes now.`]);
-  });
-}
-
-export async function memberRemove(parsed: Parsed, terminal: Terminal): Promise<number> {
-  const [id = ""] = parsed.positionals;
-  return asking(parsed, terminal, `remove ${id}`, async () => {
-    const work = new MemberCommand(parsed, terminal);
-    const request: MembershipChange = { kind: "remove", id };
-    if (parsed.values.dryRun) return work.plan(request);
-    await work.remove(request);
-    return work.done(request, [`${id} was removed.`, FAREWELL]);
-  });
-}
-
-/** Follows each removal. */
-const FAREWELL =
-  "If it runs it stops by itself. Its id and its data directory never come back; the directory can be deleted.";
-
-export async function memberReplace(parsed: Parsed, terminal: Terminal): Promise<number> {
-  const [old = "", given = ""] = parsed.positionals;
-  return asking(parsed, terminal, `replace ${old} by ${given}`, async () => {
-    const work = new MemberCommand(parsed, terminal);
-    const waiting = readUrl(given).ok ? await work.waitingNode(given) : undefined;
-    const by = waiting?.id ?? given;
-    const request: MembershipChange = { kind: "replace", id: old, by };
-    if (parsed.values.dryRun) return work.plan(request);
-    if (waiting !== undefined) await work.add(waiting);
-    await work.change.joined(by);
-    await work.change.caughtUp(by);
-    work.say(`${by} takes the place of ${old}`);
-    await work.change.carryOut(
-      request,
-      (members) => roleOf(members, old) === undefined && roleOf(members, by) === "voter",
-    );
-    const lines = [`${by} has taken the place of ${old}, which may be switched off.`, FAREWELL];
-    return work.done(request, lines);
-  });
-}
-
-export async function memberTransfer(parsed: Parsed, terminal: Terminal): Promise<number> {
-  const [to] = parsed.positionals;
-  const doing = to === undefined ? "hand leadership over" : `hand leadership to ${to}`;
-  return asking(parsed, terminal, doing, async () => {
-    const leader = await clientFor(parsed.values).transfer(to);
-    if (parsed.values.json) terminal.out(printExact({ leader: { ...leader } }));
-    else terminal.out(`${leader.id} leads now.`);
-    return EXIT.done;
-  });
-}
-
-function roleOf(members: readonly MemberView[], wanted: string): string | undefined {
-  return members.find(({ id }) => id === wanted)?.role;
-}
-
-function membershipJson(members: readonly MemberView[]): Json {
-  const shown = members.map(({ catchUp, ...rest }) => ({
-    ...rest,
-    catchUp: catchUp === undefined ? undefined : { ...catchUp },
-  }));
-  return { members: shown, ...toleranceOf(members) };
-}
-
 /** What the changing commands share. */
-class MemberCommand {
+export class MemberCommand {
   readonly change: MemberChange;
   readonly #client: RaftallyClient;
-  readonly #parsed: Parsed;
+  readonly #parsed: Parsed<ClientValues>;
   readonly #terminal: Terminal;
 
-  constructor(parsed: Parsed, terminal: Terminal) {
+  constructor(parsed: Parsed<ClientValues>, terminal: Terminal) {
     this.#parsed = parsed;
     this.#terminal = terminal;
     this.#client = clientFor(parsed.values);

@@ -1,6 +1,6 @@
 /** What people read about the members of a cluster: tables, fault tolerance, and how far a newcomer is. */
 
-import type { MemberView } from "../client/index.ts";
+import type { Json, MemberView } from "../client/index.ts";
 import { type Column, table } from "./output.ts";
 
 /** The fault tolerance of a cluster. */
@@ -126,4 +126,16 @@ export function showPlan(before: Tolerance, after: Tolerance): readonly string[]
   }
   if (after.mayFail < before.mayFail) lines.push("Fewer failures can be borne than before.");
   return lines;
+}
+
+export function roleOf(members: readonly MemberView[], wanted: string): string | undefined {
+  return members.find(({ id }) => id === wanted)?.role;
+}
+
+export function membershipJson(members: readonly MemberView[]): Json {
+  const shown = members.map(({ catchUp, ...rest }) => ({
+    ...rest,
+    catchUp: catchUp === undefined ? undefined : { ...catchUp },
+  }));
+  return { members: shown, ...toleranceOf(members) };
 }

@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline/promises";
 import { certificateReason, visible } from "../base/index.ts";
 import { distrust, OutcomeUnknown, RaftallyError, Refused } from "../client/index.ts";
-import { EXIT, KEY_RULE } from "./commands.ts";
+import { EXIT, KEY_RULE } from "./command.ts";
 import { LogWriter } from "./log-writer.ts";
 
 /** Where a command prints. */
@@ -89,6 +89,23 @@ export function table(columns: readonly Column[], rows: readonly (readonly strin
       .join("  ")
       .trimEnd();
   return [line(columns.map(({ title }) => title)), ...safe.map(line)];
+}
+
+const WIDTH = 92;
+
+/** Lines of at most WIDTH characters, each indented. */
+export function wrap(text: string, indent: number): string[] {
+  const lines: string[] = [];
+  let line = "";
+  for (const word of text.split(" ")) {
+    if (line !== "" && indent + line.length + 1 + word.length > WIDTH) {
+      lines.push(line);
+      line = word;
+    } else {
+      line = line === "" ? word : `${line} ${word}`;
+    }
+  }
+  return [...lines, line].map((each) => " ".repeat(indent) + each);
 }
 
 /** What a server or a person wrote may hold control characters; on a terminal they would act. */

@@ -1,39 +1,12 @@
 /** From argv and the environment to values: flags over environment over defaults. */
 
 import { parseArgs } from "node:util";
-import { suggest, visible } from "../base/index.ts";
+import { defined, suggest, visible } from "../base/index.ts";
 import { FORMAT_FLAGS, habitualFlag, habitualLine, lineWithUrl, withoutCommand } from "./aliases.ts";
-import type { Command, CommandGroup } from "./commands.ts";
-import { COMMANDS, GROUPS } from "./commands.ts";
-import { OPTIONS, type Option, type OptionName, type OptionValues } from "./options.ts";
+import { type Command, type CommandGroup, type Parsed, type Source, UsageError } from "./command.ts";
+import { COMMANDS, GROUPS, OPTIONS } from "./commands.ts";
+import { type Option, type Options, SHARED } from "./options.ts";
 import { bare, misreadSentence, readValue } from "./values.ts";
-
-/** The command line or the environment is not right. The message is a sentence without a full stop. */
-export class UsageError extends Error {
-  override readonly name: string = "UsageError";
-  /** The subcommand whose help says more. */
-  readonly command: string | undefined;
-  /** What was probably typed for: the same line with this one thing corrected. */
-  readonly meant: readonly string[] | undefined;
-
-  constructor(sentence: string, command?: string, meant?: readonly string[]) {
-    super(sentence);
-    this.command = command;
-    this.meant = meant;
-  }
-}
-
-/** Where a value came from. */
-type Source = "flag" | "environment" | "default";
-
-/** A command line that was understood. */
-export interface Parsed {
-  readonly command: Command;
-  readonly positionals: readonly string[];
-  readonly values: OptionValues;
-  /** Where the value of an option came from: its flag, its variable, or its default. */
-  source(name: OptionName): Source;
-}
 
 /** What a command line asks for. */
 type Request =
@@ -45,7 +18,7 @@ type Request =
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Understood everywhere. */
-const EVERYWHERE: readonly OptionName[] = ["help", "version"];
+const EVERYWHERE: Options = { help: SHARED.help, version: SHARED.version };
 
 /**
  * @param argv what follows the name of the program.
@@ -108,7 +81,7 @@ function leadingFlags(argv: readonly string[]): readonly string[] {
   let end = 0;
   for (;;) {
     const [, flag, value] = /^--([a-z-]+)(=.*)?$/s.exec(argv[end] ?? "") ?? [];
-    const called = Object.values(OPTIONS).filter((each) => each.flag === flag);
+    const called = OPTIONS.filter((each) => each.flag === flag);
     const [option] = called;
     const isClear = called.every(
       (each) => (each.placeholder === undefined) === (option?.placeholder === undefined),
@@ -186,17 +159,17 @@ function withoutReturn(word: string): string {
 interface Line {
   /** As they were given. */
   readonly args: readonly string[];
-  readonly flags: Map<OptionName, { readonly text: string; readonly at: number }>;
+  readonly flags: Map<string, { readonly text: string; readonly at: number }>;
   readonly positionals: readonly string[];
 }
 
 function readLine(command: Command, argv: readonly string[]): Line {
-  const names = [...command.options, ...EVERYWHERE];
-  const byFlag = new Map(names.map((name) => [OPTIONS[name].flag, name]));
-  const shapes = names.map((name) => {
-    const type: "boolean" | "string" = OPTIONS[name].placeholder === undefined ? "boolean" : "string";
-    return [OPTIONS[name].flag, { type }] as const;
-  });
+  const options = Object.entries({ ...command.options, ...EVERYWHERE });
+  const byFlag = new Map(options.map(([name, option]) => [option.flag, { name, option }]));
+  const shapes = options.map(
+    ([, { flag, placeholder }]) =>
+      [flag, { type: placeholder === undefined ? "boolean" : "string" }] as const,
+  );
   const args = withTwoDashes(argv, byFlag);
   // Not strict: the messages of parseArgs do not say what was meant, so its tokens are judged here.
   const { tokens } = parseArgs({
@@ -211,13 +184,14 @@ function readLine(command: Command, argv: readonly string[]): Line {
   for (const token of tokens) {
     if (token.kind === "positional") positionals.push(withoutReturn(showSign(token.value)));
     if (token.kind !== "option") continue;
-    const name = byFlag.get(withoutReturn(token.name));
-    if (name === undefined) throw unknownFlag(command, args, token, [...byFlag.keys()]);
+    const found = byFlag.get(withoutReturn(token.name));
+    if (found === undefined) throw unknownFlag(command, args, token, [...byFlag.keys()]);
+    const { name, option } = found;
     const before = flags.get(name);
-    if (before !== undefined && OPTIONS[name].isList !== true) {
+    if (before !== undefined && option.isList !== true) {
       throw new UsageError(`${token.rawName} was given twice`, command.name);
     }
-    const text = flagText(command, OPTIONS[name], showSign(token.value), token.inlineValue === true);
+    const text = flagText(command, option, showSign(token.value), token.inlineValue === true);
     flags.set(name, { text: before === undefined ? text : `${before.text},${text}`, at: token.index });
   }
   return { args, flags, positionals };
@@ -227,7 +201,7 @@ function readLine(command: Command, argv: readonly string[]): Line {
  * Flags of this command that were typed with one dash, as programs in Go take them, or with the long dash that a text
  * program makes of two.
  */
-function withTwoDashes(argv: readonly string[], byFlag: ReadonlyMap<string, OptionName>): readonly string[] {
+function withTwoDashes(argv: readonly string[], byFlag: ReadonlyMap<string, unknown>): readonly string[] {
   const end = argv.indexOf("--");
   return argv.map((word, at) => {
     const [, flag = "", rest = ""] =
@@ -300,12 +274,12 @@ function unknownFlag(
     const hint = `: ${command.positionals[place]} stands without one`;
     return new UsageError(sentence + hint, command.name, [...command.name.split(" "), ...words]);
   }
-  const owner = COMMANDS.find(({ options }) => options.some((option) => OPTIONS[option].flag === name));
+  const owner = COMMANDS.find(({ options }) => Object.values(options).some(({ flag }) => flag === name));
   const near = habitualFlag(name, known) ?? (owner === undefined ? suggest(name, known) : undefined);
   if (near === undefined) {
     if (owner === undefined) return new UsageError(sentence, command.name);
     // `get --prefix a:`. Only from one read to another: a mistyped option must never suggest a write.
-    const bothRead = [command, owner].every(({ options }) => options.includes("consistency"));
+    const bothRead = [command, owner].every(({ options }) => "consistency" in options);
     const line = bothRead ? [owner.name, ...args] : undefined;
     return new UsageError(`${sentence}; it belongs to raftally ${owner.name}`, command.name, line);
   }
@@ -333,7 +307,7 @@ function settled(command: Command, { args, flags, positionals: given }: Line): L
   for (const extra of given.slice(positionals.length)) {
     const option = optionOf(command, extra);
     const before = option === undefined ? undefined : all.get(option);
-    if (option === undefined || (before !== undefined && OPTIONS[option].isList !== true)) {
+    if (option === undefined || (before !== undefined && command.options[option]?.isList !== true)) {
       throw tooMuch(command, { args, flags: all, positionals }, extra);
     }
     const text = before === undefined ? extra : `${before.text},${extra}`;
@@ -343,12 +317,16 @@ function settled(command: Command, { args, flags, positionals: given }: Line): L
 }
 
 /** The option that a word without a flag can only be the value of. */
-function optionOf({ unflagged = [] }: Command, word: string): OptionName | undefined {
-  return unflagged.find((name) => {
+function optionOf(command: Command, word: string): string | undefined {
+  return command.unflagged?.find((name) => {
     // Any text could be a pattern.
     if (name === "match") return /[*?[]/.test(word);
-    return readValue<unknown>(OPTIONS[name].read, word).ok;
+    return readValue(getOption(command, name).read, word).ok;
   });
+}
+
+function getOption({ options }: Command, name: string): Option<unknown> {
+  return defined(options[name], "an unflagged option is one of the options of its command");
 }
 
 function tooMuch(command: Command, { args, flags }: Line, extra: string): UsageError {
@@ -357,7 +335,7 @@ function tooMuch(command: Command, { args, flags }: Line, extra: string): UsageE
   const line = meant === undefined ? undefined : [...name.split(" "), ...meant];
   const words = positionals.map((word) => word.replace(/^\[|\]$/g, ""));
   if (further !== undefined) {
-    const { placeholder = "", read } = OPTIONS[further];
+    const { placeholder = "", read } = getOption(command, further);
     const misread = readValue<unknown>(read, extra);
     if (!misread.ok && !flags.has(further)) {
       return new UsageError(
@@ -374,17 +352,18 @@ function tooMuch(command: Command, { args, flags }: Line, extra: string): UsageE
 
 /** The arguments in a form that has a place for `extra`, if there is one. */
 function withPlaceFor(
-  { options, unflagged = [] }: Command,
+  command: Command,
   args: readonly string[],
   extra: string,
 ): readonly string[] | undefined {
+  const { options, unflagged = [] } = command;
   // `set visits = 5`
   if (args.includes("=")) return args.filter((word) => word !== "=");
   const at = args.indexOf(extra);
-  if (options.includes("data") && /^[~./]/.test(extra)) return args.toSpliced(at, 0, "--data");
-  if (options.includes("url") && OPTIONS.url.read(extra).ok) return args.toSpliced(at, 0, "--url");
+  if ("data" in options && /^[~./]/.test(extra)) return args.toSpliced(at, 0, "--data");
+  if ("url" in options && SHARED.url.read(extra).ok) return args.toSpliced(at, 0, "--url");
   for (const option of unflagged) {
-    const read = readValue<unknown>(OPTIONS[option].read, extra);
+    const read = readValue(getOption(command, option).read, extra);
     if (!read.ok && read.meant !== undefined) return args.with(at, read.meant);
   }
   return undefined;
@@ -396,13 +375,11 @@ function article(word: string): string {
 }
 
 function evaluate(command: Command, { args, flags, positionals }: Line, environment: Environment): Parsed {
-  const sources = new Map<OptionName, Source>();
-  const valued = <Name extends OptionName>(name: Name): OptionValues[Name] => {
-    const option: Option<OptionValues[Name]> = OPTIONS[name];
+  const sources = new Map<string, Source>();
+  const valued = (name: string, option: Option<unknown>): unknown => {
     const flag = flags.get(name);
     const variable = option.env === undefined ? "" : (environment[option.env] ?? "");
-    const isHeeded = command.options.includes(name) && bare(variable) !== "";
-    const given = flag?.text ?? (isHeeded ? variable : undefined);
+    const given = flag?.text ?? (bare(variable) === "" ? undefined : variable);
     if (given === undefined) return fallbackOf(option, command.defaults?.[name]);
     sources.set(name, flag === undefined ? "environment" : "flag");
     const read = readValue(option.read, given);
@@ -413,8 +390,9 @@ function evaluate(command: Command, { args, flags, positionals }: Line, environm
     const line = meant === undefined ? undefined : [...command.name.split(" "), ...meant];
     throw new UsageError(misreadSentence(called, given, read), command.name, line);
   };
-  const names = Object.keys(OPTIONS) as OptionName[];
-  const values = Object.fromEntries(names.map((name) => [name, valued(name)])) as unknown as OptionValues;
+  const values = Object.fromEntries(
+    Object.entries(command.options).map(([name, option]) => [name, valued(name, option)]),
+  );
   return { command, positionals, values, source: (name) => sources.get(name) ?? "default" };
 }
 

@@ -18,17 +18,16 @@ import {
   restoreBackup,
 } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT, UsageError } from "./command.ts";
+import type { recoverCommand, restoreCommand } from "./commands/data.ts";
 import { formatSkipCommand } from "./failing-entry.ts";
-import { wrap } from "./help.ts";
-import type { OptionName } from "./options.ts";
-import { StartRefusal, type Terminal } from "./output.ts";
-import { type Parsed, UsageError } from "./parse.ts";
+import { StartRefusal, type Terminal, wrap } from "./output.ts";
 import { reachableOwn } from "./serve-config.ts";
 import { leavingToOwner, namedData } from "./stopped-node.ts";
 import { address, showAddress } from "./values.ts";
 
-export async function restore(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function restore(parsed: ParsedBy<typeof restoreCommand>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
   const { values } = parsed;
   const directory = namedData(parsed, "restore");
@@ -68,7 +67,10 @@ function tokensIn({ settings }: Restored): number {
   return settings.filter((name) => name.startsWith(TOKEN_SETTING)).length;
 }
 
-function tokenLines(restored: Restored, { withoutTokens }: Parsed["values"]): readonly string[] {
+function tokenLines(
+  restored: Restored,
+  { withoutTokens }: ParsedBy<typeof restoreCommand>["values"],
+): readonly string[] {
   const count = tokensIn(restored);
   if (count === 0) return [];
   const what = count === 1 ? "1 access token" : `${count} access tokens`;
@@ -78,7 +80,11 @@ function tokenLines(restored: Restored, { withoutTokens }: Parsed["values"]): re
   ];
 }
 
-function showRestored(restored: Restored, data: string, parsed: Parsed): readonly string[] {
+function showRestored(
+  restored: Restored,
+  data: string,
+  parsed: ParsedBy<typeof restoreCommand>,
+): readonly string[] {
   const { identity, backup, digest, ended } = restored;
   const { clusterId, id } = identity;
   const counters = backup.counters.toLocaleString("en");
@@ -103,7 +109,7 @@ function soleOf({ clusterId, id, members }: Restored["identity"], data: string):
   return { data, clusterId, self: defined(self, "restore: the only member is the node itself") };
 }
 
-export async function recover(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function recover(parsed: ParsedBy<typeof recoverCommand>, terminal: Terminal): Promise<number> {
   const directory = namedData(parsed, "recover");
   const { yesLoseData, json } = parsed.values;
   if (isInUse(directory)) {
@@ -253,17 +259,15 @@ export function startLines(sole: Sole, { flags, missing }: Where): readonly stri
   return [line, ...wrap(note, 0)];
 }
 
-type WhereOption = Extract<OptionName, "listen" | "listenPeer" | "advertise" | "advertisePeer">;
-
-const WHERE: readonly (readonly [WhereOption, string])[] = [
+const WHERE = [
   ["listen", "--listen"],
   ["listenPeer", "--listen-peer"],
   ["advertise", "--advertise"],
   ["advertisePeer", "--advertise-peer"],
-];
+] as const;
 
 /** The flags as they were given to the command. */
-export function whereTold({ values, source }: Parsed): Where {
+export function whereTold({ values, source }: ParsedBy<typeof restoreCommand>): Where {
   const flags = WHERE.flatMap(([name, flag]) => {
     const value = values[name];
     if (value === undefined || source(name) === "default") return [];

@@ -1,82 +1,15 @@
 /** From the command line to an exit code. */
 
 import { suggest } from "../base/index.ts";
-import type { NodeOptions } from "../node/index.ts";
-import type { Command, CommandGroup, CommandName } from "./commands.ts";
-import { EXIT } from "./commands.ts";
+import { type Adapt, type Command, type CommandGroup, EXIT, type Parsed, UsageError } from "./command.ts";
+import { OPTIONS } from "./commands.ts";
 import { withCredentials } from "./credentials.ts";
 import { commandHelp, generalHelp, groupHelp } from "./help.ts";
-import { OPTIONS } from "./options.ts";
 import { StartRefusal, shellWord, type Terminal } from "./output.ts";
-import { type Environment, lineMeant, type Parsed, parseCommandLine, UsageError } from "./parse.ts";
+import { type Environment, lineMeant, parseCommandLine } from "./parse.ts";
 import { redact, redactErrors } from "./redact.ts";
 import { bare } from "./values.ts";
 import { version } from "./version.ts";
-
-/** What an entry point other than `bin/raftally.js` makes of the options of a node, before it starts. */
-export type Adapt = (options: NodeOptions) => NodeOptions;
-
-type Runner = (parsed: Parsed, terminal: Terminal, adapt: Adapt | undefined) => Promise<number>;
-
-/** Loaded when needed: a question to a cluster must not wait for the modules of a node. */
-const RUNNERS: Readonly<Record<CommandName, () => Promise<Runner>>> = {
-  cluster: async () => (await import("./local/cluster.ts")).cluster,
-  "rolling-restart": async () => (await import("./local/ask.ts")).rollingRestart,
-  serve: async () => (await import("./serve.ts")).serve,
-  incr: async () => (await import("./ask.ts")).incr,
-  get: async () => (await import("./ask.ts")).get,
-  list: async () => (await import("./ask.ts")).list,
-  set: async () => (await import("./ask.ts")).set,
-  expire: async () => (await import("./ask.ts")).expire,
-  confirm: async () => (await import("./ask.ts")).confirm,
-  release: async () => (await import("./ask.ts")).release,
-  delete: async () => {
-    const [{ remove }, { removeMany }] = await Promise.all([import("./ask.ts"), import("./delete-many.ts")]);
-    return (parsed, terminal) => (parsed.positionals.length > 0 ? remove : removeMany)(parsed, terminal);
-  },
-  allocate: async () => (await import("./ask.ts")).allocate,
-  sum: async () => (await import("./ask.ts")).sum,
-  watch: async () => (await import("./watch.ts")).watch,
-  top: async () => (await import("./top.ts")).top,
-  doctor: async () => (await import("./doctor.ts")).doctor,
-  status: async () => (await import("./status.ts")).status,
-  health: async () => (await import("./ask.ts")).health,
-  "token create": async () => (await import("./access.ts")).tokenCreate,
-  "token list": async () => (await import("./access.ts")).tokenList,
-  "token revoke": async () => (await import("./access.ts")).tokenRevoke,
-  "token operator": async () => (await import("./access.ts")).tokenOperator,
-  "access require": async () => (await import("./access.ts")).accessRequire,
-  "access open": async () => (await import("./access.ts")).accessOpen,
-  "member list": async () => (await import("./member.ts")).memberList,
-  "member add": async () => (await import("./member.ts")).memberAdd,
-  "member promote": async () => (await import("./member.ts")).memberPromote,
-  "member remove": async () => (await import("./member.ts")).memberRemove,
-  "member replace": async () => (await import("./member.ts")).memberReplace,
-  "member transfer": async () => (await import("./member.ts")).memberTransfer,
-  "local status": async () => (await import("./local/ask.ts")).localStatus,
-  "local kill": async () => (await import("./local/ask.ts")).localAction("kill"),
-  "local pause": async () => (await import("./local/ask.ts")).localAction("pause"),
-  "local resume": async () => (await import("./local/ask.ts")).localAction("resume"),
-  "local restart": async () => (await import("./local/ask.ts")).localAction("restart"),
-  "local start": async () => (await import("./local/ask.ts")).localAction("start"),
-  "local wipe": async () => (await import("./local/ask.ts")).localAction("wipe"),
-  "local cut": async () => (await import("./local/ask.ts")).localCut,
-  "local heal": async () => (await import("./local/ask.ts")).localHeal,
-  import: async () => (await import("./import/import.ts")).importCounters,
-  export: async () => (await import("./export.ts")).exportCounters,
-  backup: async () => {
-    const [{ backup }, { backupOften }] = await Promise.all([import("./backup.ts"), import("./backups.ts")]);
-    const isOften = ({ values: { every, keep, handOn } }: Parsed): boolean =>
-      [every, keep, handOn].some((value) => value !== undefined);
-    return (parsed, terminal) => (isOften(parsed) ? backupOften : backup)(parsed, terminal);
-  },
-  restore: async () => (await import("./restore.ts")).restore,
-  recover: async () => (await import("./restore.ts")).recover,
-  "skip-entry": async () => (await import("./skip-entry.ts")).skipEntry,
-};
-
-/** Commands that run until they are told to stop. */
-const LASTING: ReadonlySet<CommandName> = new Set(["cluster", "serve"]);
 
 /**
  * Runs one command line to its end.
@@ -131,17 +64,19 @@ async function runCommand(
   environment: Environment,
   { terminal: given, adapt }: { readonly terminal: Terminal; readonly adapt: Adapt | undefined },
 ): Promise<number> {
-  const terminal = (LASTING.has(parsed.command.name) ? given.lasting?.() : undefined) ?? given;
+  const {
+    command,
+    values: { tlsCa },
+  } = parsed;
+  const terminal = (command.isLongRunning ? given.lasting?.() : undefined) ?? given;
   const warnings = [...strayVariables(environment), emptyVariables(parsed, environment) ?? []].flat();
   for (const warning of warnings) terminal.error(`raftally: warning: ${warning}`);
-  if (!LASTING.has(parsed.command.name)) await trust(parsed.values.tlsCa);
-  const run = await RUNNERS[parsed.command.name]();
-  return await run(withCredentials(parsed), terminal, adapt);
+  if (!command.isLongRunning && typeof tlsCa === "string") await trust(tlsCa);
+  return await command.run(withCredentials(parsed), terminal, adapt);
 }
 
 /** @throws {StartRefusal} (rejects) */
-async function trust(file: string | undefined): Promise<void> {
-  if (file === undefined) return;
+async function trust(file: string): Promise<void> {
   const { readAuthorities } = await import("./certificate.ts");
   const { trustOnly } = await import("../service/index.ts");
   trustOnly(await readAuthorities(file));
@@ -163,7 +98,7 @@ const FROM_LAUNCHER: readonly string[] = ["RAFTALLY_CONTROL_URL", "RAFTALLY_CONT
 
 /** Warns of unknown RAFTALLY_ variables, which are probably typing errors. Ignores those that Kubernetes sets. */
 export function strayVariables(environment: Environment): readonly string[] {
-  const known = [...Object.values(OPTIONS).flatMap((option) => option.env ?? []), ...FROM_LAUNCHER];
+  const known = [...OPTIONS.flatMap((option) => option.env ?? []), ...FROM_LAUNCHER];
   const strays: string[] = [];
   for (const name of Object.keys(environment)) {
     if (!name.startsWith("RAFTALLY_") || known.includes(name)) continue;
@@ -179,8 +114,7 @@ export function strayVariables(environment: Environment): readonly string[] {
  * set as empty; in a shell it is mostly a slip.
  */
 export function emptyVariables({ command, source }: Parsed, environment: Environment): string | undefined {
-  const found = command.options.flatMap((name) => {
-    const { env, flag, fallbackText } = OPTIONS[name];
+  const found = Object.entries(command.options).flatMap(([name, { env, flag, fallbackText }]) => {
     const text = env === undefined ? undefined : environment[env];
     if (text === undefined || bare(text) !== "" || source(name) === "flag") return [];
     const fallback = command.defaults?.[name] ?? fallbackText;

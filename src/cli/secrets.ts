@@ -2,11 +2,11 @@
 
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
-import type { OptionValues } from "./options.ts";
-import { UsageError } from "./parse.ts";
+import { UsageError } from "./command.ts";
+import type { ServeValues } from "./commands/nodes.ts";
 import { nextSecretOf, type ReadFile, secretOf } from "./serve-config.ts";
 
-type SecretValues = Pick<OptionValues, "secret" | "secretFile" | "nextSecretFile">;
+type SecretValues = Pick<ServeValues, "secret" | "secretFile" | "nextSecretFile">;
 
 interface SecretWatch {
   /** Those that count at the start, the one to use first. */

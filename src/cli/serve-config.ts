@@ -5,10 +5,11 @@ import { hostname } from "node:os";
 import { encodingOf, visible } from "../base/index.ts";
 import type { MemberAddress } from "../node/index.ts";
 import type { CertificateFiles } from "./certificate.ts";
+import { UsageError } from "./command.ts";
+import type { JoinAs, ServeValues } from "./commands/nodes.ts";
 import { discovery } from "./discovery.ts";
-import { type JoinAs, type OptionValues, SECRET_CHARACTERS_MIN } from "./options.ts";
+import { SECRET_CHARACTERS_MIN } from "./options.ts";
 import { systemReason } from "./output.ts";
-import { UsageError } from "./parse.ts";
 import { type Address, address, bare, id as idOf, isEverywhere, isLoopback, showAddress } from "./values.ts";
 
 /** The configuration of one node. */
@@ -48,7 +49,7 @@ interface JoinConfig {
 }
 
 /** @throws {UsageError} with the first thing that is not right. */
-export function serveConfig(values: OptionValues, host: string = hostname()): ServeConfig {
+export function serveConfig(values: ServeValues, host: string = hostname()): ServeConfig {
   const { listen, listenPeer, data, heartbeatInterval, electionTimeout } = values;
   const joins = values.join !== undefined || values.discover !== undefined;
   const id = values.id ?? (joins ? idFromHost(host) : undefined);
@@ -96,7 +97,7 @@ export function serveConfig(values: OptionValues, host: string = hostname()): Se
 }
 
 /** @param own the URL of this node. */
-function tlsOf({ tlsCert: cert, tlsKey: key, tlsOnly: only }: OptionValues, own: string): ServeConfig["tls"] {
+function tlsOf({ tlsCert: cert, tlsKey: key, tlsOnly: only }: ServeValues, own: string): ServeConfig["tls"] {
   if (cert === undefined && key === undefined) {
     if (only) throw wrong("--tls-only needs --tls-cert and --tls-key");
     return undefined;
@@ -113,7 +114,7 @@ function tlsOf({ tlsCert: cert, tlsKey: key, tlsOnly: only }: OptionValues, own:
 }
 
 /** Used by habit, the flag would disable its own protection when a disk is lost. */
-function refuseNeedlessNewCluster({ newCluster }: OptionValues, { members, join }: Membership): void {
+function refuseNeedlessNewCluster({ newCluster }: ServeValues, { members, join }: Membership): void {
   if (!newCluster) return;
   if (join !== undefined) throw wrong("--new-cluster makes a cluster, and --join or --discover joins one");
   if (members.length > 1) {
@@ -137,7 +138,7 @@ function idFromHost(host: string): string {
 type Membership = Pick<ServeConfig, "members" | "join">;
 
 /** With a list that names this node it makes the cluster, whatever else was said: all nodes may share settings. */
-function joinOrMake(id: string, values: OptionValues): Membership {
+function joinOrMake(id: string, values: ServeValues): Membership {
   if (values.members?.some((member) => member.id === id) === true) {
     return { members: initialMembers(id, values), join: undefined };
   }
@@ -160,7 +161,7 @@ function joinOrMake(id: string, values: OptionValues): Membership {
 }
 
 /** All members of the new cluster. This node's own row has its present addresses. */
-function initialMembers(id: string, values: OptionValues): readonly MemberAddress[] {
+function initialMembers(id: string, values: ServeValues): readonly MemberAddress[] {
   const { members, advertise, advertisePeer } = values;
   if (members === undefined) return [fromListening(id, values)];
   if (!members.some((member) => member.id === id)) {
@@ -177,8 +178,13 @@ function initialMembers(id: string, values: OptionValues): readonly MemberAddres
   });
 }
 
+/** `raftally restore` has these options too, except --tls-only. */
+type AddressValues = Pick<ServeValues, "listen" | "listenPeer" | "advertise" | "advertisePeer"> & {
+  readonly tlsOnly?: boolean;
+};
+
 /** This node's own row, from where it listens and what it advertises. */
-function fromListening(id: string, values: OptionValues, command?: string): MemberAddress {
+function fromListening(id: string, values: AddressValues, command?: string): MemberAddress {
   const { listen, listenPeer, advertise, advertisePeer } = values;
   if (advertise === undefined && isEverywhere(listen.host)) {
     throw wrong(`--advertise is needed: nobody can reach a node at ${showAddress(listen)}`, command);
@@ -188,7 +194,7 @@ function fromListening(id: string, values: OptionValues, command?: string): Memb
 }
 
 /** The same of a node that others must be able to reach. @throws {UsageError} if they could not. */
-export function reachableOwn(id: string, values: OptionValues, command?: string): MemberAddress {
+export function reachableOwn(id: string, values: AddressValues, command?: string): MemberAddress {
   const own = fromListening(id, values, command);
   if (values.advertisePeer === undefined && isEverywhere(values.listenPeer.host)) {
     throw wrong(`--advertise-peer is needed: no other node can reach one at ${own.peer}`, command);
@@ -201,7 +207,7 @@ export function reachableOwn(id: string, values: OptionValues, command?: string)
  * another way. So what looks like a slip is only warned of.
  */
 export function secretOf(
-  { secret, secretFile }: Pick<OptionValues, "secret" | "secretFile">,
+  { secret, secretFile }: Pick<ServeValues, "secret" | "secretFile">,
   read: ReadFile = readFileSync,
 ): Pick<ServeConfig, "secret" | "warnings"> {
   if (secret !== undefined && secretFile !== undefined) {
@@ -237,7 +243,7 @@ function surroundings(text: string): string {
 
 /** Undefined while its file does not exist or is empty. */
 export function nextSecretOf(
-  { nextSecretFile: path }: Pick<OptionValues, "nextSecretFile">,
+  { nextSecretFile: path }: Pick<ServeValues, "nextSecretFile">,
   read: ReadFile = readFileSync,
 ): string | undefined {
   if (path === undefined) return undefined;

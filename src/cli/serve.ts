@@ -25,15 +25,14 @@ import {
   readCertificate,
   watchCertificate,
 } from "./certificate.ts";
-import { EXIT } from "./commands.ts";
+import type { Adapt, ParsedBy } from "./command.ts";
+import { EXIT } from "./command.ts";
+import type { ServeValues, serveCommand } from "./commands/nodes.ts";
 import { makeDataDirectory } from "./data-directory.ts";
 import { type Log, openLog } from "./log.ts";
-import type { OptionValues } from "./options.ts";
 import { StartRefusal, type Terminal } from "./output.ts";
 import { pageOptions } from "./page.ts";
-import type { Parsed } from "./parse.ts";
 import { isSupervised, sendReport } from "./report.ts";
-import type { Adapt } from "./run.ts";
 import { secretsAfter, watchSecrets } from "./secrets.ts";
 import { type ServeConfig, serveConfig } from "./serve-config.ts";
 import { onStopSignal } from "./signals.ts";
@@ -41,7 +40,11 @@ import { type Address, isLoopback, showAddress } from "./values.ts";
 import { version } from "./version.ts";
 
 /** Runs until it is told to stop or fails. Throws UsageError if the configuration is wrong. */
-export async function serve(parsed: Parsed, terminal: Terminal, adapt?: Adapt): Promise<number> {
+export async function serve(
+  parsed: ParsedBy<typeof serveCommand>,
+  terminal: Terminal,
+  adapt?: Adapt,
+): Promise<number> {
   const config = serveConfig(await withRemembered(parsed.values));
   for (const warning of config.warnings) terminal.error(`raftally: warning: ${warning}`);
   const { logLevel: level, logFormat: format } = parsed.values;
@@ -61,7 +64,7 @@ export async function serve(parsed: Parsed, terminal: Terminal, adapt?: Adapt): 
  * is told how to join is not looked at: it goes by its host name, and learns its cluster.
  * @throws {StartRefusal} (rejects) the directory cannot be read, or its node has not been let into its cluster yet.
  */
-export async function withRemembered(values: OptionValues): Promise<OptionValues> {
+export async function withRemembered(values: ServeValues): Promise<ServeValues> {
   const { id, clusterId, join, discover, data } = values;
   const isToldAll = id !== undefined && clusterId !== undefined;
   if (isToldAll || join !== undefined || discover !== undefined) return values;
@@ -118,7 +121,7 @@ class Server {
   /** Why it did not start: one sentence. */
   refusal: string | undefined;
   readonly #config: ServeConfig;
-  readonly #values: OptionValues;
+  readonly #values: ServeValues;
   readonly #log: Logger;
   readonly #droppedLogLines: () => number;
   readonly #terminal: Terminal;
@@ -132,7 +135,7 @@ class Server {
 
   constructor(
     config: ServeConfig,
-    values: OptionValues,
+    values: ServeValues,
     { log, terminal, adapt = (options) => options }: ServerParts,
   ) {
     this.#config = config;
@@ -443,7 +446,7 @@ const LEFT_OUT =
 export const REDIS_PORT_OFFSET = 300;
 const PORT_MAX = 65_535;
 
-function redisAddress({ listen, listenRedis }: OptionValues): Address | undefined {
+function redisAddress({ listen, listenRedis }: ServeValues): Address | undefined {
   if (listenRedis === "off") return undefined;
   const port = listen.port + REDIS_PORT_OFFSET;
   return listenRedis ?? (port > PORT_MAX ? undefined : { host: "127.0.0.1", port });

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { constants } from "node:os";
-import type { Parsed } from "./parse.ts";
+import type { Parsed } from "./command.ts";
 
 /** The same signal again within this time is the same wish: npm passes on a Ctrl-C that the terminal sent already. */
 const SAME_WISH_MS = 400;
@@ -84,7 +84,7 @@ export class Ending {
   #isOver = false;
 
   /** Only a --timeout on the command line is meant for this very call; RAFTALLY_TIMEOUT is for each question in it. */
-  constructor({ values, source }: Parsed) {
+  constructor({ values, source }: Parsed<{ readonly timeout: number }>) {
     this.#ignoreSignals = onStopSignal(() => this.#controller.abort());
     if (source("timeout") !== "flag") return;
     this.#timer = setTimeout(() => {

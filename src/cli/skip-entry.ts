@@ -2,14 +2,17 @@
 
 import { printExact } from "../client/index.ts";
 import { skipEntry as skipInDirectory } from "../node/index.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT, UsageError } from "./command.ts";
+import type { skipEntryCommand } from "./commands/data.ts";
 import { describeLoss } from "./failing-entry.ts";
-import { wrap } from "./help.ts";
-import { printable, type Terminal } from "./output.ts";
-import { type Parsed, UsageError } from "./parse.ts";
+import { printable, type Terminal, wrap } from "./output.ts";
 import { leavingToOwner, namedData } from "./stopped-node.ts";
 
-export async function skipEntry(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function skipEntry(
+  parsed: ParsedBy<typeof skipEntryCommand>,
+  terminal: Terminal,
+): Promise<number> {
   const directory = namedData(parsed, "skip-entry");
   const { index, chainHash: chain, force, json } = parsed.values;
   if (index === undefined || chain === undefined) {

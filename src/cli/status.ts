@@ -9,12 +9,13 @@ import {
   Refused,
 } from "../client/index.ts";
 import { given } from "./ask.ts";
-import { EXIT } from "./commands.ts";
+import type { Parsed } from "./command.ts";
+import { EXIT } from "./command.ts";
 import { adviceOnAccess } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { showCatchUp, showChangeAndWayOut } from "./membership.ts";
+import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { type Column, printExplanation, silenceAdvice, type Terminal, table } from "./output.ts";
-import type { Parsed } from "./parse.ts";
 
 /** One node's answer, or why there is none. */
 export type SurveyedNode =
@@ -105,8 +106,8 @@ async function look(url: string, timeoutMs: number, token: string | undefined): 
   }
 }
 
-export async function status(parsed: Parsed, terminal: Terminal): Promise<number> {
-  const { url, timeout, json, data, token } = parsed.values;
+export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
+  const { url, timeout, json, data = DEFAULT_DATA, token } = parsed.values;
   const seen = await survey(withLocalNodes(url, data), timeout, token);
   const views = seen.flatMap(({ view }) => view ?? []);
   const led = views.some((view) => view.leader !== undefined);

@@ -2,8 +2,8 @@
 
 import { existsSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { type Parsed, UsageError } from "./command.ts";
 import { StartRefusal } from "./output.ts";
-import { type Parsed, UsageError } from "./parse.ts";
 
 /** Errors whose message is a sentence for the operator. */
 const SENTENCES: ReadonlySet<string> = new Set([
@@ -51,7 +51,7 @@ function strangersIn(directory: string): readonly string[] {
 }
 
 /** Requires --data: leaving it out must not change the default directory for good. */
-export function namedData(parsed: Parsed, command: string): string {
+export function namedData(parsed: Parsed<{ readonly data: string }>, command: string): string {
   if (parsed.source("data") !== "default") return parsed.values.data;
   throw new UsageError("--data (or RAFTALLY_DATA) is needed: the data directory", command);
 }

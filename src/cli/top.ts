@@ -3,9 +3,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
 import { asking, clientFor, given } from "./ask.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT } from "./command.ts";
+import type { topCommand } from "./commands/counters.ts";
 import { type Column, explain, keyFor, printable, type Screen, type Terminal, table } from "./output.ts";
-import type { Parsed } from "./parse.ts";
 import { Ending } from "./signals.ts";
 
 /** The greatest counters at one moment, and the sum of all. */
@@ -24,7 +25,7 @@ interface Rated {
 
 const PAGE_MAX = 1_000;
 
-export async function top(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function top(parsed: ParsedBy<typeof topCommand>, terminal: Terminal): Promise<number> {
   const { justOnce, json, interval } = parsed.values;
   const screen = justOnce || json ? undefined : terminal.screen;
   return asking(parsed, terminal, "read the greatest counters", async () => {
@@ -40,7 +41,11 @@ export async function top(parsed: Parsed, terminal: Terminal): Promise<number> {
 }
 
 /** Runs until it is told to end. If the cluster does not answer for a while, says so and waits. */
-async function refresh(parsed: Parsed, client: RaftallyClient, screen: Screen): Promise<number> {
+async function refresh(
+  parsed: ParsedBy<typeof topCommand>,
+  client: RaftallyClient,
+  screen: Screen,
+): Promise<number> {
   const ending = new Ending(parsed);
   const { signal } = ending;
   let before: TopCounters | undefined;
@@ -66,7 +71,11 @@ async function refresh(parsed: Parsed, client: RaftallyClient, screen: Screen): 
   }
 }
 
-async function read({ values }: Parsed, client: RaftallyClient, signal?: AbortSignal): Promise<TopCounters> {
+async function read(
+  { values }: ParsedBy<typeof topCommand>,
+  client: RaftallyClient,
+  signal?: AbortSignal,
+): Promise<TopCounters> {
   const { prefix, match, limit = PAGE_MAX, consistency } = values;
   const scope = { consistency, ...given({ prefix: prefix === "" ? undefined : prefix, signal }) };
   const options = {

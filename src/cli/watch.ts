@@ -2,12 +2,13 @@
 
 import { type Json, printExact, type WatchEvent } from "../client/index.ts";
 import { asking, clientFor, given } from "./ask.ts";
-import { EXIT } from "./commands.ts";
+import type { ParsedBy } from "./command.ts";
+import { EXIT, UsageError } from "./command.ts";
+import type { watchCommand } from "./commands/counters.ts";
 import { keyFor, printable, type Terminal } from "./output.ts";
-import { type Parsed, UsageError } from "./parse.ts";
 import { Ending } from "./signals.ts";
 
-export async function watch(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function watch(parsed: ParsedBy<typeof watchCommand>, terminal: Terminal): Promise<number> {
   const [key] = parsed.positionals;
   const { prefix, after, limit = Number.POSITIVE_INFINITY, consistency, json } = parsed.values;
   if (key !== undefined && prefix !== "") {

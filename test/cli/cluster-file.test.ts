@@ -2,9 +2,10 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { parseCommandLine } from "../../src/cli/index.ts";
+import { clusterCommand } from "../../src/cli/commands/nodes.ts";
 import { type ClusterPlan, planCluster, savePlan } from "../../src/cli/local/cluster-file.ts";
 import { StartRefusal } from "../../src/cli/output.ts";
+import { parseAs } from "./arguments.ts";
 
 let data = "";
 beforeEach(() => {
@@ -13,9 +14,8 @@ beforeEach(() => {
 afterEach(() => rmSync(data, { recursive: true }));
 
 function plan(...flags: readonly string[]): ClusterPlan {
-  const request = parseCommandLine(["cluster", "--data", data, ...flags], {});
-  if (request.kind !== "run") throw new Error("expected a command to run");
-  return planCluster(request.parsed);
+  const parsed = parseAs(clusterCommand, ["cluster", "--data", data, ...flags]);
+  return planCluster(parsed);
 }
 
 function refusal(action: () => unknown): string {

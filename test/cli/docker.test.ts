@@ -6,10 +6,13 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import { NODE_FLAGS } from "../../src/base/index.ts";
+import type { Command, ParsedBy } from "../../src/cli/command.ts";
+import { healthCommand } from "../../src/cli/commands/diagnostics.ts";
+import { serveCommand } from "../../src/cli/commands/nodes.ts";
 import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
-import type { Parsed } from "../../src/cli/parse.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
+import { parseAs } from "./arguments.ts";
 import { onlyText, parseDockerfile, textsOf, words } from "./dockerfile.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -52,14 +55,16 @@ const services = all.filter(([, { profiles }]) => profiles === undefined);
 const more = all.filter(([, { profiles }]) => profiles !== undefined);
 
 /** What a container runs, as the program itself understands it. */
-function understand(argv: readonly string[], environment: Readonly<Record<string, string>>): Parsed {
+function understand<C extends Command>(
+  command: C,
+  argv: readonly string[],
+  environment: Readonly<Record<string, string>>,
+): ParsedBy<C> {
   const [program, ...words] = argv;
   expect(program).toBe("node");
   const [script, ...rest] = words.slice(words.findIndex((word) => !NODE_FLAGS.includes(word)));
   expect(existsSync(`${ROOT}/${script}`)).toBe(true);
-  const request = parseCommandLine(rest, environment);
-  if (request.kind !== "run") throw new Error("expected a command to run");
-  return request.parsed;
+  return parseAs(command, rest, environment);
 }
 
 /** `${NAME:-default}` with nothing set. */
@@ -72,9 +77,9 @@ function environmentOf(service: Service): Record<string, string> {
   return { ...imageEnvironment, ...Object.fromEntries(own) };
 }
 
-function parsedOf(service: Service): Parsed {
+function parsedOf(service: Service): ParsedBy<typeof serveCommand> {
   const command = [...words(onlyText(final, "ENTRYPOINT")), ...words(onlyText(final, "CMD"))];
-  return understand(command, environmentOf(service));
+  return understand(serveCommand, command, environmentOf(service));
 }
 
 function configOf(service: Service): ServeConfig {
@@ -124,7 +129,7 @@ describe("the Dockerfile", () => {
     const ours = Object.entries(imageEnvironment).filter(([name]) => name.startsWith("RAFTALLY_"));
     expect(ours.length).toBeGreaterThan(0);
     for (const [name, value] of ours) {
-      const option = Object.values(OPTIONS).find(({ env }) => env === name);
+      const option = OPTIONS.find(({ env }) => env === name);
       expect(option?.read(value).ok, name).toBe(true);
     }
   });
@@ -139,8 +144,7 @@ describe("the Dockerfile", () => {
   it("asks the program itself for its health, where it listens, and gives it the time to answer", () => {
     const text = onlyText(final, "HEALTHCHECK");
     const [options = "", command = ""] = text.split(/\s*CMD\s*/);
-    const parsed = understand(words(command), imageEnvironment);
-    expect(parsed.command.name).toBe("health");
+    const parsed = understand(healthCommand, words(command), imageEnvironment);
     const port = imageEnvironment["RAFTALLY_LISTEN"]?.split(":").at(-1);
     expect(parsed.values.url).toEqual([`http://127.0.0.1:${port}`]);
     const timeoutMs = Number(/--timeout=(\d+)s/.exec(options)?.[1]) * 1_000;

@@ -6,9 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Cluster, type Ended } from "../../chaos/index.ts";
-import { parseCommandLine } from "../../src/cli/index.ts";
+import { clusterCommand } from "../../src/cli/commands/nodes.ts";
 import { planCluster, savePlan } from "../../src/cli/local/cluster-file.ts";
 import { requires } from "../support/capability.ts";
+import { parseAs } from "./arguments.ts";
 import { run } from "./processes.ts";
 import { raftally } from "./terminal.ts";
 
@@ -154,9 +155,8 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
   it("looks at every node of a local cluster's directory, as npm start makes it", async (context) => {
     requires(context, "patience");
     const local = mkdtempSync(join(directory, "local-"));
-    const request = parseCommandLine(["cluster", "--data", local], {});
-    if (request.kind !== "run") throw new Error("expected a command to run");
-    savePlan(local, planCluster(request.parsed));
+    const parsed = parseAs(clusterCommand, ["cluster", "--data", local]);
+    savePlan(local, planCluster(parsed));
     cpSync(stopped, join(local, "n1"), { recursive: true });
     cpSync(stopped, join(local, "n3"), { recursive: true });
     const said = await doctor("--data", local);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { COMMANDS, GROUPS, OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
+import { COMMANDS, GROUPS, parseCommandLine } from "../../src/cli/index.ts";
 import { raftally } from "./terminal.ts";
 
 describe("help", () => {
@@ -30,8 +30,9 @@ describe("help", () => {
     async (name, command) => {
       const { out } = await raftally([...name.split(" "), "--help"]);
       const flat = out.replaceAll(/\s+/g, " ");
-      for (const option of command.options) {
-        const { flag, placeholder, help, env, fallbackText } = OPTIONS[option];
+      for (const [option, { flag, placeholder, help, env, fallbackText }] of Object.entries(
+        command.options,
+      )) {
         expect(flat).toContain(`--${flag}${placeholder === undefined ? "" : ` ${placeholder}`} `);
         expect(flat).toContain(help);
         if (env !== undefined) expect(flat).toContain(env);

@@ -4,9 +4,13 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { editDistance, suggest } from "../../src/base/suggest.ts";
+import type { Parsed } from "../../src/cli/command.ts";
+import { serveCommand } from "../../src/cli/commands/nodes.ts";
 import { COMMANDS, OPTIONS, parseCommandLine, UsageError } from "../../src/cli/index.ts";
-import { lineMeant, type Parsed } from "../../src/cli/parse.ts";
+import { SHARED } from "../../src/cli/options.ts";
+import { lineMeant } from "../../src/cli/parse.ts";
 import { emptyVariables, strayVariables } from "../../src/cli/run.ts";
+import { parseAs } from "./arguments.ts";
 
 function run(line: string, environment: Record<string, string> = {}): Parsed {
   const request = parseCommandLine(line.split(" "), environment);
@@ -27,9 +31,9 @@ function refusal(line: string, environment: Record<string, string> = {}): string
 
 describe("precedence", () => {
   it("takes a flag over the environment, and the environment over the default", () => {
-    expect(run("cluster").values.nodes).toBe(3);
-    expect(run("cluster", { RAFTALLY_NODES: "5" }).values.nodes).toBe(5);
-    expect(run("cluster --nodes 1", { RAFTALLY_NODES: "5" }).values.nodes).toBe(1);
+    expect(run("cluster").values["nodes"]).toBe(3);
+    expect(run("cluster", { RAFTALLY_NODES: "5" }).values["nodes"]).toBe(5);
+    expect(run("cluster --nodes 1", { RAFTALLY_NODES: "5" }).values["nodes"]).toBe(1);
   });
 
   it("knows where a value came from", () => {
@@ -43,22 +47,22 @@ describe("precedence", () => {
   });
 
   it("takes an empty variable for one that is not set", () => {
-    expect(run("cluster", { RAFTALLY_NODES: "" }).values.nodes).toBe(3);
+    expect(run("cluster", { RAFTALLY_NODES: "" }).values["nodes"]).toBe(3);
   });
 
   it("does not read variables of options that the command does not have", () => {
-    expect(run("incr k", { RAFTALLY_NODES: "many" }).values.nodes).toBe(3);
+    expect(run("incr k", { RAFTALLY_NODES: "many" }).values).not.toHaveProperty("nodes");
   });
 });
 
 describe("what a command line may look like", () => {
   it("takes a value after a blank or after =", () => {
-    expect(run("incr k --by 7").values.by).toBe(7n);
-    expect(run("incr --by=7 k").values.by).toBe(7n);
+    expect(run("incr k --by 7").values["by"]).toBe(7n);
+    expect(run("incr --by=7 k").values["by"]).toBe(7n);
   });
 
   it("takes a negative number for a value", () => {
-    expect(run("incr k --by -9223372036854775808").values.by).toBe(-(2n ** 63n));
+    expect(run("incr k --by -9223372036854775808").values["by"]).toBe(-(2n ** 63n));
   });
 
   it("takes everything after -- literally", () => {
@@ -68,17 +72,17 @@ describe("what a command line may look like", () => {
   it("reads members in full", () => {
     const line =
       "serve --members n1=10.0.0.1:4100@http://10.0.0.1:4000/,n2=[::1]:4100@https://two.example/api";
-    expect(run(line).values.members).toEqual([
+    expect(run(line).values["members"]).toEqual([
       { id: "n1", peer: "10.0.0.1:4100", api: "http://10.0.0.1:4000" },
       { id: "n2", peer: "[::1]:4100", api: "https://two.example/api" },
     ]);
   });
 
   it("reads durations as ms", () => {
-    expect(run("get k --timeout 1.5s").values.timeout).toBe(1_500);
-    expect(run("get k --timeout 250ms").values.timeout).toBe(250);
-    expect(run("get k --timeout 2m").values.timeout).toBe(120_000);
-    expect(run("get k --timeout 1h").values.timeout).toBe(3_600_000);
+    expect(run("get k --timeout 1.5s").values["timeout"]).toBe(1_500);
+    expect(run("get k --timeout 250ms").values["timeout"]).toBe(250);
+    expect(run("get k --timeout 2m").values["timeout"]).toBe(120_000);
+    expect(run("get k --timeout 1h").values["timeout"]).toBe(3_600_000);
   });
 
   it("names some commands by two words", () => {
@@ -92,17 +96,17 @@ describe("what a command line may look like", () => {
   });
 
   it("has defaults that differ from command to command", () => {
-    expect(run("member list").values.timeout).toBe(5_000);
-    expect(run("member add http://h:1").values.timeout).toBe(600_000);
-    expect(run("member add http://h:1", { RAFTALLY_TIMEOUT: "7s" }).values.timeout).toBe(7_000);
+    expect(run("member list").values["timeout"]).toBe(5_000);
+    expect(run("member add http://h:1").values["timeout"]).toBe(600_000);
+    expect(run("member add http://h:1", { RAFTALLY_TIMEOUT: "7s" }).values["timeout"]).toBe(7_000);
   });
 
   it("reads where to join", () => {
-    expect(run("serve --join 10.0.0.1:4100,[::1]:4101").values.join).toEqual([
+    expect(run("serve --join 10.0.0.1:4100,[::1]:4101").values["join"]).toEqual([
       { host: "10.0.0.1", port: 4100 },
       { host: "::1", port: 4101 },
     ]);
-    expect(run("serve --discover dns:peers.default.svc:4100").values.discover).toEqual({
+    expect(run("serve --discover dns:peers.default.svc:4100").values["discover"]).toEqual({
       name: "peers.default.svc",
       port: 4100,
     });
@@ -333,19 +337,18 @@ describe("values as files and editors leave them", () => {
 
   it("are lists also if they are folded over several lines", () => {
     const members = "n1=h:1@http://h:2,\r\n  n2=h:3@http://h:4\n";
-    expect(run("serve", { RAFTALLY_MEMBERS: members }).values.members?.map(({ id }) => id)).toEqual([
-      "n1",
-      "n2",
-    ]);
+    expect(
+      parseAs(serveCommand, ["serve"], { RAFTALLY_MEMBERS: members }).values.members?.map(({ id }) => id),
+    ).toEqual(["n1", "n2"]);
   });
 
   it("are paths without a Windows line end, unless there is a file of that very name", () => {
     const folder = mkdtempSync(join(tmpdir(), "raftally-parse-"));
     try {
       const path = join(folder, "data");
-      expect(run("cluster", { RAFTALLY_DATA: `${path}\r` }).values.data).toBe(path);
+      expect(run("cluster", { RAFTALLY_DATA: `${path}\r` }).values["data"]).toBe(path);
       mkdirSync(`${path}\r`);
-      expect(run("cluster", { RAFTALLY_DATA: `${path}\r` }).values.data).toBe(`${path}\r`);
+      expect(run("cluster", { RAFTALLY_DATA: `${path}\r` }).values["data"]).toBe(`${path}\r`);
     } finally {
       rmSync(folder, { recursive: true });
     }
@@ -367,7 +370,7 @@ describe("empty variables", () => {
     emptyVariables(run(line, environment), environment);
 
   it("count as not set, and are told with what holds instead", () => {
-    expect(run("get k", { RAFTALLY_URL: '""\r' }).values.url).toEqual(["http://127.0.0.1:4000"]);
+    expect(run("get k", { RAFTALLY_URL: '""\r' }).values["url"]).toEqual(["http://127.0.0.1:4000"]);
     expect(said("get k", { RAFTALLY_URL: "", RAFTALLY_TOKEN: " ", RAFTALLY_TIMEOUT: "1s" })).toBe(
       "empty variables count as not set: RAFTALLY_URL (--url is http://127.0.0.1:4000), RAFTALLY_TOKEN",
     );
@@ -398,37 +401,38 @@ describe("stray variables", () => {
 
 describe("the tables", () => {
   it("name each variable once, and each flag once for every command", () => {
-    const variables = Object.values(OPTIONS).flatMap((row) => row.env ?? []);
+    const variables = OPTIONS.flatMap((row) => row.env ?? []);
     for (const { name, options } of COMMANDS) {
-      const flags = options.map((option) => OPTIONS[option].flag);
+      const flags = Object.values(options).map(({ flag }) => flag);
       expect(new Set(flags).size, name).toBe(flags.length);
     }
     expect(new Set(variables).size).toBe(variables.length);
   });
 
   it("name each variable after its flag", () => {
-    for (const { flag, env } of Object.values(OPTIONS)) {
+    for (const { flag, env } of OPTIONS) {
       if (env !== undefined) expect(env).toBe(`RAFTALLY_${flag.toUpperCase().replaceAll("-", "_")}`);
     }
   });
 
-  it("hold no option that no command takes", () => {
-    const taken = new Set(COMMANDS.flatMap((command) => command.options));
-    const idle = Object.keys(OPTIONS).filter((name) => !["help", "version"].includes(name));
-    expect(idle.filter((name) => !taken.has(name as keyof typeof OPTIONS))).toEqual([]);
+  it("share only options that at least two commands take", () => {
+    const { help: _, version: __, ...shared } = SHARED;
+    for (const [name, option] of Object.entries(shared)) {
+      const takers = COMMANDS.filter(({ options }) => Object.values(options).includes(option));
+      expect(takers.length, name).toBeGreaterThan(1);
+    }
   });
 
   it("hold no default of a command that its option would refuse", () => {
     for (const { name, options, defaults = {} } of COMMANDS) {
       for (const [option, shown] of Object.entries(defaults)) {
-        expect(options, name).toContain(option);
-        expect(OPTIONS[option as keyof typeof OPTIONS].read(shown).ok, name).toBe(true);
+        expect(options[option]?.read(shown ?? "").ok, name).toBe(true);
       }
     }
   });
 
   it("read every default that they show", () => {
-    for (const { fallback, fallbackText, read } of Object.values(OPTIONS)) {
+    for (const { fallback, fallbackText, read } of OPTIONS) {
       if (fallbackText === undefined || fallback === "") continue;
       expect(read(fallbackText)).toEqual({ ok: true, value: fallback });
     }

@@ -2,8 +2,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { parseCommandLine, UsageError } from "../../src/cli/index.ts";
+import { serveCommand } from "../../src/cli/commands/nodes.ts";
+import { UsageError } from "../../src/cli/index.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
+import { parseAs } from "./arguments.ts";
 
 let directory = "";
 beforeAll(() => {
@@ -12,9 +14,12 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true }));
 
 function config(line: string, environment: Record<string, string> = {}, host = "Host_1"): ServeConfig {
-  const request = parseCommandLine(["serve", ...line.split(" ").filter((word) => word !== "")], environment);
-  if (request.kind !== "run") throw new Error("expected a command to run");
-  return serveConfig(request.parsed.values, host);
+  const parsed = parseAs(
+    serveCommand,
+    ["serve", ...line.split(" ").filter((word) => word !== "")],
+    environment,
+  );
+  return serveConfig(parsed.values, host);
 }
 
 function refusal(line: string, environment: Record<string, string> = {}): string {

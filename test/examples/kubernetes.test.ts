@@ -8,13 +8,15 @@ import type { AddressInfo } from "node:net";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { NODE_FLAGS } from "../../src/base/index.ts";
+import type { ParsedBy } from "../../src/cli/command.ts";
+import { serveCommand } from "../../src/cli/commands/nodes.ts";
 import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
-import type { Parsed } from "../../src/cli/parse.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
 import { listenForProbes } from "../../src/front-end/index.ts";
 import { LocalService } from "../../src/node/index.ts";
 import { get, makeBench } from "../api/kit.ts";
+import { parseAs } from "../cli/arguments.ts";
 import { parseDockerfile, textsOf } from "../cli/dockerfile.ts";
 import {
   type ConfigMap,
@@ -71,7 +73,7 @@ function environmentOf(name: string, secretText = SECRET): Record<string, string
 }
 
 /** What a pod runs, as the program itself understands it; `ids` is the content of the ConfigMap. */
-function parsedOf(name: string, ids: Readonly<Record<string, string>> = {}): Parsed {
+function parsedOf(name: string, ids: Readonly<Record<string, string>> = {}): ParsedBy<typeof serveCommand> {
   const environment = environmentOf(name);
   const command = container?.command.map((word) => expand(word, environment)) ?? [];
   const { calls, exitCode, error } = runShell(command, { environment, ids });
@@ -80,10 +82,7 @@ function parsedOf(name: string, ids: Readonly<Record<string, string>> = {}): Par
   expect(program).toBe("node");
   const [script, ...argv] = words.slice(words.findIndex((word) => !NODE_FLAGS.includes(word)));
   expect(existsSync(`${ROOT}/${script}`)).toBe(true);
-  const request = parseCommandLine(argv, environment);
-  if (request.kind !== "run") throw new Error("expected a command to run");
-  expect(request.parsed.command.name).toBe("serve");
-  return request.parsed;
+  return parseAs(serveCommand, argv, environment);
 }
 
 function configOf(name: string, ids: Readonly<Record<string, string>> = {}): ServeConfig {
@@ -136,7 +135,7 @@ describe("the nodes of examples/kubernetes", () => {
     const environment = environmentOf(podName(0));
     expect(strayVariables(environment)).toEqual([]);
     const set = Object.keys(environment).filter((name) => name.startsWith("RAFTALLY_"));
-    const known = Object.values(OPTIONS).flatMap(({ env }) => env ?? []);
+    const known = OPTIONS.flatMap(({ env }) => env ?? []);
     expect(set.length).toBeGreaterThan(8);
     for (const name of set) expect(known).toContain(name);
     expect(pod.enableServiceLinks).toBe(false);
@@ -147,9 +146,11 @@ describe("the nodes of examples/kubernetes", () => {
     expect(reference?.name).toBe(secret?.metadata.name);
     const placeholder = secret?.stringData[reference?.key ?? ""];
     expect(placeholder).toBeDefined();
-    const request = parseCommandLine(["serve", "--id", podName(0)], environmentOf(podName(0), placeholder));
-    if (request.kind !== "run") throw new Error("expected a command to run");
-    const { values } = request.parsed;
+    const { values } = parseAs(
+      serveCommand,
+      ["serve", "--id", podName(0)],
+      environmentOf(podName(0), placeholder),
+    );
     expect(() => serveConfig(values)).toThrow("the secret must have at least 16 characters");
   });
 });
@@ -206,7 +207,7 @@ describe("the life of a pod", () => {
     if (request.kind !== "run") throw new Error("expected a command to run");
     expect(request.parsed.command.name).toBe("member transfer");
     const port = container.ports.find(({ name }) => name === "api")?.containerPort;
-    expect(request.parsed.values.url).toEqual([`http://127.0.0.1:${port}`]);
+    expect(request.parsed.values["url"]).toEqual([`http://127.0.0.1:${port}`]);
 
     const follower = runShell(preStop, { answers: { node: [1] } });
     expect(follower).toMatchObject({ exitCode: 0, error: "" });
@@ -223,7 +224,7 @@ describe("the life of a pod", () => {
     const request = parseCommandLine(calls[1]?.slice(2) ?? [], {});
     if (request.kind !== "run") throw new Error("expected a command to run");
     const { stopTimeout } = parsedOf(podName(0)).values;
-    const neededMs = sleepMs + request.parsed.values.timeout + stopTimeout;
+    const neededMs = sleepMs + Number(request.parsed.values["timeout"]) + stopTimeout;
     expect(neededMs).toBeGreaterThan(15_000);
     // Starting Node.js twice takes time as well.
     expect(neededMs + 5_000).toBeLessThan(pod.terminationGracePeriodSeconds * 1_000);

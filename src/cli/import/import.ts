@@ -5,16 +5,21 @@ import { visible } from "../../base/index.ts";
 import { printExact, type RaftallyClient, RaftallyError, Unavailable } from "../../client/index.ts";
 import { asking, clientFor } from "../ask.ts";
 import { failed } from "../backup.ts";
-import { EXIT } from "../commands.ts";
+import type { ParsedBy } from "../command.ts";
+import { EXIT, UsageError } from "../command.ts";
+import type { importCommand } from "../commands/data.ts";
+import type { ClientValues } from "../options.ts";
 import { systemReason, type Terminal, table } from "../output.ts";
-import { type Parsed, UsageError } from "../parse.ts";
 import { onStopSignal } from "../signals.ts";
 import { type Checked, check, entriesOf } from "./check.ts";
 import { type Manner, send } from "./send.ts";
 import { openSource, type Source } from "./source.ts";
 import { ImportError, type Layout, layoutOf } from "./table.ts";
 
-export async function importCounters(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function importCounters(
+  parsed: ParsedBy<typeof importCommand>,
+  terminal: Terminal,
+): Promise<number> {
   const [file = ""] = parsed.positionals;
   const { add, ifAbsent, match, dryRun, yes, decimalMark } = parsed.values;
   if (add && ifAbsent) throw new UsageError("give either --add or --if-absent, not both", "import");
@@ -47,7 +52,11 @@ export async function importCounters(parsed: Parsed, terminal: Terminal): Promis
 }
 
 /** A Redis is read again until all programs have moved, so its counters are set, and never added. */
-async function importRedis(url: string, parsed: Parsed, terminal: Terminal): Promise<number> {
+async function importRedis(
+  url: string,
+  parsed: ParsedBy<typeof importCommand>,
+  terminal: Terminal,
+): Promise<number> {
   const { add, ifAbsent, match, dryRun, yes, timeout, json } = parsed.values;
   if (add || ifAbsent)
     throw new UsageError("--add and --if-absent are for files: a Redis is copied as it is", "import");
@@ -82,7 +91,7 @@ async function importRedis(url: string, parsed: Parsed, terminal: Terminal): Pro
 const FIRST_ANSWER_MS = 5_000;
 
 /** An import waits for a cluster that is away for a while, but not for one that was never there. */
-async function reached(values: Parsed["values"]): Promise<RaftallyClient> {
+async function reached(values: ClientValues): Promise<RaftallyClient> {
   const first = clientFor({ ...values, timeout: Math.min(values.timeout, FIRST_ANSWER_MS) });
   try {
     await first.get("raftally-import");

@@ -4,9 +4,9 @@ import { type IncomingMessage, request } from "node:http";
 import { createInterface } from "node:readline";
 import { text as textOf } from "node:stream/consumers";
 import { type Json, printExact } from "../../client/index.ts";
-import { EXIT } from "../commands.ts";
+import type { Parsed } from "../command.ts";
+import { EXIT } from "../command.ts";
 import { type Column, printable, StartRefusal, type Terminal, table } from "../output.ts";
-import type { Parsed } from "../parse.ts";
 import type { Action, LocalDone, LocalView } from "./chaos.ts";
 import { storedPlan } from "./cluster-file.ts";
 import { type Door, notRunning, readControlFile } from "./control-file.ts";
@@ -15,10 +15,13 @@ import type { RestartLine } from "./control-server.ts";
 /** A wipe kills a process and deletes its data before it is answered, and the machine may be busy. */
 const ANSWER_MS = 60_000;
 
-type Runner = (parsed: Parsed, terminal: Terminal) => Promise<number>;
+type LocalArguments = Parsed<{ readonly data: string; readonly json: boolean }>;
 
 /** Runs until the launcher has restarted every node, or says why it will not. */
-export async function rollingRestart({ values }: Parsed, { out, error }: Terminal): Promise<number> {
+export async function rollingRestart(
+  { values }: Parsed<{ readonly data: string }>,
+  { out, error }: Terminal,
+): Promise<number> {
   refuseWithoutCluster(values.data);
   const refusal = await askForRestart(values.data, out);
   if (refusal === undefined) return EXIT.done;
@@ -26,7 +29,7 @@ export async function rollingRestart({ values }: Parsed, { out, error }: Termina
   return EXIT.failed;
 }
 
-export async function localStatus(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function localStatus(parsed: LocalArguments, terminal: Terminal): Promise<number> {
   const view = await ask<LocalView>(parsed, terminal, { method: "GET", path: "/v1/local" });
   if (view === undefined) return EXIT.failed;
   if (parsed.values.json) terminal.out(printExact(view as unknown as Json, 2));
@@ -34,29 +37,22 @@ export async function localStatus(parsed: Parsed, terminal: Terminal): Promise<n
   return EXIT.done;
 }
 
-export function localAction(action: Action): Runner {
-  return async (parsed, terminal) => {
-    const [node = ""] = parsed.positionals;
-    const path = `/v1/local/nodes/${encodeURIComponent(node)}/${action}`;
-    return report(await ask<LocalDone>(parsed, terminal, { method: "POST", path }), parsed, terminal);
-  };
+export async function localAction(
+  action: Action,
+  parsed: LocalArguments,
+  terminal: Terminal,
+): Promise<number> {
+  const [node = ""] = parsed.positionals;
+  const path = `/v1/local/nodes/${encodeURIComponent(node)}/${action}`;
+  return report(await ask<LocalDone>(parsed, terminal, { method: "POST", path }), parsed, terminal);
 }
 
-export async function localCut(parsed: Parsed, terminal: Terminal): Promise<number> {
-  const groups = parsed.positionals.map((group) => group.split(",").map((id) => id.trim()));
-  return putLinks({ groups, oneWay: parsed.values.oneWay }, parsed, terminal);
-}
-
-export async function localHeal(parsed: Parsed, terminal: Terminal): Promise<number> {
-  return putLinks({ groups: [] }, parsed, terminal);
-}
-
-async function putLinks(links: object, parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function putLinks(links: object, parsed: LocalArguments, terminal: Terminal): Promise<number> {
   const asked = { method: "PUT", path: "/v1/local/links", body: JSON.stringify(links) };
   return report(await ask<LocalDone>(parsed, terminal, asked), parsed, terminal);
 }
 
-function report(done: LocalDone | undefined, { values }: Parsed, { out }: Terminal): number {
+function report(done: LocalDone | undefined, { values }: LocalArguments, { out }: Terminal): number {
   if (done === undefined) return EXIT.failed;
   out(values.json ? printExact({ ...done }) : printable(done.detail));
   return EXIT.done;
@@ -73,7 +69,7 @@ interface Asked {
  * Returns the launcher's answer. Prints a refusal, and then returns undefined.
  * @throws {StartRefusal} if no launcher runs there, or one without `--chaos`.
  */
-async function ask<T>(parsed: Parsed, { error }: Terminal, asked: Asked): Promise<T | undefined> {
+async function ask<T>(parsed: LocalArguments, { error }: Terminal, asked: Asked): Promise<T | undefined> {
   const { data, json } = parsed.values;
   refuseWithoutCluster(data);
   const { chaos } = readControlFile(data);

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, renameSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { NODE_FLAGS } from "../../base/index.ts";
-import { EXIT } from "../commands.ts";
+import { EXIT } from "../command.ts";
 import { StartRefusal, systemReason } from "../output.ts";
 import { readReport } from "../report.ts";
 

@@ -15,9 +15,10 @@ import {
 import { join } from "node:path";
 import { encodingOf, parseJson } from "../../base/index.ts";
 import type { MemberAddress } from "../../node/index.ts";
+import type { ParsedBy } from "../command.ts";
+import type { clusterCommand } from "../commands/nodes.ts";
 import { makeDataDirectory } from "../data-directory.ts";
 import { StartRefusal, systemReason } from "../output.ts";
-import type { Parsed } from "../parse.ts";
 import { id, members, showMembers } from "../values.ts";
 
 export interface ClusterPlan {
@@ -50,7 +51,7 @@ const PEER_PORT_OFFSET = 100;
  * The cluster that lies in the data directory, or the one to make there; nothing is written.
  * @throws {StartRefusal} if the directory cannot be used, or holds another cluster than the one asked for.
  */
-export function planCluster(parsed: Parsed): ClusterPlan {
+export function planCluster(parsed: ParsedBy<typeof clusterCommand>): ClusterPlan {
   const { data, nodes, port } = parsed.values;
   const stored = storedPlan(data);
   if (stored === undefined) {

@@ -3,10 +3,11 @@
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { holdsNothing, isInUse, LOST_ADVICE } from "../../node/index.ts";
-import { EXIT } from "../commands.ts";
+import type { ParsedBy } from "../command.ts";
+import { EXIT } from "../command.ts";
+import type { clusterCommand } from "../commands/nodes.ts";
 import { type Column, StartRefusal, type Terminal, table } from "../output.ts";
 import { buildPageIfMissing, hasPage } from "../page.ts";
-import type { Parsed } from "../parse.ts";
 import { REDIS_PORT_OFFSET } from "../serve.ts";
 import { onStopSignal } from "../signals.ts";
 import { type SurveyedNode, survey } from "../status.ts";
@@ -29,7 +30,7 @@ const VAIN_MS = 5_000;
 const EXPLAIN_MS = 10_000;
 
 /** Runs until a signal stops it. Throws StartRefusal if it cannot start. */
-export async function cluster(parsed: Parsed, terminal: Terminal): Promise<number> {
+export async function cluster(parsed: ParsedBy<typeof clusterCommand>, terminal: Terminal): Promise<number> {
   const { data } = parsed.values;
   const plan = planCluster(parsed);
   await refuseUnstartable(plan, data);

@@ -2,8 +2,9 @@
 
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import type { ParsedBy } from "../command.ts";
+import type { clusterCommand } from "../commands/nodes.ts";
 import { systemReason, type Terminal } from "../output.ts";
-import type { Parsed } from "../parse.ts";
 import { Chaos } from "./chaos.ts";
 import { type ClusterPlan, portOf } from "./cluster-file.ts";
 import { removeControlFile, writeControlFile } from "./control-file.ts";
@@ -40,7 +41,7 @@ export interface Launcher {
  */
 export async function prepareLocal(
   plan: ClusterPlan,
-  parsed: Parsed,
+  parsed: ParsedBy<typeof clusterCommand>,
   { terminal, signal }: Launcher,
 ): Promise<Local> {
   const { values } = parsed;
@@ -81,7 +82,7 @@ export async function prepareLocal(
 }
 
 /** Commands as they are typed for this cluster. */
-function linesFor(parsed: Parsed): {
+function linesFor(parsed: ParsedBy<typeof clusterCommand>): {
   readonly local: (words: string) => string;
   readonly lostAdvice: (id: string) => string;
 } {

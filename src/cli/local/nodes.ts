@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { operatorToken } from "../../access/index.ts";
 import { LOST_ADVICE, type MemberAddress } from "../../node/index.ts";
-import type { OptionValues } from "../options.ts";
+import type { ServeValues } from "../commands/nodes.ts";
 import { showMembers, showRate } from "../values.ts";
 import { ChildNode } from "./child-node.ts";
 import { type ClusterPlan, type Newcomer, savePlan } from "./cluster-file.ts";
@@ -19,7 +19,7 @@ export interface LocalNode {
 
 interface LocalNodesOptions {
   readonly plan: ClusterPlan;
-  readonly values: Pick<OptionValues, "data" | "writes" | "badges" | "allowOrigin" | "rateLimit">;
+  readonly values: Pick<ServeValues, "data" | "writes" | "badges" | "allowOrigin" | "rateLimit">;
   /** A line for the terminal. */
   readonly say: (line: string) => void;
   /** What to do about the node `id` when its memory is lost, as a clause. */

@@ -5,11 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { Prng } from "../../../src/base/index.ts";
-import { COMMANDS } from "../../../src/cli/commands.ts";
+import { UsageError } from "../../../src/cli/command.ts";
+import type { ServeValues } from "../../../src/cli/commands/nodes.ts";
+import { COMMANDS, OPTIONS } from "../../../src/cli/commands.ts";
 import { savePlan, storedPlan } from "../../../src/cli/local/cluster-file.ts";
-import { OPTIONS } from "../../../src/cli/options.ts";
 import { StartRefusal } from "../../../src/cli/output.ts";
-import { lineMeant, parseCommandLine, UsageError } from "../../../src/cli/parse.ts";
+import { lineMeant, parseCommandLine } from "../../../src/cli/parse.ts";
 import { strayVariables } from "../../../src/cli/run.ts";
 import { serveConfig } from "../../../src/cli/serve-config.ts";
 import { isNodeId } from "../../../src/raft/index.ts";
@@ -91,7 +92,7 @@ function draw(prng: Prng): Buffer {
 
 function mutateWords(words: string[], prng: Prng): void {
   const at = prng.between(0, words.length);
-  const flags = Object.values(OPTIONS).map(({ flag }) => `--${flag}`);
+  const flags = OPTIONS.map(({ flag }) => `--${flag}`);
   const hostile = prng.pick(HOSTILE).toString("latin1").replaceAll("\u0000", "");
   const { name } = prng.pick(COMMANDS);
   const other = prng.pick(prng.pick(LINES));
@@ -130,8 +131,8 @@ function feed(input: Buffer): Verdict {
       "command line: it means something else each time",
     );
     // The option may name any file, even a device. Reading it is not part of this test.
-    if (command.name !== "serve" || values.secretFile !== undefined) return accepted(command.name);
-    judgeConfig(serveConfig(values, "host-1"));
+    if (command.name !== "serve" || values["secretFile"] !== undefined) return accepted(command.name);
+    judgeConfig(serveConfig(values as ServeValues, "host-1"));
     return accepted("serve with a configuration");
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;

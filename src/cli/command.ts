@@ -1,0 +1,134 @@
+/** The declaration of a command, its parsed arguments, and its exit codes. */
+
+import type { NodeOptions } from "../node/index.ts";
+import type { Options, Values } from "./options.ts";
+import type { Terminal } from "./output.ts";
+
+/** What an entry point other than `bin/raftally.js` makes of the options of a node, before it starts. */
+export type Adapt = (options: NodeOptions) => NodeOptions;
+
+type Run<P> = (parsed: P, terminal: Terminal, adapt: Adapt | undefined) => Promise<number>;
+
+export interface Example {
+  readonly does: string;
+  readonly line: string;
+}
+
+export interface Command<Name extends string = string> {
+  /** One word, or two for a command of a group. */
+  readonly name: string;
+  /** Other names that are accepted. */
+  readonly aliases?: readonly string[];
+  /** A line for the list of commands. */
+  readonly summary: string;
+  /** Paragraphs. */
+  readonly about: readonly string[];
+  /** Arguments without dashes, in order; one in brackets may be left out. */
+  readonly positionals: readonly string[];
+  /** Options whose value may be given without the flag, the likeliest first: `incr visits 5`. */
+  readonly unflagged?: readonly Name[];
+  readonly options: Options;
+  /** Defaults of this command that differ from those of the shared options, as they would be written. */
+  readonly defaults?: Readonly<Partial<Record<Name, string>>>;
+  readonly examples: readonly Example[];
+  /** How it can end. */
+  readonly exits: readonly ExitName[];
+  /** True if the command runs nodes until it is stopped. A stalled reader of its output must not block it. */
+  readonly isLongRunning?: true;
+  /**
+   * Returns the exit code. Every start loads all declarations, so load heavy modules here, with `import()`.
+   * @throws {UsageError} if the values contradict each other.
+   */
+  readonly run: Run<Parsed>;
+}
+
+/** Commands that share their first word. */
+export interface CommandGroup {
+  readonly name: string;
+  readonly summary: string;
+  readonly about: readonly string[];
+}
+
+export type ExitName =
+  | "done"
+  | "failed"
+  | "refused"
+  | "unknown"
+  /** Of what looks and judges. */
+  | "healthy"
+  | "unhealthy"
+  | "blind";
+
+/** Declares a command. The type of the values that `run` receives is inferred from `options`. */
+export function command<O extends Options>(
+  declaration: Omit<Command<NoInfer<keyof O & string>>, "options" | "run"> & {
+    readonly options: O;
+    readonly run: Run<Parsed<NoInfer<Values<O>>>>;
+  },
+): Omit<Command, "options"> & { readonly options: O } {
+  // The parser builds the values from these same options, so they have the type that `run` expects.
+  return declaration as unknown as Omit<Command, "options"> & { readonly options: O };
+}
+
+/**
+ * The parsed arguments of a command, for code outside its declaration. If `run` calls that code, it needs an explicit
+ * return type, or the types would be circular.
+ */
+export type ParsedBy<C extends Command> = Parsed<Values<C["options"]>>;
+
+/** The command line or the environment is not right. The message is a sentence without a full stop. */
+export class UsageError extends Error {
+  override readonly name: string = "UsageError";
+  /** The subcommand whose help says more. */
+  readonly command: string | undefined;
+  /** What was probably typed for: the same line with this one thing corrected. */
+  readonly meant: readonly string[] | undefined;
+
+  constructor(sentence: string, command?: string, meant?: readonly string[]) {
+    super(sentence);
+    this.command = command;
+    this.meant = meant;
+  }
+}
+
+/** Where a value came from. */
+export type Source = "flag" | "environment" | "default";
+
+/** A command line that was understood. */
+export interface Parsed<V = Readonly<Record<string, unknown>>> {
+  readonly command: Command;
+  readonly positionals: readonly string[];
+  readonly values: V;
+  /** Where the value of an option came from: its flag, its variable, or its default. */
+  source(name: keyof V & string): Source;
+}
+
+export const USUAL_EXITS: readonly ExitName[] = ["done", "failed", "refused"];
+/** A write can also end with an unknown outcome. */
+export const WRITE_EXITS: readonly ExitName[] = [...USUAL_EXITS, "unknown"];
+/** The defaults of commands that may copy the whole state, or wait for a node that does. */
+export const LONG_TIMEOUT = { timeout: "10m" } as const;
+
+/** The rule for keys. */
+export const KEY_RULE = "1 to 512 bytes of UTF-8 without control characters";
+
+/** The process's exit codes. */
+export const EXIT: Readonly<Record<ExitName, number>> = {
+  done: 0,
+  failed: 1,
+  refused: 2,
+  unknown: 3,
+  healthy: 0,
+  unhealthy: 1,
+  blind: 2,
+};
+
+export const EXIT_MEANINGS: Readonly<Record<ExitName, string>> = {
+  done: "done",
+  failed: "it failed while running, or the cluster said no",
+  refused: "the command line, the configuration or the data directory is wrong: nothing was started",
+  unknown: "it may or may not have been done, because an answer was lost; the output says how to find out",
+  healthy: "nothing is wrong",
+  unhealthy: "something is wrong: what, and what to do, is printed",
+  blind: "it could not look: no node answered, there is no such directory, or the command line is not right",
+};

@@ -1,0 +1,88 @@
+/** The commands that show the state of a cluster. */
+
+import { type Command, command, EXIT, USUAL_EXITS } from "../command.ts";
+import { CLIENT_OPTIONS, off, SHARED } from "../options.ts";
+import { systemReason } from "../output.ts";
+
+const statusCommand = command({
+  name: "status",
+  summary: "show the nodes of a cluster: who leads, who is behind, who is down",
+  about: ["Asks the given nodes and those that they name. Exits with 1 if there is no leader."],
+  positionals: [],
+  unflagged: ["url"],
+  options: CLIENT_OPTIONS,
+  examples: [{ does: "the local cluster", line: "raftally status" }],
+  exits: USUAL_EXITS,
+  run: async (parsed, terminal): Promise<number> => (await import("../status.ts")).status(parsed, terminal),
+});
+
+export const healthCommand = command({
+  name: "health",
+  summary: "ask one node whether it can serve; exits with 0 or 1",
+  about: ["For supervisors and containers. Asks one node: of several URLs only the first counts."],
+  positionals: [],
+  unflagged: ["url"],
+  options: {
+    live: off("live", "Ask only whether the process runs, not whether it can serve."),
+    url: SHARED.url,
+    tlsCa: SHARED.tlsCa,
+    timeout: SHARED.timeout,
+  },
+  examples: [
+    { does: "can it serve?", line: "raftally health" },
+    { does: "does the process run?", line: "raftally health --live" },
+  ],
+  exits: USUAL_EXITS,
+  async run(parsed, terminal) {
+    const { url, timeout, live } = parsed.values;
+    const probe = `${url[0]}/${live ? "livez" : "readyz"}`;
+    try {
+      const response = await fetch(probe, { signal: AbortSignal.timeout(timeout), redirect: "error" });
+      const text = (await response.text()).trim();
+      if (response.status === 200) {
+        terminal.out(text);
+        return EXIT.done;
+      }
+      terminal.error(text === "" ? `${probe} answered ${response.status}` : text);
+    } catch (error) {
+      const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+      const isLate = error instanceof Error && error.name === "TimeoutError";
+      terminal.error(
+        `${probe} did not answer: ${isLate ? `no answer in ${timeout / 1_000} s` : systemReason(cause)}`,
+      );
+    }
+    return EXIT.failed;
+  },
+});
+
+export const doctorCommand = command({
+  name: "doctor",
+  summary: "look at a running cluster or a data directory, and say what is wrong and what to do",
+  about: [
+    "Asks the given nodes and those that they name, and compares their answers: leader, lag, " +
+      "reachability, clocks, versions, digests, fsync times. With --data it also checks a data directory, " +
+      "of one node or of a local cluster, and measures the disk, whether the node runs or not; without " +
+      "--url it does only that. It changes nothing.",
+    "Each finding says what is wrong, what to do, and which section of docs/operations.md explains more; " +
+      "every node serves that page at /docs/operations. Exits with 0 if all is well, 1 if something is " +
+      "wrong, 2 if it could not look.",
+  ],
+  positionals: [],
+  unflagged: ["url"],
+  options: { data: SHARED.data, ...CLIENT_OPTIONS },
+  examples: [
+    { does: "the local cluster", line: "raftally doctor" },
+    {
+      does: "a cluster, and the directory of the node on this machine",
+      line: "raftally doctor --url http://10.0.0.1:4000 --data /var/lib/raftally",
+    },
+    {
+      does: "only a directory, of a node that does not start",
+      line: "raftally doctor --data /var/lib/raftally",
+    },
+  ],
+  exits: ["healthy", "unhealthy", "blind"],
+  run: async (parsed, terminal): Promise<number> => (await import("../doctor.ts")).doctor(parsed, terminal),
+});
+
+export const DIAGNOSTIC_COMMANDS: readonly Command[] = [statusCommand, healthCommand, doctorCommand];

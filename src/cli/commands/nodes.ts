@@ -1,0 +1,328 @@
+import { type Command, command, USUAL_EXITS } from "../command.ts";
+import { dnsName } from "../discovery.ts";
+import { defaulted, off, optional, SHARED, time, type Values } from "../options.ts";
+import {
+  address,
+  addresses,
+  addressOrOff,
+  choice,
+  detours,
+  duration,
+  members,
+  path,
+  wholeNumber,
+} from "../values.ts";
+
+/** What a joining node wants to be: let in by a person, a learner, or a learner that becomes a voter. */
+export type JoinAs = "wait" | "learner" | "voter";
+
+/** Running members dial missing ones at least once a second (`reconnectMsMax` of src/transport). */
+const FOUNDING_WAIT_MS = 2_000;
+
+export const clusterCommand = command({
+  name: "cluster",
+  summary: "run a whole cluster on this machine, to try it or to develop against it",
+  about: [
+    "Starts each node (n1, n2, …) as a process with its own directory and log in the data directory. A " +
+      "node that dies is started again. Ctrl-C stops all nodes; the next start continues with every count.",
+    "The first start fixes the number of nodes and their ports.",
+  ],
+  positionals: [],
+  unflagged: ["nodes"],
+  options: {
+    nodes: defaulted("nodes", 3, {
+      env: "RAFTALLY_NODES",
+      placeholder: "N",
+      shown: "3",
+      help: "How many nodes to run, 1 to 9. Odd numbers make sense: 3 nodes can lose 1, 5 can lose 2.",
+      read: wholeNumber(1, 9),
+    }),
+    data: SHARED.data,
+    port: defaulted("port", 4000, {
+      env: "RAFTALLY_PORT",
+      placeholder: "PORT",
+      shown: "4000",
+      help: "The port of the first node; the others use the next ones. Peer ports are 100 higher.",
+      read: wholeNumber(1, 65_400),
+    }),
+    writes: SHARED.writes,
+    badges: SHARED.badges,
+    allowOrigin: SHARED.allowOrigin,
+    rateLimit: SHARED.rateLimit,
+    chaos: off(
+      "chaos",
+      "Allow raftally local, and the page that the nodes serve to this machine, to kill, pause, wipe and " +
+        "cut off nodes. Their links then run through proxies in the launcher.",
+    ),
+  },
+  examples: [
+    { does: "three nodes on ports 4000 to 4002", line: "raftally cluster" },
+    { does: "three that raftally local may break, as npm start does", line: "raftally cluster --chaos" },
+    {
+      does: "five of them, elsewhere",
+      line: "raftally cluster --nodes 5 --port 7000 --data /var/tmp/five",
+    },
+  ],
+  exits: USUAL_EXITS,
+  isLongRunning: true,
+  run: async (parsed, terminal): Promise<number> =>
+    (await import("../local/cluster.ts")).cluster(parsed, terminal),
+});
+
+const rollingRestartCommand = command({
+  name: "rolling-restart",
+  summary: "restart every node of a local cluster, one after the other, while it serves",
+  about: [
+    "Restarts the nodes of the cluster that raftally cluster runs in the data directory. Each waits " +
+      "until the previous one is ready and has caught up. The leader is last, and hands leadership over " +
+      "first. Clients that retry notice nothing. Refused while a node is down.",
+    "Ctrl-C ends it after the node that is being restarted.",
+  ],
+  positionals: [],
+  options: { data: SHARED.data },
+  examples: [{ does: "after npm install brought a new version", line: "raftally rolling-restart" }],
+  exits: USUAL_EXITS,
+  run: async (parsed, terminal): Promise<number> =>
+    (await import("../local/ask.ts")).rollingRestart(parsed, terminal),
+});
+
+export const serveCommand = command({
+  name: "serve",
+  summary: "run one node",
+  about: [
+    "With an empty data directory, --members forms a new cluster with the other nodes in the list, and " +
+      "--join or --discover joins a running one. With both, the nodes in the list form the cluster and any " +
+      "other node joins it, so all nodes can share their settings. A cluster of one node needs " +
+      "--new-cluster at its first start.",
+    "Later starts continue from the data directory, which holds the id and the cluster, and ignore the " +
+      "options for forming and joining. If the addresses of the node change, give the new ones in its row " +
+      "of --members, or with --advertise and --advertise-peer; the node tells the others. SIGTERM stops it " +
+      "gracefully: it hands leadership over, finishes the requests in flight, and exits with 0.",
+  ],
+  positionals: [],
+  options: {
+    id: SHARED.id,
+    clusterId: SHARED.clusterId,
+    members: optional("members", {
+      env: "RAFTALLY_MEMBERS",
+      placeholder: "LIST",
+      help:
+        "All members, this one included: ID=HOST:PORT@URL, separated by commas. HOST:PORT is where the other " +
+        "nodes reach it, URL where clients do. Without it, the node is the only one (--new-cluster) or joins.",
+      read: members,
+      isList: true,
+    }),
+    newCluster: off(
+      "new-cluster",
+      "Form a new cluster with this node as its only member. Give it once, at the first start, and never " +
+        "in a unit file: without it, a node that lost its disk is refused instead of starting with no " +
+        "counts. So it has no variable, and does nothing if the directory holds a node.",
+    ),
+    foundingWait: defaulted("founding-wait", FOUNDING_WAIT_MS, {
+      env: "RAFTALLY_FOUNDING_WAIT",
+      placeholder: "TIME",
+      shown: "2s",
+      help:
+        "How long the first start looks for members of an older cluster of the same name before it forms a " +
+        "new one. If the founders have lost their disks, this keeps them from counting from zero.",
+      read: duration(0, 600_000),
+    }),
+    listen: SHARED.listen,
+    listenPeer: SHARED.listenPeer,
+    listenProbes: optional("listen-probes", {
+      env: "RAFTALLY_LISTEN_PROBES",
+      placeholder: "HOST:PORT",
+      help:
+        "Answer /livez and /readyz at this address too. It answers at once, however many clients there are at the other " +
+        "one, if only probes reach it.",
+      read: address,
+    }),
+    listenRedis: optional("listen-redis", {
+      env: "RAFTALLY_LISTEN_REDIS",
+      placeholder: "HOST:PORT",
+      help:
+        "Where to answer clients that speak to Redis, or off. If not given, at 127.0.0.1, 300 above the port of --listen, unless that " +
+        "port is in use.",
+      read: addressOrOff,
+    }),
+    httpThreads: defaulted("http-threads", 1, {
+      env: "RAFTALLY_HTTP_THREADS",
+      placeholder: "N",
+      shown: "1",
+      help:
+        "Threads that answer clients, 1 to 16. One answers some 25,000 increments a second and leaves a core to the " +
+        "rest of the node; more help where there are more cores. Needs Linux or FreeBSD.",
+      read: wholeNumber(1, 16),
+    }),
+    tlsCert: optional("tls-cert", {
+      env: "RAFTALLY_TLS_CERT",
+      placeholder: "FILE",
+      help:
+        "The certificate of this node in PEM form, followed by those that lead to its authority. With it, the ports for " +
+        "clients answer https and rediss as well as http and redis. A changed file is taken over within 10 s.",
+      read: path,
+    }),
+    tlsKey: optional("tls-key", {
+      env: "RAFTALLY_TLS_KEY",
+      placeholder: "FILE",
+      help: "The private key that belongs to --tls-cert, in PEM form, without a passphrase.",
+      read: path,
+    }),
+    tlsOnly: {
+      ...off(
+        "tls-only",
+        "Redirect http to https, and refuse Redis clients without TLS. Only /livez and /readyz still answer http, for health " +
+          "checks.",
+      ),
+      env: "RAFTALLY_TLS_ONLY",
+    },
+    tlsCa: SHARED.tlsCa,
+    advertise: SHARED.advertise,
+    advertisePeer: SHARED.advertisePeer,
+    dial: optional("dial", {
+      env: "RAFTALLY_DIAL",
+      placeholder: "ADDRESS=WAY[,…]",
+      help:
+        "Connect to WAY instead of the peer address ADDRESS, both HOST:PORT: for a tunnel, a proxy, or NAT. " +
+        "This changes only what this node dials, not the addresses that the cluster knows.",
+      read: detours,
+      isList: true,
+    }),
+    join: optional("join", {
+      env: "RAFTALLY_JOIN",
+      placeholder: "HOST:PORT[,…]",
+      help:
+        "Peer addresses of members of a running cluster, which a node with an empty data directory joins. A " +
+        "node that already belongs to a cluster ignores them.",
+      read: addresses,
+      isList: true,
+    }),
+    discover: optional("discover", {
+      env: "RAFTALLY_DISCOVER",
+      placeholder: "dns:NAME:PORT",
+      help:
+        "Like --join, with all addresses (A or AAAA) that DNS has for NAME, looked up at each attempt: for a " +
+        "headless service of Kubernetes, or a network alias of Docker Compose.",
+      read: dnsName,
+    }),
+    joinAs: defaulted("join-as", "learner", {
+      env: "RAFTALLY_JOIN_AS",
+      placeholder: "WHAT",
+      shown: "learner",
+      help:
+        "wait: join only after raftally member add. learner: join at once, without a vote. voter: join as a " +
+        "learner, and get a vote after catching up.",
+      read: choice<JoinAs>("wait", "learner", "voter"),
+    }),
+    autoremoveAfter: optional("autoremove-after", {
+      env: "RAFTALLY_AUTOREMOVE_AFTER",
+      placeholder: "TIME",
+      help:
+        "While this node leads, remove members that were silent for this long; a voter only if there are " +
+        "more than --wanted-voters, and a majority is reachable. A removed node can return only under a new " +
+        "id. Without this option, no member is removed automatically.",
+      read: duration(1_000, 2_592_000_000),
+    }),
+    wantedVoters: defaulted("wanted-voters", 3, {
+      env: "RAFTALLY_WANTED_VOTERS",
+      placeholder: "N",
+      shown: "3",
+      help: "Minimum number of voters that --autoremove-after leaves, 1 to 9.",
+      read: wholeNumber(1, 9),
+    }),
+    catchUpLogMb: defaulted("catch-up-log-mb", 1_024, {
+      env: "RAFTALLY_CATCH_UP_LOG_MB",
+      placeholder: "MIB",
+      shown: "1024",
+      help:
+        "How many MiB of compacted log a leader may keep on disk for followers that are catching up; 0 for none. " +
+        "It must hold the writes that arrive while a follower loads a snapshot.",
+      read: wholeNumber(0, 16_777_216),
+    }),
+    writes: SHARED.writes,
+    badges: SHARED.badges,
+    allowOrigin: SHARED.allowOrigin,
+    rateLimit: SHARED.rateLimit,
+    exportCounters: {
+      ...off(
+        "export-counters",
+        "Also export the values of the first 1,000 counters, in order of key, to Prometheus, as " +
+          "raftally_counter{key=...}.",
+      ),
+      env: "RAFTALLY_EXPORT_COUNTERS",
+    },
+    data: SHARED.data,
+    secret: SHARED.secret,
+    secretFile: SHARED.secretFile,
+    nextSecretFile: optional("next-secret-file", {
+      env: "RAFTALLY_NEXT_SECRET_FILE",
+      placeholder: "FILE",
+      help:
+        "Accept the secret in this file as well, to change the secret while the cluster runs. The file may be missing or " +
+        "empty, and is read again when it changes.",
+      read: path,
+    }),
+    heartbeatInterval: time(
+      "heartbeat-interval",
+      50,
+      [10, 5_000],
+      "Time between heartbeats of a leader. Increase it for nodes far apart.",
+    ),
+    electionTimeout: time(
+      "election-timeout",
+      300,
+      [30, 60_000],
+      "Followers replace a leader that was silent for one to two times this long. At least 3 heartbeats.",
+    ),
+    writeTimeout: time("write-timeout", 5_000, [100, 60_000], "Maximum wait for the outcome of a write."),
+    readTimeout: time("read-timeout", 3_000, [100, 60_000], "Maximum wait for the confirmation of a read."),
+    stopTimeout: time(
+      "stop-timeout",
+      8_000,
+      [500, 300_000],
+      "Maximum time for a graceful stop. Then the process exits anyway.",
+    ),
+    logLevel: defaulted("log-level", "info", {
+      env: "RAFTALLY_LOG_LEVEL",
+      placeholder: "LEVEL",
+      shown: "info",
+      help: "The lowest level that is logged: debug, info, warn or error.",
+      read: choice("debug", "info", "warn", "error"),
+    }),
+    logFormat: defaulted("log-format", "auto", {
+      env: "RAFTALLY_LOG_FORMAT",
+      placeholder: "FORMAT",
+      shown: "auto",
+      help: "json, text, or auto: text on a terminal, JSON lines elsewhere.",
+      read: choice("auto", "json", "text"),
+    }),
+  },
+  examples: [
+    {
+      does: "a cluster of one node, for the first time",
+      line: "raftally serve --id n1 --cluster-id shop --new-cluster",
+    },
+    {
+      does: "the first of three machines (with the same RAFTALLY_SECRET on each)",
+      line:
+        "export RAFTALLY_MEMBERS=n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=10.0.0.2:4100@http://10.0.0.2:4000," +
+        "n3=10.0.0.3:4100@http://10.0.0.3:4000\n" +
+        "raftally serve --id n1 --cluster-id shop --data /var/lib/raftally \\\n" +
+        "  --listen 10.0.0.1:4000 --listen-peer 10.0.0.1:4100",
+    },
+    {
+      does: "a fourth one, which joins them, copies everything, and gets a vote",
+      line:
+        "raftally serve --id n4 --join 10.0.0.1:4100,10.0.0.2:4100 --join-as voter --data /var/lib/raftally \\\n" +
+        "  --listen 10.0.0.4:4000 --listen-peer 10.0.0.4:4100",
+    },
+  ],
+  exits: USUAL_EXITS,
+  isLongRunning: true,
+  run: async (parsed, terminal, adapt): Promise<number> =>
+    (await import("../serve.ts")).serve(parsed, terminal, adapt),
+});
+
+export type ServeValues = Values<typeof serveCommand.options>;
+
+export const NODE_COMMANDS: readonly Command[] = [clusterCommand, rollingRestartCommand, serveCommand];

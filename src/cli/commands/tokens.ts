@@ -1,0 +1,356 @@
+/** `raftally token` and `raftally access`: API tokens and permissions. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { operatorToken } from "../../access/index.ts";
+import {
+  type Anyone,
+  type Json,
+  printExact,
+  RaftallyError,
+  type Rights,
+  type Tokens,
+  type TokenView,
+} from "../../client/index.ts";
+import { asking, clientFor, given } from "../ask.ts";
+import {
+  type Command,
+  type CommandGroup,
+  command,
+  EXIT,
+  type Parsed,
+  USUAL_EXITS,
+  UsageError,
+  WRITE_EXITS,
+} from "../command.ts";
+import { secretKnownTo } from "../credentials.ts";
+import { CLIENT_OPTIONS, type ClientValues, optional, SHARED } from "../options.ts";
+import { type Column, printable, type Terminal, table } from "../output.ts";
+import { type Grant, grants, text } from "../values.ts";
+
+export const TOKEN_GROUP: CommandGroup = {
+  name: "token",
+  summary: "make, list and revoke the tokens of clients",
+  about: [
+    "A token says what a client may do, and with which keys. It limits nobody until raftally access require.",
+    "These commands need the secret of the cluster, or a token that may operate. For a cluster that runs in ./data they find " +
+      "it by themselves.",
+  ],
+};
+
+export const ACCESS_GROUP: CommandGroup = {
+  name: "access",
+  summary: "say what is allowed without a token",
+  about: [
+    "At first everything is allowed. raftally token list shows what is allowed at the moment, and the tokens.",
+  ],
+};
+
+/** A change of the tokens cannot be asked for twice, so it gets more time. */
+const TOKEN_DEFAULTS = { timeout: "30s" } as const;
+
+const tokenCreate = command({
+  name: "token create",
+  aliases: ["token add", "token new"],
+  summary: "make a token for a client, and print it",
+  about: [
+    "Prints the token alone on standard output, so that it can be put into a variable. It cannot be shown again.",
+    "NAME is 1 to 64 of a-z, 0-9, dot, _ and -.",
+  ],
+  positionals: ["NAME"],
+  unflagged: ["may"],
+  options: {
+    may: optional("may", {
+      placeholder: "RIGHT[=PREFIX][,…]",
+      help:
+        "What the token allows. read: values, sums, lists and changes. count: increments up and down, and holds. write: " +
+        "everything that changes counters. operate: members, backups and tokens. With =PREFIX, only for keys that begin with " +
+        "PREFIX.",
+      read: grants,
+      isList: true,
+    }),
+    prefixes: SHARED.prefixes,
+    tokenExpires: optional("expires", {
+      placeholder: "WHEN",
+      help: "End the token after a duration such as 90d, or at a moment such as 2030-01-31T00:00:00Z.",
+      read: text,
+    }),
+    data: SHARED.data,
+    ...CLIENT_OPTIONS,
+  },
+  defaults: TOKEN_DEFAULTS,
+  examples: [
+    {
+      does: "may count in keys that begin with stock:",
+      line: "raftally token create shop --may count --prefix stock:",
+    },
+    {
+      does: "may also read everything, for 90 days",
+      line: "raftally token create till --may read,count=stock: --expires 90d",
+    },
+  ],
+  exits: WRITE_EXITS,
+  async run(parsed, terminal) {
+    const [name = ""] = parsed.positionals;
+    const { may, prefixes, tokenExpires: expires, json } = parsed.values;
+    if (may === undefined) throw new UsageError("--may is needed: what the token allows", "token create");
+    const rights = rightsOf(may, prefixes, "token create");
+    return asking(parsed, terminal, `make the token ${name}`, async () => {
+      const client = clientFor(parsed.values);
+      const made = await client.createToken(name, rights, given({ expires }));
+      terminal.out(json ? printExact(made as unknown as Json) : made.token);
+      if (json) return EXIT.done;
+      const ends = made.expiresAt === undefined ? "" : ` until ${minute(made.expiresAt)} UTC`;
+      terminal.error(`(${name} may ${printable(rightsText(made.may))}${ends}; the token is not shown again)`);
+      const anyone = await client.tokens({ timeoutMs: HINT_MS }).catch(() => undefined);
+      if (anyone?.anyone === "everything") terminal.error(`(${ANYTHING_GOES})`);
+      return EXIT.done;
+    });
+  },
+});
+
+/** A hint is not worth a longer wait, ms. */
+const HINT_MS = 1_000;
+const ANYTHING_GOES = "everything is allowed without a token, until raftally access require";
+
+/**
+ * @param prefixes for the permissions that have no prefix of their own.
+ * @throws {UsageError} if they would apply to operate.
+ */
+function rightsOf(
+  grants: readonly Grant[],
+  prefixes: readonly string[] | undefined,
+  command: "token create" | "access require",
+): Rights {
+  if (prefixes !== undefined && grants.some(({ right }) => right === "operate")) {
+    const advice = "leave out operate, or limit only the other permissions, as in operate,count=stock:";
+    throw new UsageError(`--prefix cannot limit operate, which covers the whole cluster; ${advice}`, command);
+  }
+  const rights: { -readonly [Name in keyof Rights]: readonly string[] } = {};
+  for (const { right, prefix } of grants) {
+    const own = prefix === undefined ? (prefixes ?? [""]) : [prefix];
+    rights[right] = [...new Set([...(rights[right] ?? []), ...own])];
+  }
+  return rights;
+}
+
+const COLUMNS: readonly Column[] = [
+  { title: "name" },
+  { title: "may", widthMax: 60 },
+  { title: "created (UTC)" },
+  { title: "ends" },
+  { title: "last used" },
+];
+
+const tokenList = command({
+  name: "token list",
+  aliases: ["token ls"],
+  summary: "show the tokens, what each allows, and when it was last used",
+  about: [
+    "Also says what is allowed without a token. Nodes remember the last use of a token until they are restarted.",
+  ],
+  positionals: [],
+  unflagged: ["url"],
+  options: { data: SHARED.data, ...CLIENT_OPTIONS },
+  examples: [{ does: "the tokens of the local cluster", line: "raftally token list" }],
+  exits: USUAL_EXITS,
+  async run(parsed, terminal) {
+    return asking(parsed, terminal, "list the tokens", async () => {
+      const { tokens, anyone, silent } = await tokensOfAll(parsed);
+      if (parsed.values.json) {
+        terminal.out(printExact({ tokens, anyone } as unknown as Json, 2));
+        return EXIT.done;
+      }
+      const rows = tokens.map(({ name, may, created, expiresAt, lastUsed }) => [
+        name,
+        rightsText(may),
+        minute(created),
+        expiresAt === undefined ? "never" : endText(expiresAt),
+        lastUsed === undefined ? "" : minute(lastUsed),
+      ]);
+      if (rows.length > 0) for (const line of [...table(COLUMNS, rows), ""]) terminal.out(line);
+      terminal.out(anyoneText(anyone));
+      if (rows.length === 0) terminal.error("There are no tokens yet: raftally token create makes one.");
+      if (silent.length > 0)
+        terminal.error(`(${silent.join(", ")} may know of later uses, and did not answer)`);
+      return EXIT.done;
+    });
+  },
+});
+
+/** For the last use of each token, which only the node knows that saw it, ms. */
+const MEMBER_MS = 2_000;
+
+/** The tokens, each with the latest use that any member knows, and the members that did not say. */
+async function tokensOfAll({
+  values,
+}: Parsed<ClientValues>): Promise<Tokens & { readonly silent: readonly string[] }> {
+  const client = clientFor(values);
+  const { tokens, anyone } = await client.tokens();
+  const { members } = await client.members();
+  const timeout = Math.min(values.timeout, MEMBER_MS);
+  const seen = new Map<string, string>();
+  const silent: string[] = [];
+  const look = async ({ id, api }: { readonly id: string; readonly api: string }): Promise<void> => {
+    try {
+      // As a stale read: no other node answers in its place.
+      const own = clientFor({ ...values, url: [api], timeout, consistency: "stale" });
+      for (const { name, lastUsed = "" } of (await own.tokens()).tokens) {
+        if (lastUsed > (seen.get(name) ?? "")) seen.set(name, lastUsed);
+      }
+    } catch (error) {
+      if (!(error instanceof RaftallyError)) throw error;
+      silent.push(id);
+    }
+  };
+  await Promise.all(members.map(look));
+  const latest = ({ lastUsed, ...token }: TokenView): TokenView => {
+    const used = [lastUsed ?? "", seen.get(token.name) ?? ""].toSorted()[1];
+    return used === undefined || used === "" ? token : { ...token, lastUsed: used };
+  };
+  return { tokens: tokens.map(latest), anyone, silent: silent.toSorted() };
+}
+
+/** Each node looks this often at what has changed, ms. What a command says then holds everywhere. */
+const NOTICED_MS = 1_000;
+
+const tokenRevoke = command({
+  name: "token revoke",
+  aliases: ["token rm", "token delete", "token remove"],
+  summary: "end a token",
+  about: ["From then on the cluster does not know it."],
+  positionals: ["NAME"],
+  options: { data: SHARED.data, ...CLIENT_OPTIONS },
+  defaults: TOKEN_DEFAULTS,
+  examples: [{ does: "shop has to ask for another one", line: "raftally token revoke shop" }],
+  exits: WRITE_EXITS,
+  async run(parsed, terminal) {
+    const [name = ""] = parsed.positionals;
+    return asking(parsed, terminal, `revoke the token ${name}`, async () => {
+      await clientFor(parsed.values).revokeToken(name);
+      await sleep(NOTICED_MS);
+      terminal.out(parsed.values.json ? printExact({ revoked: name }) : `${name} was revoked.`);
+      return EXIT.done;
+    });
+  },
+});
+
+const tokenOperator = command({
+  name: "token operator",
+  summary: "print the token that allows everything",
+  about: [
+    "It follows from the secret of the cluster, and changes with it. Asks no node. For programs that operate a cluster; " +
+      "commands that know the secret make it by themselves.",
+  ],
+  positionals: [],
+  options: { data: SHARED.data, secretFile: SHARED.secretFile, secret: SHARED.secret },
+  examples: [
+    { does: "of the local cluster", line: "raftally token operator" },
+    { does: "of another one", line: "raftally token operator --secret-file /etc/raftally.secret" },
+  ],
+  exits: USUAL_EXITS,
+  async run(parsed, terminal) {
+    const secret = secretKnownTo(parsed);
+    if (secret === undefined) {
+      const why = "the operator's token follows from the secret of the cluster";
+      throw new UsageError(`${why}: give --secret-file`, "token operator");
+    }
+    terminal.out(operatorToken(secret));
+    return EXIT.done;
+  },
+});
+
+const accessRequire = command({
+  name: "access require",
+  summary: "refuse clients that show no token",
+  about: [
+    "From then on each request needs a token that allows it. Make the tokens first: clients without one are refused at once. " +
+      "The operator's token always works.",
+  ],
+  positionals: [],
+  options: {
+    anyoneMay: optional("anyone-may", {
+      placeholder: "RIGHT[=PREFIX][,…]",
+      help: "What is still allowed without a token, as in raftally token create --may. Nothing if not given.",
+      read: grants,
+      isList: true,
+    }),
+    prefixes: SHARED.prefixes,
+    data: SHARED.data,
+    ...CLIENT_OPTIONS,
+  },
+  defaults: TOKEN_DEFAULTS,
+  examples: [
+    { does: "nothing without a token", line: "raftally access require" },
+    {
+      does: "except to count page views",
+      line: "raftally access require --anyone-may count --prefix views:",
+    },
+  ],
+  exits: WRITE_EXITS,
+  run(parsed, terminal) {
+    const { anyoneMay = [], prefixes } = parsed.values;
+    if (anyoneMay.length === 0 && prefixes !== undefined)
+      throw new UsageError("--prefix needs --anyone-may, the right", "access require");
+    return setAccess(parsed, terminal, rightsOf(anyoneMay, prefixes, "access require"));
+  },
+});
+
+const accessOpen = command({
+  name: "access open",
+  summary: "allow everything without a token again",
+  about: ["Tokens stay, and limit nobody."],
+  positionals: [],
+  options: { data: SHARED.data, ...CLIENT_OPTIONS },
+  defaults: TOKEN_DEFAULTS,
+  examples: [{ does: "as at the beginning", line: "raftally access open" }],
+  exits: WRITE_EXITS,
+  run(parsed, terminal) {
+    return setAccess(parsed, terminal, "everything");
+  },
+});
+
+function setAccess(parsed: Parsed<ClientValues>, terminal: Terminal, wanted: Anyone): Promise<number> {
+  const doing = wanted === "everything" ? "open the access" : "require tokens";
+  return asking(parsed, terminal, doing, async () => {
+    const anyone = await clientFor(parsed.values).setAccess(wanted);
+    await sleep(NOTICED_MS);
+    terminal.out(parsed.values.json ? printExact({ anyone } as unknown as Json) : anyoneText(anyone));
+    return EXIT.done;
+  });
+}
+
+function anyoneText(anyone: Anyone): string {
+  if (anyone === "everything") return `Access is open: ${ANYTHING_GOES}.`;
+  const rest = rightsText(anyone);
+  return `Access is required: without a token, ${rest === "" ? "nothing is allowed" : `clients may only ${rest}`}.`;
+}
+
+/** `read, count stock:* sale:*`; without a pattern for every key. */
+function rightsText(rights: Rights): string {
+  const parts = Object.entries(rights).flatMap(([right, prefixes]) => {
+    if (prefixes.length === 0) return [];
+    // Older tokens may have a prefix for operate, which never limited it.
+    return right === "operate" || prefixes.includes("")
+      ? [right]
+      : [[right, ...prefixes.map((prefix) => `${prefix}*`)].join(" ")];
+  });
+  return parts.join(", ");
+}
+
+function endText(moment: string): string {
+  return Date.parse(moment) > Date.now() ? minute(moment) : "has ended";
+}
+
+/** A moment of the API, to the minute. */
+function minute(text: string): string {
+  return text.replace(/^(.{10})T(.{5}).*$/, "$1 $2");
+}
+
+export const TOKEN_COMMANDS: readonly Command[] = [
+  tokenCreate,
+  tokenList,
+  tokenRevoke,
+  tokenOperator,
+  accessRequire,
+  accessOpen,
+];
