@@ -22,6 +22,7 @@ export {
 export { ListenError } from "./listening.ts";
 export { parseLongIntegers } from "./long-integers.ts";
 export { type ConfigurationFields, type MemberFields, readConfiguration, readMember } from "./membership.ts";
+export { plainFault } from "./msgpack.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { Prng } from "./prng.ts";
 export { suggest } from "./suggest.ts";

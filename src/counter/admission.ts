@@ -27,7 +27,7 @@ export function commandProblem(command: Command): string | undefined {
 }
 
 function sizeProblem(operation: Operation): string | undefined {
-  if (operation.kind === "batch" && batchLength(operation) > BATCH_MAX)
+  if (operation.kind === "batch" && (operation.order ?? operation.changes).length > BATCH_MAX)
     return `at most ${BATCH_MAX} counters, all or none`;
   if (operation.kind !== "list") return undefined;
   const { operations, watched = [] } = operation;
@@ -37,24 +37,18 @@ function sizeProblem(operation: Operation): string | undefined {
   return firstProblem(operations, sizeProblem);
 }
 
-/** The number of operations that count towards `LIST_MAX`: each change of a batch is one. */
+/**
+ * The number of operations that count towards `LIST_MAX`. Each add of a batch is one, and so is each change of a batch with
+ * repeats. The batch of a Redis command (`MSETNX`, `INCREX … PERSIST`) thus counts once, as followers of the earlier release expect.
+ */
 export function listLength(operations: List["operations"]): number {
   let length = 0;
-  for (const operation of operations)
-    length += operation.kind === "batch" && !isAddAndExpire(operation) ? batchLength(operation) : 1;
+  for (const operation of operations) length += operation.kind === "batch" ? batchWeight(operation) : 1;
   return length;
 }
 
-function batchLength({ changes, order }: Batch): number {
-  return (order ?? changes).length;
-}
-
-/** `INCREX … PERSIST` is one operation for its client, and a batch of two changes in the log. */
-function isAddAndExpire(batch: Batch): boolean {
-  const [add, expire] = batch.changes;
-  return (
-    batchLength(batch) === 2 && add?.kind === "add" && expire?.kind === "expire" && add.key === expire.key
-  );
+function batchWeight({ changes, order }: Batch): number {
+  return order?.length ?? Math.max(1, changes.filter(({ kind }) => kind === "add").length);
 }
 
 /** The approximate number of bytes that the operations take in a list. */

@@ -41,7 +41,7 @@
  * any change of them changes the format of the replicated state.
  */
 
-import { assertNever, defined, TIMED_VERSION } from "../base/index.ts";
+import { assertNever, defined, plainFault, TIMED_VERSION } from "../base/index.ts";
 import type {
   Add,
   Batch,
@@ -281,6 +281,8 @@ export function packOperation(operation: Operation): Uint8Array {
 
 /** @throws {MalformedBytes} if {@link packOperation} has not packed it, or a later version has. */
 export function unpackOperation(bytes: Uint8Array): Operation {
+  const fault = plainFault(bytes);
+  if (fault !== undefined) throw new MalformedBytes(`the bytes hold ${fault}`);
   return decodeOperation(wire.unpackArray(bytes));
 }
 

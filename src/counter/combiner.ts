@@ -188,20 +188,43 @@ function keysRead(operation: Operation): readonly string[] {
 }
 
 function commandBytes({ operation, idempotency }: Command): number {
-  let bytes = ITEM_BYTES + (idempotency?.kind === "key" ? utf8Bytes(idempotency.key) : 0);
-  for (const change of distinctChanges(operation)) bytes += changeBytes(change);
-  if (operation.kind === "batch") bytes += 2 * (operation.order?.length ?? 0);
-  if (operation.kind === "setting") bytes += utf8Bytes(operation.name) + utf8Bytes(operation.value ?? "");
-  if (operation.kind === "list") {
-    for (const one of operation.operations) if (one.kind === "read") bytes += ITEM_BYTES + utf8Bytes(one.key);
-    for (const { key } of operation.watched ?? []) bytes += ITEM_BYTES + utf8Bytes(key);
+  return (
+    ITEM_BYTES + (idempotency?.kind === "key" ? utf8Bytes(idempotency.key) : 0) + operationBytes(operation)
+  );
+}
+
+function operationBytes(operation: Operation): number {
+  switch (operation.kind) {
+    case "openSession":
+      return 0;
+    case "setting":
+      return utf8Bytes(operation.name) + utf8Bytes(operation.value ?? "");
+    case "read":
+      return keyBytes(operation);
+    case "list":
+      return sum(operation.operations, operationBytes) + sum(operation.watched ?? [], keyBytes);
+    case "batch":
+      // A repeated change takes only a byte or two, but as long to apply as any other. Counting it in full makes every limit on
+      // bytes a limit on work too.
+      return sum(operation.changes, changeBytes) + ITEM_BYTES * (operation.order?.length ?? 0);
+    default:
+      return changeBytes(operation);
   }
+}
+
+function sum<T>(parts: readonly T[], bytesOf: (part: T) => number): number {
+  let bytes = 0;
+  for (const part of parts) bytes += bytesOf(part);
   return bytes;
 }
 
+function keyBytes({ key }: { readonly key: string }): number {
+  return ITEM_BYTES + utf8Bytes(key);
+}
+
 function changeBytes(change: Change): number {
-  if (change.kind === "resolveHold") return ITEM_BYTES + utf8Bytes(change.key) + utf8Bytes(change.id);
-  if (change.kind !== "add") return ITEM_BYTES + utf8Bytes(change.key);
+  if (change.kind === "resolveHold") return keyBytes(change) + utf8Bytes(change.id);
+  if (change.kind !== "add") return keyBytes(change);
   const { key, once = "", per } = change;
   // The name of a time zone is ASCII, and so are the names of its periods, which the entry has once for all.
   const period = per === undefined ? 0 : PERIOD_COPIES * (per.length + PERIOD_BYTES_MAX);

@@ -49,6 +49,13 @@ describe("POST /v1/operations", () => {
     expect(bench.service.counter("a")?.value).toBe(10_000n);
   });
 
+  it("refuses a map or an extension without decoding it", async () => {
+    // A map whose key is an integer of 780,000 bytes. Converting it to text takes seconds.
+    const head = Buffer.from([0x81, 0xc9, 0, 0x0b, 0xe6, 0xe0, 0x42]);
+    const bytes = Buffer.concat([head, Buffer.alloc(780_000, 0x55), Buffer.from([1])]);
+    await expectRefusal(await passText(makeBench(), bytes.toString("base64")), "INVALID_BODY", /not plain/);
+  });
+
   it("limits the watched keys by their bytes", async () => {
     const watched = Array.from({ length: 50_000 }, () => ({ key: "a", revision: 0 }));
     const response = await pass(makeBench(), { kind: "list", operations: [add("a")], watched });

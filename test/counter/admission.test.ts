@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import {
   applyPayload,
+  type Change,
   Combiner,
   type Command,
   commandProblem,
@@ -61,6 +62,14 @@ describe("a command that the store could not hold", () => {
 });
 
 describe("the length of a list", () => {
+  it("counts MSETNX as one operation, and each add of a batch", () => {
+    const keys = Array.from({ length: 1_000 }, (_, at) => `${at}`);
+    const eleven = (changes: Change[]): Command =>
+      command({ kind: "list", operations: Array.from({ length: 11 }, () => ({ kind: "batch", changes })) });
+    expect(commandProblem(eleven(keys.map((key) => set(key, 1n, 0))))).toBeUndefined();
+    expect(commandProblem(eleven(keys.map((key) => add(key))))).toMatch(/at most 10000 operations/);
+  });
+
   it("counts INCREX with PERSIST as one operation", () => {
     const persisting = { kind: "batch", changes: [add("a"), ending("a", undefined)] } as const;
     const of = (length: number): Command =>

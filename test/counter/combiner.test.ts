@@ -298,6 +298,12 @@ describe("Combiner", () => {
     );
   });
 
+  it("counts each repeat of a change, so that an entry of a megabyte holds some 20,000 changes", () => {
+    const repeating = saidOnce(Array.from({ length: 1_000 }, () => add("a")));
+    for (const operation of [repeating, { kind: "list", operations: [repeating] } as const])
+      expect(combine([{ operation }]).bytes).toBeGreaterThan(48_000);
+  });
+
   it("never promises fewer bytes than the payload takes, but for its head", () => {
     fc.assert(
       fc.property(mixed, (commands) => {

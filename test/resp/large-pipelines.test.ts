@@ -1,8 +1,9 @@
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
+import { commandFor } from "../../src/resp/commands.ts";
 import { serveMemory } from "./service.ts";
 
-/** Eleven commands of 1,000 keys each: more than one list may hold. */
+/** Eleven commands of 1,000 keys each. */
 const COMMANDS = Array.from({ length: 11 }, (_, command) => [
   "MSETNX",
   ...Array.from({ length: 1_000 }, (_, at) => [`${command}:${at}`, "1"]).flat(),
@@ -18,11 +19,23 @@ async function repliesTo(commands: readonly (readonly string[])[]): Promise<read
   return replies;
 }
 
-it("runs pipelined commands that are too large for one log entry together", async () => {
-  expect(await repliesTo([...COMMANDS, ["DBSIZE"]])).toEqual([...COMMANDS.map(() => ":1\r\n"), ":11000\r\n"]);
+it("runs a transaction of several large MSETNX commands", async () => {
+  const replies = await repliesTo([["MULTI"], ...COMMANDS, ["EXEC"], ["DBSIZE"]]);
+  expect(replies.slice(-2)).toEqual([`*11\r\n${":1\r\n".repeat(11)}`, ":11000\r\n"]);
 });
 
-it("refuses a transaction that changes more than 10,000 counters, and changes nothing", async () => {
-  const replies = await repliesTo([["MULTI"], ...COMMANDS, ["EXEC"], ["DBSIZE"]]);
-  expect(replies.slice(-2)).toEqual(["-ERR too much for one step: at most 10000 operations\r\n", ":0\r\n"]);
+it("refuses only the pipelined command that must not enter the log", async () => {
+  // No real command is known to do this, so the test plants the bug.
+  const operations = [{ kind: "expire", key: "a", expiry: { at: -1 } }] as const;
+  const planted = vi.spyOn(commandFor(["PERSIST", "a"]), "plan");
+  onTestFinished(() => planted.mockRestore());
+  planted.mockReturnValue({ kind: "count", operations, answer: () => "" });
+  expect(
+    await repliesTo([
+      ["SET", "a", "1"],
+      ["INCR", "a"],
+      ["PERSIST", "a"],
+      ["INCR", "a"],
+    ]),
+  ).toEqual(["+OK\r\n", ":2\r\n", expect.stringMatching(/^-ERR an expiry must be between/), ":3\r\n"]);
 });
