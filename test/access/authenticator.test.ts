@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import {
   Authenticator,
   EVERYTHING,
@@ -8,6 +8,7 @@ import {
   operatorToken,
 } from "../../src/access/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
+import { advanceClock } from "../support/clock.ts";
 
 const OPERATOR = operatorToken("a secret of the cluster");
 
@@ -114,12 +115,8 @@ describe("once access is required", () => {
     const authenticator = deskFor(service);
     expect(await authenticator.identify("old")).toMatchObject({ token: "old" });
     await setting(service, "token:old", undefined);
-    const began = performance.now();
-    await vi.waitFor(async () => expect(await authenticator.identify("old")).toBe("unknown"), {
-      timeout: 1_000,
-      interval: 10,
-    });
-    expect(performance.now() - began).toBeLessThan(1_000);
+    advanceClock(1_000);
+    expect(await authenticator.identify("old")).toBe("unknown");
   });
 
   it("a token that has ended is refused", async () => {

@@ -165,7 +165,7 @@ it("metrics show counters only to those who may read all of them", async () => {
     (await (await get(bench, "/metrics", headers)).text()).includes('key="hits"');
   expect(await shows({})).toBe(true);
   await setting(bench, "access", { may: {} });
-  await vi.waitFor(async () => expect(await shows({})).toBe(false), 2_000);
+  await expect.poll(() => shows({})).toBe(false);
   expect([await shows(bearer("read")), await shows(bearer("shop"))]).toEqual([true, false]);
 });
 
@@ -182,7 +182,7 @@ it("a node without a state tells of itself, and refuses the rest without saying 
   expect((await post(bench, INCREMENT)).status).toBe(307);
   // One whose state is wrong sends nobody on, so that clients leave it.
   bench.service.refuseReads = { kind: "failed", code: "STATE_DIVERGED", detail: "wrong", retryAfterMs: 1 };
-  await vi.waitFor(async () => expect((await post(bench, INCREMENT)).status).toBe(503), 2_000);
+  await expect.poll(async () => (await post(bench, INCREMENT)).status).toBe(503);
 });
 
 describe("without a token", () => {

@@ -206,12 +206,14 @@ describe("the lane", () => {
     expect([gone, socket.calls]).toEqual([["gone"], []]);
   });
 
-  it("reads a long header of spaces as fast as any other", () => {
-    const began = performance.now();
-    for (let time = 0; time < 100; time++)
-      laneWith(AT_ONCE).say(`${HEAD}X-A:${" ".repeat(8_000)}\x01\r\n\r\n`);
-    // Where two parts of an expression can match the same spaces, it takes 6 s.
-    expect(performance.now() - began).toBeLessThan(2_000);
+  it("does not hang on long headers of spaces", () => {
+    // An expression that backtracks over the spaces needs ten minutes for these requests.
+    const request = `${HEAD}X-A:${" ".repeat(8_000)}\x01\r\n\r\n`;
+    for (let round = 0; round < 10_000; round++) {
+      const { socket, say } = laneWith(AT_ONCE);
+      say(request);
+      expect(socket.calls).toContain("to Node");
+    }
   });
 
   it("gives no header that would begin another answer", () => {

@@ -76,12 +76,11 @@ describe("the root", () => {
     },
   );
 
-  it("is there as soon for who sends a long line of white space", async () => {
+  it("does not hang on an Accept header with a long run of white space", async () => {
     const accept = `text/html${"\t".repeat(15_000)}x`;
-    const began = performance.now();
-    for (let time = 0; time < 30; time++) await ask(pageBench(), "/", { accept });
-    // An expression that looks for a semicolon behind every tab takes 6 s.
-    expect(performance.now() - began).toBeLessThan(2_000);
+    const bench = pageBench();
+    // An expression that looks for a semicolon after every tab needs five minutes for these requests.
+    for (let round = 0; round < 1_500; round++) expect((await ask(bench, "/", { accept })).status).toBe(200);
   });
 
   it("is help for everybody where no page was built", async () => {

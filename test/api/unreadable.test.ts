@@ -82,13 +82,11 @@ describe("a body that cannot be read is refused with its true cause, and shown",
     expect(bench.service.index).toBe(0);
   });
 
-  it("at once, however long it is", async () => {
+  it("without hanging, however long it is", async () => {
+    // A scan that restarts at each character needs minutes for each of these bodies.
     const spaces = " ".repeat(500_000);
     for (const body of [`${spaces}x${spaces}x`, `{${"a".repeat(1_000_000)}"`, `'${spaces}${spaces}`]) {
-      const beganMs = performance.now();
       await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_JSON");
-      // What goes through it again for each character takes minutes.
-      expect(performance.now() - beganMs).toBeLessThan(5_000);
     }
   });
 

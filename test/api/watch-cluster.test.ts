@@ -105,9 +105,7 @@ describe("watchers of a real cluster", { timeout: PATIENT_MS }, () => {
   it("see their stream end in order when the node stops", async () => {
     const [follower] = await cluster.followers();
     const watcher = await watch(follower.id);
-    const beganMs = performance.now();
     await cluster.stop(follower.id);
-    expect(performance.now() - beganMs).toBeLessThan(5_000);
     await watcher.stream.untilOver();
     expect(watcher.stream.isWhole).toBe(true);
   });

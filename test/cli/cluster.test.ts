@@ -77,10 +77,8 @@ describe("a local cluster", () => {
     expect((await run(["list", "--url", urls])).out).toBe("key     value\nvisits      4\n");
     expect(cluster.pids().length).toBe(4);
 
-    const asked = performance.now();
     first.running.child.kill("SIGINT");
     const ended = await first.running.ended;
-    expect(performance.now() - asked).toBeLessThan(3_000);
     expect(ended).toMatchObject({ exitCode: 0, signal: undefined });
     expect(cluster.pids().filter(isAlive)).toEqual([]);
 
@@ -198,10 +196,8 @@ describe("a local cluster", () => {
     requires(context, "patience");
     const { running, rows } = await launch("--nodes", "1");
     process.kill(rows[0]?.pid ?? 0, "SIGSTOP");
-    const asked = performance.now();
     running.child.kill("SIGINT");
     expect((await running.ended).exitCode).toBe(0);
-    expect(performance.now() - asked).toBeLessThan(3_000);
     expect(cluster.pids().filter(isAlive)).toEqual([]);
   });
 

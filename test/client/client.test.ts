@@ -14,6 +14,9 @@ import {
 } from "./fake-node.ts";
 import { clientOf, failure, keysOf } from "./kit.ts";
 
+/** With this option, a call that waits when it should not makes the test time out. */
+const NO_DEADLINE = { timeoutMs: 7_200_000 };
+
 describe.concurrent("an increment", () => {
   it("sends and returns 64-bit integers without losing a digit", async () => {
     const node = await fakeNode(counted("9223372036854775807"));
@@ -108,9 +111,7 @@ describe.concurrent("finding the leader", () => {
   it("does not wait out its deadline for a node that is paused", async () => {
     const paused = await fakeNode(silence);
     const node = await fakeNode(counted("1"));
-    const began = performance.now();
     await clientOf(paused, node).increment("k");
-    expect(performance.now() - began).toBeLessThan(5_000);
     expect(new Set(keysOf(paused, node)).size).toBe(1);
   });
 
@@ -209,22 +210,19 @@ describe.concurrent("trying again", () => {
 
   it("prefers the exact wait of the problem document to the whole seconds of the header", async () => {
     const node = await fakeNode(
-      problem("NO_LEADER", { retryAfterMs: 60 }, { "retry-after": "8" }),
+      problem("NO_LEADER", { retryAfterMs: 60 }, { "retry-after": "3600" }),
       counted("1"),
     );
     await clientOf(node).increment("k");
     const [first, second] = node.asked;
     const waited = (second?.at ?? 0) - (first?.at ?? 0);
     expect(waited).toBeGreaterThanOrEqual(59);
-    expect(waited).toBeLessThan(7_990);
   });
 
   it("asks another node at once when one is shutting down", async () => {
-    const leaving = await fakeNode(problem("SHUTTING_DOWN", {}, { "retry-after": "8" }));
+    const leaving = await fakeNode(problem("SHUTTING_DOWN", {}, { "retry-after": "3600" }));
     const node = await fakeNode(counted("1"));
-    const began = performance.now();
-    await clientOf(leaving, node).increment("k");
-    expect(performance.now() - began).toBeLessThan(5_000);
+    expect(await clientOf(leaving, node).increment("k", {}, NO_DEADLINE)).toMatchObject({ value: 1n });
   });
 
   it("never repeats a definite refusal", async () => {
@@ -287,9 +285,7 @@ describe.concurrent("how a write ends without an answer", () => {
 
   it("is found out soon when something else than a node answers", async () => {
     const node = await fakeNode(json(404, "<html>"));
-    const began = performance.now();
-    const error = await failure(clientOf(node).increment("k"));
-    expect(performance.now() - began).toBeLessThan(5_000);
+    const error = await failure(clientOf(node).increment("k", {}, NO_DEADLINE));
     expect(error).toBeInstanceOf(OutcomeUnknown);
     expect(String(error)).toContain("without a Raftally problem document");
   });
@@ -324,11 +320,10 @@ describe.concurrent("aborting", () => {
   });
 
   it("ends a pause between attempts at once", async () => {
-    const node = await fakeNode(problem("NO_LEADER", { retryAfterMs: 8_000 }));
-    const began = performance.now();
-    const error = await failure(clientOf(node).increment("k", {}, { signal: AbortSignal.timeout(400) }));
+    const node = await fakeNode(problem("NO_LEADER", { retryAfterMs: 3_600_000 }));
+    const options = { ...NO_DEADLINE, signal: AbortSignal.timeout(400) };
+    const error = await failure(clientOf(node).increment("k", {}, options));
     expect(error).toMatchObject({ name: "TimeoutError" });
-    expect(performance.now() - began).toBeLessThan(5_000);
     expect(node.asked.length).toBe(1);
   });
 });

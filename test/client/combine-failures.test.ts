@@ -210,15 +210,13 @@ describe("when no node can serve", PATIENT, () => {
   it("requests that had to wait for those before them end with them, not one after the other", async () => {
     const node = await batchNode({ instead: () => problem("NO_LEADER") });
     const counting = patientClient(node).combining({ timeoutMs: 1_000, maxKeys: 1, maxInFlight: 1 });
-    const begun = performance.now();
-    const keys = Array.from({ length: 50 }, (_, at) => `k${at}`);
+    // One after the other, these would take 300 s, and the test would time out.
+    const keys = Array.from({ length: 300 }, (_, at) => `k${at}`);
     const [, ...errors] = await Promise.all(keys.map((key) => failure(counting.increment(key))));
     for (const error of errors) {
       expect(error).toBeInstanceOf(Unavailable);
       expect(String(error)).toContain("behind requests that no node could serve");
     }
-    // One after the other would take 50 s.
-    expect(performance.now() - begun).toBeLessThan(20_000);
     expect(counting.pending).toBe(0);
   });
 });

@@ -167,13 +167,11 @@ describe.concurrent("a watch", () => {
   });
 
   it("is Unavailable when nobody was there to begin with, or for longer than it may take", async () => {
-    const began = performance.now();
     const dead = await deadUrl();
     const events = clientOf(dead).watch({ giveUpMs: 150 });
     expect(await failure(take(events, 1))).toBeInstanceOf(Unavailable);
     const node = await fakeNode(stream(OPEN, end), problem("NO_LEADER"));
     expect(await failure(take(clientOf(node).watch({ giveUpMs: 150 }), 2))).toBeInstanceOf(Unavailable);
-    expect(performance.now() - began).toBeLessThan(8_000);
   });
 
   it("is refused for good where the node refuses", async () => {

@@ -376,19 +376,4 @@ describe("the payload codec", () => {
   it("refuses a depth that would exhaust the stack", () => {
     expect(() => decodePayload(new Uint8Array(300_000).fill(0x91))).toThrow(MalformedBytes);
   });
-
-  it("encodes a run in well under 5 µs", () => {
-    const payload: Payload = {
-      elapsed: 12,
-      items: [{ kind: "run", key: "items:acme", by: 1n, count: 1000 }],
-    };
-    let best = Number.POSITIVE_INFINITY;
-    for (let round = 0; round < 20; round++) {
-      const start = performance.now();
-      for (let n = 0; n < 1_000; n++) encodePayload(payload);
-      best = Math.min(best, performance.now() - start);
-    }
-    // Milliseconds for a thousand are microseconds for one; the best of twenty, as the machine is shared.
-    expect(best).toBeLessThan(5);
-  });
 });

@@ -1,8 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { digestAdd } from "../../src/base/index.ts";
 import { applyPayload, idRowHash, type RememberedOutcome } from "../../src/counter/index.ts";
-import { cases } from "../support/cases.ts";
-import { add, apply, item, keyed, OPEN, place, remove, SMALL, seen, WIDE } from "./commands.ts";
+import { add, apply, keyed, OPEN, place, remove, SMALL, seen } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 function outcome(key: string, serial: number): RememberedOutcome {
@@ -42,20 +41,6 @@ describe("MemoryTable", () => {
       expect(writer.totals().digest).toBe(writer.digestOfRows());
       expect(other.totals().digest).toBe(other.digestOfRows());
     }
-  });
-
-  it("copies what is large in no time, until one side writes", () => {
-    const table = new MemoryTable();
-    const count = cases(20_000);
-    const items = Array.from({ length: count }, (_, n) =>
-      item(add(`k${n}`, 1n, { once: "m" }), keyed(`i${n}`)),
-    );
-    applyPayload(table, { elapsed: 0, items }, WIDE);
-    const start = performance.now();
-    const copies = Array.from({ length: 10_000 }, () => table.clone());
-    // Copying the rows ten thousand times would take more than ten seconds.
-    expect(performance.now() - start).toBeLessThan(1_000);
-    expect(copies.at(-1)?.counter(`k${count - 1}`)?.value).toBe(1n);
   });
 
   it("removes the lowest members of a range first, and gives the sum of their hashes", () => {

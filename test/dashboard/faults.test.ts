@@ -231,7 +231,6 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await page.waitForFunction(
       (value) => document.querySelector(".counter-value .sr")?.textContent === value,
       String(before + 1),
-      { timeout: 8_000 },
     );
     await page.locator(".counter-under", { hasText: /^revision/ }).waitFor();
     expect(await page.locator(".digits[data-stale]").count()).toBe(0);

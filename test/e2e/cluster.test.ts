@@ -124,10 +124,8 @@ describe("a cluster under load", { timeout: PATIENT_MS }, () => {
     load.start(8);
     await served(load, 200);
     const leader = await cluster.leader();
-    const began = performance.now();
+    // A node that reaches its stop timeout exits with an error.
     expect(await cluster.terminate(leader)).toBe(0);
-    // The stop timeout, at which it would have exited with an error.
-    expect(performance.now() - began).toBeLessThan(8_000);
     await served(load, 200);
     await cluster.startNode(leader);
     const { problems, refused, unknown } = await load.stop();
@@ -151,8 +149,6 @@ describe("a cluster under load", { timeout: PATIENT_MS }, () => {
       );
       return views.some(({ role }) => role === "leader");
     }, "another one leads");
-    // Half a second alone; the bound is for a machine that does other things as well.
-    expect(performance.now() - pausedAt).toBeLessThan(4_000);
     await served(load, 200);
     await until(() => performance.now() - pausedAt > 2_000, "the pause has been long");
     cluster.resume(paused);

@@ -149,14 +149,14 @@ describe("the thread that serves HTTP", () => {
     const service = openService();
     service.writeBundle = (_, answer) => answer({ kind: "redirect", leader: nodeId("n2"), url });
     const options = optionsFor(0);
-    const frontEnd = await startFrontEnd(service, { ...options, api: { writes: "forward" } });
+    const frontEnd = await startFrontEnd(service, {
+      ...options,
+      api: { writes: "forward", forwardAnswerMs: 3_600_000 },
+    });
     const answer = textOf(frontEnd.port, "/v1/counters/a/increment", { method: "POST" });
     const isCut = expect(answer).rejects.toThrow();
     await until(() => sockets.length === 1, "the leader has the request");
-    const beganMs = performance.now();
     await frontEnd.close(50);
-    // Nodes wait for a leader's answer for 6 s.
-    expect(performance.now() - beganMs).toBeLessThan(3_000);
     await isCut;
     for (const socket of sockets) socket.destroy();
     leader.close();

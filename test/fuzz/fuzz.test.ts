@@ -10,12 +10,15 @@ const SEED = 20_261_121;
 /** On a busy machine what takes a second may take half a minute, and that is no failure here. */
 const PATIENT = { timeout: 120_000 };
 
+/** Tests only detect hangs. The time limit of each target applies in `npm run fuzz`. */
+const HANG_MS = 60_000;
+
 describe("a sample of hostile input", PATIENT, () => {
   it.each(TARGETS.map((target) => [target.name, target] as const))(
     "breaks no promise of %s",
     async (_, target) => {
       const inputs = portion(target.sample);
-      const outcome = await fuzz(target, { seed: SEED, from: 0, inputs });
+      const outcome = await fuzz({ ...target, msMax: HANG_MS }, { seed: SEED, from: 0, inputs });
       expect(outcome).toMatchObject({ kind: "passed", tally: { inputs } });
     },
   );
@@ -27,7 +30,7 @@ describe("an input that once broke a promise", PATIENT, () => {
     async (_, { target, input }) => {
       const known = targetOf(target);
       if (known === undefined) throw new Error(`there is no target ${target}`);
-      expect(await feedAlone(known, input)).toBeUndefined();
+      expect(await feedAlone({ ...known, msMax: HANG_MS }, input)).toBeUndefined();
     },
   );
 });
@@ -48,7 +51,7 @@ describe("an input that once broke a promise and is too long to keep", () => {
   ])("breaks none any more: %s", async (name, input) => {
     const target = targetOf(name);
     if (target === undefined) throw new Error(`there is no target ${name}`);
-    expect(await feedAlone(target, input)).toBeUndefined();
+    expect(await feedAlone({ ...target, msMax: HANG_MS }, input)).toBeUndefined();
   });
 });
 

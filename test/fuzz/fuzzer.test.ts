@@ -21,7 +21,7 @@ function toy(feed: Subject["feed"], rest: Partial<Subject & Pick<Target, "name">
     about: "a toy",
     inputs: 1_000,
     sample: 100,
-    msMax: 60,
+    msMax: 60_000,
     open: async () => ({ draw, feed, close: async () => undefined, ...subject }),
   };
 }
@@ -91,7 +91,8 @@ describe("the fuzzer", PATIENT, () => {
 
   it("sees an answer that never comes", async (context) => {
     requires(context, "patience");
-    expect(await failureOf(toy(() => new Promise(() => undefined)))).toMatch(/^hang: there was no answer/);
+    const silent = toy(() => new Promise(() => undefined));
+    expect(await failureOf({ ...silent, msMax: 20 })).toMatch(/^hang: there was no answer/);
   });
 
   it("sees memory that is kept, and an input that takes too much of it", async () => {
@@ -106,7 +107,7 @@ describe("the fuzzer", PATIENT, () => {
       if (input[0] === 1) Buffer.alloc(300_000_000, 1);
       return refused("no");
     });
-    expect(await failureOf({ ...bomb, msMax: 30_000 })).toMatch(/^memory: one input took/);
+    expect(await failureOf(bomb)).toMatch(/^memory: one input took/);
   });
 
   it("sees a prototype that an input has changed", async () => {

@@ -74,7 +74,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
     { items: [], commands: 1, bytes: 1 },
     () => void order.push("the caller has its answer"),
   );
-  await vi.waitFor(() => expect(order).toHaveLength(2));
+  await expect.poll(() => order).toHaveLength(2);
   driver.close();
   expect(order).toEqual(["the caller has its answer", "the state machine has its work"]);
 });

@@ -147,11 +147,11 @@ async function happenings(busyMs: number): Promise<readonly (string | number)[]>
   client.on("data", () => seen.push("mail"));
   driver.start();
   try {
-    await vi.waitFor(() => expect(seen).not.toEqual([]));
+    await expect.poll(() => seen).not.toEqual([]);
     seen.length = 0;
     peer.write("heartbeat");
     keepBusy(busyMs);
-    await vi.waitFor(() => expect(seen.length).toBeGreaterThanOrEqual(2));
+    await expect.poll(() => seen.length).toBeGreaterThanOrEqual(2);
   } finally {
     driver.close();
     client.destroy();

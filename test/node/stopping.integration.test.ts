@@ -13,6 +13,9 @@ function nameOf(result: WriteResult): string {
   return result.kind === "failed" ? result.code : result.kind;
 }
 
+/** A drain that only ends at this deadline makes the test time out. */
+const NO_DEADLINE_MS = 3_600_000;
+
 describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
   it("hands leadership over, answers what is in flight, redirects what it holds, and then rests", async () => {
     cluster = await Cluster.formed();
@@ -30,17 +33,14 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
       await nextTurn();
     }
     const reading = leader.value("hits");
-    const drained = node.drain(10_000);
+    const drained = node.drain(NO_DEADLINE_MS);
     // Arrived too late to be taken here.
     const held = Array.from({ length: 20 }, () => leader.increment("hits"));
     const { status, text } = await probe(leader.url, "readyz");
     expect([status, text.includes("[-]serving failed: shutting down")]).toEqual([503, true]);
     expect((await probe(leader.url, "livez")).status).toBe(200);
 
-    const beganAt = performance.now();
     await drained;
-    // Rest came by itself, and not because the time was over.
-    expect(performance.now() - beganAt).toBeLessThan(9_000);
     const answers = await Promise.all([first, ...inFlight, ...held]);
     expect(answers.filter((answer) => answer.kind === "failed")).toEqual([]);
     for (const answer of await Promise.all(held)) expect(answer.kind).toBe("redirect");
@@ -77,9 +77,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     await until(() => leader.service.status().last > last, "it is in the leader's log");
     const waiting = leader.increment("hits");
     const node = await leader.started;
-    const began = performance.now();
     await node.drain(200);
-    expect(performance.now() - began).toBeLessThan(5_000);
     expect(nameOf(await write)).toBe("OUTCOME_UNKNOWN");
     expect(["OUTCOME_UNKNOWN", "SHUTTING_DOWN"]).toContain(nameOf(await waiting));
     await node.close();
@@ -97,7 +95,7 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     await node.close();
     expect(nameOf(await write)).toBe("SHUTTING_DOWN");
     expect(await read).toMatchObject({ kind: "failed", code: "SHUTTING_DOWN" });
-    await node.drain(10_000);
+    await node.drain(NO_DEADLINE_MS);
   });
 
   it("stops at once when it is the only one", async () => {
@@ -105,11 +103,9 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     const alone = await cluster.leader();
     const writes = Array.from({ length: 50 }, () => alone.increment("hits"));
     const node = await alone.started;
-    const began = performance.now();
-    const drained = node.drain(10_000);
+    const drained = node.drain(NO_DEADLINE_MS);
     const late = alone.increment("hits");
     await drained;
-    expect(performance.now() - began).toBeLessThan(9_000);
     const answers = (await Promise.all(writes)).map(nameOf);
     expect(nameOf(await late)).toBe("SHUTTING_DOWN");
     await cluster.crash(alone.id);

@@ -4,6 +4,7 @@ import { Redis } from "ioredis";
 import { afterEach, expect, it } from "vitest";
 import { Authenticator, hashOfToken } from "../../src/access/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
+import { advanceClock } from "../support/clock.ts";
 import { serveMemory } from "./service.ts";
 
 const ends: (() => unknown)[] = [];
@@ -105,14 +106,6 @@ it("refuses a revoked token on connections that are open, within a second", asyn
   const client = connect("the-token");
   await client.incr("stock:a");
   await setting(service, "token:shop", undefined);
-  const began = performance.now();
-  await expect
-    .poll(() =>
-      client.incr("stock:a").then(
-        () => "done",
-        (error: Error) => error.message,
-      ),
-    )
-    .toContain("NOAUTH");
-  expect(performance.now() - began).toBeLessThan(1_000);
+  advanceClock(1_000);
+  await expect(client.incr("stock:a")).rejects.toThrow("NOAUTH");
 });

@@ -61,15 +61,12 @@ async function openToFail(): Promise<{ readonly state: StateStore; readonly fail
 }
 
 describe("what was applied", () => {
-  it("is committed soon after the answer, though nothing more is asked", { timeout: 30_000 }, async () => {
+  it("is committed soon after the answer, though nothing more is asked", async () => {
     const state = await open();
     const log = new LogMaker(21);
     for (const count of [1, 30]) {
       const { index } = await state.apply(log.many(count), false);
-      const answeredMs = performance.now();
-      await expect.poll(committed, { interval: 2, timeout: 10_000 }).toBe(index);
-      // 500 ms, and what two busy cores add to it.
-      expect(performance.now() - answeredMs).toBeLessThan(3_000);
+      await expect.poll(committed, { interval: 2 }).toBe(index);
     }
   });
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import type { Worker } from "node:worker_threads";
 import Sqlite from "better-sqlite3";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type Entry, index, term } from "../../src/raft/index.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore, type StateStoreOptions } from "../../src/store/state/state-store.ts";
@@ -220,10 +220,13 @@ describe("SQLite's own log", () => {
     reader.exec("BEGIN");
     expect(reader.prepare("SELECT count(*) FROM counters").pluck().get()).toBe(100);
 
-    const started = performance.now();
+    const pragma = vi.spyOn(Sqlite.prototype, "pragma");
+    onTestFinished(() => pragma.mockRestore());
     for (let at = 0; at < 40; at++) commit(at);
-    // SQLite would wait for five seconds at each checkpoint that the reader is in the way of.
-    expect(performance.now() - started).toBeLessThan(4_000);
+    // With its usual timeout, SQLite would wait five seconds for the reader at each checkpoint.
+    const pragmas = pragma.mock.calls.map(([text]) => text);
+    const beforeCheckpoints = pragmas.filter((_, at) => pragmas[at + 1] === "wal_checkpoint(RESTART)");
+    expect(new Set(beforeCheckpoints)).toEqual(new Set(["busy_timeout = 0"]));
     expect(walBytes()).toBeGreaterThan(2 * walBytesMax);
     expect(reader.prepare("SELECT count(*) FROM counters").pluck().get()).toBe(100);
 

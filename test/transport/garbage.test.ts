@@ -268,7 +268,7 @@ describe("garbage", () => {
     await expectOthersUnaffected();
     for (const peer of crowd) peer.socket.destroy();
     // Who comes when they are gone is let in again.
-    await vi.waitFor(async () => (await welcomed()).socket.destroy(), { timeout: 5000, interval: 2 });
+    await vi.waitFor(async () => (await welcomed()).socket.destroy(), { timeout: 60_000, interval: 2 });
   });
 
   it("after a handshake mac that is right for other bytes is refused like any stranger", async () => {

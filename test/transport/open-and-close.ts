@@ -94,4 +94,5 @@ await Promise.all([a.close(), b.close(), c.close()]);
 if ((await joining).kind !== "unreachable") throw new Error("nobody can have answered");
 if (await fetching) throw new Error("the snapshot cannot have arrived whole");
 await rm(directory, { recursive: true });
+if (process.getActiveResourcesInfo().includes("Timeout")) throw new Error("a timer is still running");
 process.stdout.write("a packet arrived, a snapshot and a join were under way, all are closed\n");

@@ -142,8 +142,8 @@ describe("opening a transport", () => {
 describe("closing a transport", () => {
   it("leaves nothing behind that would keep the process alive", async () => {
     const script = new URL("./open-and-close.ts", import.meta.url).pathname;
-    // The limit is the assertion: a handle that is left would keep the child alive beyond it.
-    const { stdout } = await promisify(execFile)(process.execPath, [script], { timeout: 8000 });
+    // The child fails if a timer is left, and never exits if a socket is left.
+    const { stdout } = await promisify(execFile)(process.execPath, [script], { timeout: 60_000 });
     expect(stdout).toBe("a packet arrived, a snapshot and a join were under way, all are closed\n");
   });
 });

@@ -75,8 +75,9 @@ describe("what the shim can do to a running process", () => {
         run([write("a"), sync, sync]);
         return performance.now() - began;
       };
-      disk.control.delaySyncs(15_000, "another");
-      expect(timed()).toBeLessThan(15_000);
+      // If this delay applied to the wrong file, the test would time out.
+      disk.control.delaySyncs(90_000, "another");
+      timed();
       disk.control.delaySyncs(600, "/f");
       expect(timed()).toBeGreaterThan(1_200);
     });
