@@ -1,7 +1,14 @@
 /** Numbers of the node for Prometheus: names, meanings, and where each comes from. */
 
 import { addHistograms, type Histogram } from "../base/index.ts";
-import type { NodeMeasures, NodeStatus, ThreadUse } from "../service/index.ts";
+import {
+  COUNTS,
+  type CountMetric,
+  type CountName,
+  type NodeMeasures,
+  type NodeStatus,
+  type ThreadUse,
+} from "../service/index.ts";
 
 /** Everything that one collection reads, taken at one moment. */
 export interface Moment extends NodeMeasures {
@@ -67,11 +74,6 @@ const AS_IN_ETCD: readonly NodeMetric[] = [
   gauge("is_leader", "Whether this node leads.", ({ status }) => bit(status.role === "leader")),
   gauge("is_learner", "Whether this node is a learner.", ({ status }) => bit(status.role === "learner")),
   counter(
-    "leader_changes_seen",
-    "How often this node learnt of another leader or of a new term of the same.",
-    ({ counts }) => counts.leaderChanges,
-  ),
-  counter(
     "proposals_committed",
     "The index of the last entry that this node knows to be committed.",
     ({ status }) => status.commit,
@@ -85,11 +87,6 @@ const AS_IN_ETCD: readonly NodeMetric[] = [
     "proposals_pending",
     "Entries of this leader that are not committed yet.",
     ({ proposalsPending }) => proposalsPending,
-  ),
-  counter(
-    "proposals_failed",
-    "Writes that this node refused or could not tell the outcome of, other than by the rules of counters.",
-    ({ counts }) => counts.writesFailed,
   ),
 ];
 
@@ -115,12 +112,6 @@ const RAFT: readonly NodeMetric[] = [
     "raft_snapshot_index",
     "The entry that this node's latest snapshot was taken at; 0 if there is none.",
     ({ status }) => status.snapshot,
-  ),
-  counter("raft_elections", "Elections that this node stood for.", ({ counts }) => counts.elections),
-  counter(
-    "raft_messages_sent",
-    "Messages that this node sent to its peers.",
-    ({ counts }) => counts.messagesSent,
   ),
   gauge(
     "raft_follower_lag_entries",
@@ -157,23 +148,6 @@ const RAFT: readonly NodeMetric[] = [
 const COUNTERS: readonly NodeMetric[] = [
   gauge("counters", "Counters that exist.", ({ status }) => status.counters),
   gauge("revision", "The number of the last change of a counter.", ({ status }) => status.revision),
-  counter(
-    "writes",
-    "Writes that this node answered: done, refused (nothing changed), or of unknown outcome.",
-    writes,
-    ["outcome"],
-  ),
-  counter("reads", "Reads that this node answered: done or refused.", reads, ["outcome"]),
-  counter(
-    "changes_acknowledged",
-    "Changes of counters in the writes that this node acknowledged, without replays.",
-    ({ counts }) => counts.changesAcknowledged,
-  ),
-  counter(
-    "idempotency_replays",
-    "Writes that were answered from an earlier attempt: duplicates that did not count twice.",
-    ({ tally }) => tally.replays,
-  ),
   gauge("idempotency_keys", "Idempotency keys that are remembered.", ({ status }) => status.rememberedKeys),
   gauge(
     "idempotency_window_seconds",
@@ -267,31 +241,6 @@ const HEALTH: readonly NodeMetric[] = [
     bit(status.alarm !== undefined),
   ),
   counter(
-    "snapshots_taken",
-    "Snapshots that this node took of its state.",
-    ({ counts }) => counts.snapshotsTaken,
-  ),
-  counter(
-    "snapshots_installed",
-    "Snapshots of other nodes that replaced this node's state.",
-    ({ counts }) => counts.snapshotsInstalled,
-  ),
-  counter(
-    "snapshots_sent",
-    "Snapshots that a peer has received from this node.",
-    ({ counts }) => counts.snapshotsSent,
-  ),
-  counter(
-    "snapshots_failed",
-    "Snapshots of this node that a peer did not get whole or could not use.",
-    ({ counts }) => counts.snapshotsFailed,
-  ),
-  counter(
-    "slow_disk_writes",
-    "Writes to the log that took longer than half a second.",
-    ({ counts }) => counts.slowWrites,
-  ),
-  counter(
     "log_lines_dropped",
     "Log lines that were dropped because their reader was too slow.",
     ({ droppedLogLines }) => droppedLogLines,
@@ -320,7 +269,23 @@ const HEALTH: readonly NodeMetric[] = [
   ),
 ];
 
+/** Builds the metrics of the table {@link COUNTS}. Counts with the same metric name become the series of one metric. */
+function countMetrics(): readonly NodeMetric[] {
+  const rows = (Object.keys(COUNTS) as CountName[]).flatMap((count) => {
+    const metric: CountMetric | undefined = COUNTS[count];
+    return metric === undefined ? [] : [{ ...metric, count }];
+  });
+  return [...new Map(rows.map((row) => [row.name, row])).values()].map(({ name, help, outcome, count }) => {
+    if (outcome === undefined) return counter(name, help, ({ counts }) => counts[count]);
+    const series = rows.filter((row) => row.name === name);
+    const read: NodeMetric["read"] = ({ counts }) =>
+      series.map((row) => ({ labels: { outcome: row.outcome ?? "" }, value: counts[row.count] }));
+    return counter(name, help, read, ["outcome"]);
+  });
+}
+
 export const NODE_METRICS: readonly NodeMetric[] = [
+  ...countMetrics(),
   ...AS_IN_ETCD,
   ...RAFT,
   ...COUNTERS,
@@ -407,20 +372,4 @@ function peerRoundTrip({ status }: Moment): GaugeReading {
   return status.peers.flatMap(({ id, roundTripMs }) =>
     roundTripMs === undefined ? [] : [{ labels: { peer: id }, value: roundTripMs / 1_000 }],
   );
-}
-
-function writes({ tally }: Moment): GaugeReading {
-  const { acknowledgedWrites, refused, unknown } = tally;
-  return [
-    { labels: { outcome: "done" }, value: acknowledgedWrites },
-    { labels: { outcome: "refused" }, value: refused },
-    { labels: { outcome: "unknown" }, value: unknown },
-  ];
-}
-
-function reads({ tally, counts }: Moment): GaugeReading {
-  return [
-    { labels: { outcome: "done" }, value: tally.reads },
-    { labels: { outcome: "refused" }, value: counts.readsRefused },
-  ];
 }

@@ -126,7 +126,7 @@ export class NodeDriver {
     this.#live = options.telemetry;
     this.#totals = options.totals;
     const taken = (manifest: SnapshotManifest): void => {
-      this.#live.snapshotTaken(manifest);
+      this.#live.report({ kind: "snapshotTaken", index: manifest.meta.index, bytes: manifest.bytes });
       this.feed({ kind: "snapshotTaken", snapshot: manifest.meta, bytes: manifest.bytes });
     };
     this.#keeper = new SnapshotKeeper({
@@ -419,8 +419,10 @@ export class NodeDriver {
       case "snapshotProgress":
         return this.#transfers.progress(from);
       case "snapshotResult":
-        if (this.#transfers.result(from, packet.meta, packet.ok))
-          this.#live.snapshotSent(from, packet.meta, packet.ok);
+        if (this.#transfers.result(from, packet.meta, packet.ok)) {
+          const kind = packet.ok ? "snapshotSent" : "snapshotFailed";
+          this.#live.report({ kind, peer: from, index: packet.meta.index });
+        }
         return;
       case "announce": {
         const { member, wantsVote } = packet;

@@ -22,7 +22,7 @@
  * | options.ts, start.ts, join.ts | starting a node, founding a cluster, joining one |
  * | peers.ts | keeps the transport to the configuration of the log |
  * | snapshots.ts, catch-up.ts | sending and taking snapshots; the progress of learners |
- * | telemetry.ts, cluster-events.ts, telemetry-feed.ts, loop-delay.ts | pictures, events and counts for the dashboard and for metrics |
+ * | telemetry.ts, telemetry/ | counts, durations, events and status snapshots, for the log, the dashboard and the metrics |
  * | notices.ts, errors.ts | lines for the log of the process; why a node has to end |
  */
 /** Backups, and the commands on the data directory of a stopped node. */
@@ -60,7 +60,6 @@ export {
 } from "./decide/events.ts";
 export { NodeReducer, type ReducerOptions } from "./decide/reducer.ts";
 export { RemovedFromCluster } from "./errors.ts";
-export { LOOP_WATCHED_MS } from "./loop-delay.ts";
 export type { NodeNotice } from "./notices.ts";
 export {
   type MemberAddress,
@@ -69,4 +68,5 @@ export {
 } from "./options.ts";
 export { LocalService } from "./service.ts";
 export { RAFT_SETTINGS, type RunningNode, startNode, TICK_MS } from "./start.ts";
+export { LOOP_WATCHED_MS } from "./telemetry/loop-delay.ts";
 export { Telemetry, type TelemetryParts } from "./telemetry.ts";

@@ -27,12 +27,12 @@ import type {
 import { Bundler } from "../service/index.ts";
 import type { Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
-import { sizeText } from "./cluster-events.ts";
 import type { NodeEvent, RequestId, Response } from "./decide/events.ts";
 import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
 import type { NodeOptions } from "./options.ts";
+import { sizeText } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
 /** What is known of a node that does not take part yet. */

@@ -14,7 +14,6 @@ import {
   StorageFailure,
 } from "../store/index.ts";
 import type { Packet, Peer, Transport } from "../transport/index.ts";
-import { TraceFilter } from "./cluster-events.ts";
 import { NODE_SETTINGS } from "./decide/events.ts";
 import { NodeReducer } from "./decide/reducer.ts";
 import { type DriverOptions, NodeDriver } from "./driver.ts";
@@ -26,7 +25,7 @@ import {
   removedSentence,
 } from "./errors.ts";
 import { JoinHandler, joinCluster } from "./join.ts";
-import { type NodeNotice, NoticeFilter, noticeOf } from "./notices.ts";
+import { type NodeNotice, NoticeFilter } from "./notices.ts";
 import { type MemberAddress, type NodeOptions, type NodeParts, REAL_PARTS } from "./options.ts";
 import { decidesAlone, wantedPeers } from "./peers.ts";
 import { LocalService } from "./service.ts";
@@ -167,6 +166,7 @@ class Start {
     this.#self = self;
     this.#parts = options.parts ?? REAL_PARTS;
     this.#live = options.service.telemetry;
+    this.#live.logTo(options.onNotice);
     const others = directory.identity.members.map(({ id }) => id).filter((id) => id !== self);
     this.#formation = directory.identity.formed
       ? new Formation([])
@@ -261,27 +261,20 @@ class Start {
   }
 
   #reachable(peer: NodeId, version: number): void {
-    this.#options.onNotice({ level: "info", event: "linked", detail: `${peer} is reachable` });
-    this.#live.linked(peer);
+    this.#live.report({ kind: "linked", peer });
     this.#linked.set(peer, version);
     this.#formation.met(peer);
     this.#driver?.linked(peer, version);
   }
 
   #unreachable(peer: NodeId): void {
-    this.#options.onNotice({ level: "warn", event: "unlinked", detail: `${peer} is not reachable` });
-    this.#live.unlinked(peer);
+    this.#live.report({ kind: "unlinked", peer });
     this.#linked.delete(peer);
     this.#driver?.unlinked(peer);
   }
 
   #refused(peer: NodeId, refusal: string, detail: string): void {
-    this.#options.onNotice({
-      level: "error",
-      event: "refused",
-      detail: `${peer} refused the link: ${detail}`,
-    });
-    this.#live.refused(peer, detail);
+    this.#live.report({ kind: "linkRefused", peer, detail });
     const { directory } = this.#options;
     const error = refusalError({ peer, refusal, detail, directory, self: this.#self });
     if (error === undefined) return;
@@ -342,11 +335,10 @@ class Start {
     reducer: NodeReducer,
     parts: Pick<DriverOptions, "store" | "transport" | "totals" | "digests">,
   ): RunningNode {
-    const { join, members, onNotice, onTrace, onFatal, service, directory } = this.#options;
+    const { join, members, onTrace, onFatal, service, directory } = this.#options;
     const { clusterId, incarnation } = this.#directory.identity;
     const telemetry = this.#live;
     const own = this.#ownMember(reducer);
-    const filter = new TraceFilter();
     const driver = new NodeDriver({
       ...parts,
       clusterId,
@@ -358,10 +350,7 @@ class Start {
       onLaterVersion: (version) => this.#directory.recordClusterVersion(version),
       telemetry,
       onTrace: (trace) => {
-        const isNews = filter.isNews(trace, performance.now());
-        telemetry.trace(trace, isNews);
-        const notice = isNews ? noticeOf(trace) : undefined;
-        if (notice !== undefined) onNotice(notice);
+        telemetry.report(trace);
         onTrace?.(trace);
       },
       onResponse: (response) => service.respond(response),
@@ -386,7 +375,7 @@ class Start {
       service,
       incarnation,
       drain: async (graceMs) => {
-        telemetry.stopping();
+        telemetry.report({ kind: "stopping" });
         await driver.drain(graceMs);
       },
       close: async () => {

@@ -5,46 +5,47 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { statfs } from "node:fs/promises";
-import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
-import { assert, Buckets } from "../base/index.ts";
-import type { ItemOutcome, Outcome, Totals } from "../counter/index.ts";
-import type { Entry, LogWrite, Message, NodeId, SnapshotMeta } from "../raft/index.ts";
+import { Buckets } from "../base/index.ts";
+import type { Totals } from "../counter/index.ts";
+import type { LogWrite, Message, NodeId, SnapshotMeta } from "../raft/index.ts";
 import {
   type Check,
   type ClusterEvent,
   type DiskSpace,
   type FollowOptions,
-  type MessageCount,
   type NodeMeasures,
   type NodeStatus,
-  type Percentiles,
   SLOW_WRITE_MS,
   type StatusSnapshot,
-  type StatusViewer,
-  type TailEntry,
-  type Tally,
-  type TelemetryCounts,
-  type TelemetryObserver,
   type TelemetrySource,
   type TelemetryUpdate,
   type Traffic,
   threadUse,
 } from "../service/index.ts";
-import type { Applied, NodeStore, SnapshotManifest, StateDigest } from "../store/index.ts";
+import type { Applied, NodeStore, StateDigest } from "../store/index.ts";
 import type { Packet, Transport } from "../transport/index.ts";
-import { clusterEventOf, type NewClusterEvent, sizeText, snapshotEvent } from "./cluster-events.ts";
-import type { NodeTrace, Response } from "./decide/events.ts";
+import type { Response } from "./decide/events.ts";
 import type { NodeReducer } from "./decide/reducer.ts";
-import { LoopDelay } from "./loop-delay.ts";
-import { TelemetryFeed } from "./telemetry-feed.ts";
+import type { NodeNotice } from "./notices.ts";
+import { CommitClock } from "./telemetry/commit-clock.ts";
+import { countResponse, toTally, zeroCounts } from "./telemetry/counting.ts";
+import { DiskSpaceWatch } from "./telemetry/disk-space.ts";
+import {
+  type EventContext,
+  findReporting,
+  type StreamEvent,
+  type TelemetryEvent,
+} from "./telemetry/events.ts";
+import { TelemetryFeed, type TelemetryObserver } from "./telemetry/feed.ts";
+import { LogTail } from "./telemetry/log-tail.ts";
+import { LoopDelay } from "./telemetry/loop-delay.ts";
+import { TraceFilter } from "./telemetry/trace-filter.ts";
+import { type Measure, Viewer } from "./telemetry/viewer.ts";
 
 /** Events that are remembered for later watchers. */
 const EVENTS_KEPT = 200;
 /** Digests of this node's state that a picture shows. */
 const DIGESTS_SHOWN = 8;
-/** How often the delay of the event loop is measured while somebody watches, ms. */
-const LOOP_MS = 20;
 /** Upper bounds in seconds: from a fast disk to one that is about to be given up. */
 const DISK_BOUNDS = [
   0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024,
@@ -52,6 +53,13 @@ const DISK_BOUNDS = [
 ];
 /** Upper bounds in seconds: from an election on fast disks to one that needs several terms on slow ones. */
 const ELECTION_BOUNDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 4, 8, 16, 32];
+/** After these events, subscribers get a new status snapshot without waiting for their interval. */
+const STATUS_CHANGES: ReadonlySet<TelemetryEvent["kind"]> = new Set([
+  "role",
+  "leader",
+  "started",
+  "stopping",
+]);
 const NO_TRAFFIC: Traffic = { log: { appends: 0, entries: 0, bytes: 0 }, peers: new Map() };
 
 /** The parts of a running node that a picture shows. */
@@ -87,7 +95,11 @@ export class Telemetry implements TelemetrySource {
   readonly #view: NodeView;
   /** Undefined while the node is starting. */
   #parts: TelemetryParts | undefined;
-  readonly #counters = new Counters();
+  #log: ((notice: NodeNotice) => void) | undefined;
+  readonly #filter = new TraceFilter();
+  readonly #counts = zeroCounts();
+  /** The number of Raft messages sent, by peer and kind. */
+  readonly #sent: Map<NodeId, Map<string, number>> = new Map();
   readonly #durations = {
     fsync: new Buckets(DISK_BOUNDS),
     apply: new Buckets(DISK_BOUNDS),
@@ -106,6 +118,8 @@ export class Telemetry implements TelemetrySource {
   #digests: readonly StateDigest[] = [];
   #role = "follower";
   #term = 0;
+  /** The last leader that this node knew, and its term. */
+  #leadership = "";
   #isLed = false;
   /** When this node lost its leader; undefined while it knows one. */
   #lostMs: number | undefined;
@@ -113,11 +127,15 @@ export class Telemetry implements TelemetrySource {
   #ballot: { readonly term: number; readonly from: Set<NodeId> } = { term: 0, from: new Set() };
   #writing: OpenWrite[] = [];
   readonly #space = new DiskSpaceWatch();
-  #loopTimer: NodeJS.Timeout | undefined;
 
   constructor(self: NodeId, view: NodeView) {
     this.#self = self;
     this.#view = view;
+  }
+
+  /** Sets the function that receives the log lines of events. */
+  logTo(log: (notice: NodeNotice) => void): void {
+    this.#log = log;
   }
 
   /** The node takes part from now on. */
@@ -128,23 +146,14 @@ export class Telemetry implements TelemetrySource {
     this.#role = raft.role;
     this.#term = raft.term;
     this.#digests = parts.digests.slice(-DIGESTS_SHOWN);
-    this.#counters.tally.revisionAtStart = parts.totals.revision;
     this.#space.watch(parts.directory);
-    const held = `${raft.last} entries of the log, ${raft.committed} of them known to be committed`;
-    this.#tell({
-      kind: "started",
-      peer: undefined,
-      text: `${this.#self} takes part, in term ${raft.term} with ${held}`,
-    });
-    this.#changed();
+    this.report({ kind: "started", last: raft.last, committed: raft.committed });
   }
 
   /** Ends all timers. */
   close(): void {
     this.#space.close();
     this.#loopDelay.close();
-    clearInterval(this.#loopTimer);
-    this.#loopTimer = undefined;
   }
 
   /** Undefined until the node takes part. */
@@ -160,8 +169,7 @@ export class Telemetry implements TelemetrySource {
     return {
       status: this.#view.status(),
       checks: this.#view.checks(),
-      tally: { ...this.tally },
-      counts: { ...this.counts },
+      counts: { ...this.#counts },
       proposalsPending: this.#commits.pending,
       traffic: this.#traffic(),
       diskSpace: this.diskSpace,
@@ -180,14 +188,6 @@ export class Telemetry implements TelemetrySource {
   follow(options: FollowOptions, hear: (news: TelemetryUpdate) => void): () => void {
     const feed = new TelemetryFeed(this, options, hear);
     return () => feed.close();
-  }
-
-  get tally(): Tally {
-    return this.#counters.tally;
-  }
-
-  get counts(): TelemetryCounts {
-    return this.#counters.counts;
   }
 
   #traffic(): Traffic {
@@ -223,24 +223,20 @@ export class Telemetry implements TelemetrySource {
   }
 
   /** For taking pictures again and again; `close` it. */
-  viewer(): StatusViewer {
-    const viewer = new Viewer(this.#counters.sent, (closed) => {
+  viewer(): Viewer {
+    const viewer = new Viewer(this.#sent, (closed) => {
       this.#viewers.delete(closed);
-      if (this.#viewers.size > 0) return;
-      clearInterval(this.#loopTimer);
-      this.#loopTimer = undefined;
+      if (this.#viewers.size === 0) this.#loopDelay.sample(undefined);
     });
     this.#viewers.add(viewer);
-    this.#loopTimer ??= this.#measureLoop();
+    this.#loopDelay.sample((ms) => {
+      for (const each of this.#viewers) each.record("loop", ms);
+    });
     return viewer;
   }
 
-  /**
-   * The node as it is now. Spreads and messages are those since the last call with the same `viewer`.
-   * @throws {InvariantViolation} if `viewer` is not from {@link viewer}.
-   */
-  picture(viewer: StatusViewer): StatusSnapshot {
-    assert(viewer instanceof Viewer, "live: a picture is taken by a viewer of the same source");
+  /** Takes a status snapshot. Percentiles and message counts cover the time since the last call with the same `viewer`. */
+  picture(viewer: Viewer): StatusSnapshot {
     const raft = this.#parts?.reducer.status();
     const election = raft?.election;
     const tickMs = this.#parts?.tickMs ?? 0;
@@ -258,16 +254,16 @@ export class Telemetry implements TelemetrySource {
       fsync: viewer.take("fsync"),
       apply: viewer.take("apply"),
       eventLoopDelay: viewer.take("loop"),
-      messages: viewer.takeMessages(this.#counters.sent),
+      messages: viewer.takeMessages(this.#sent),
       digests: this.#digests,
-      tally: { ...this.#counters.tally },
+      tally: toTally(this.#counts, this.#parts?.totals.revision ?? 0),
       memoryBytes: process.memoryUsage.rss(),
     };
   }
 
   // What the driver reports.
 
-  #tell(news: NewClusterEvent): void {
+  #tell(news: StreamEvent): void {
     this.#seq += 1;
     const event: ClusterEvent = {
       seq: this.#seq,
@@ -281,23 +277,34 @@ export class Telemetry implements TelemetrySource {
     for (const observer of this.#observers) observer.event(event);
   }
 
-  /** @param isNews false for a further attempt of the same, which is no event ({@link TraceFilter}). */
-  trace(trace: NodeTrace, isNews: boolean = true): void {
-    if (trace.kind === "commit") {
-      const tookMs = this.#commits.committed(trace.index, performance.now());
-      for (const ms of tookMs) this.#measured("commit", ms);
+  /** Logs, streams and counts an event, as its row in the table of events says. */
+  report(event: TelemetryEvent): void {
+    if (event.kind === "commit") {
+      for (const ms of this.#commits.committed(event.index, performance.now())) this.#measured("commit", ms);
       return;
     }
-    const event = clusterEventOf(trace, {
+    const reporting = findReporting(event);
+    if (reporting === undefined) return;
+    const isNews = this.#filter.isNews(event, performance.now());
+    const streamed = isNews ? reporting.stream?.(event, this.#context(event)) : undefined;
+    this.#follow(event);
+    if (reporting.count !== undefined) this.#counts[reporting.count] += 1;
+    if (streamed !== undefined) this.#tell(streamed);
+    if (STATUS_CHANGES.has(event.kind)) this.#changed();
+    const notice = isNews ? reporting.log?.(event) : undefined;
+    if (notice !== undefined) this.#log?.(notice);
+  }
+
+  #context(event: TelemetryEvent): EventContext {
+    const { voters = [], outgoing = [] } = this.#parts?.reducer.status().configuration ?? {};
+    return {
       self: this.#self,
       role: this.#role,
       term: this.#term,
-      votes: this.#ballot.term === termOf(trace) ? this.#ballot.from.size : 1,
-      voters: this.#voters(),
-    });
-    this.#follow(trace);
-    if (isNews && event !== undefined) this.#tell(event);
-    if (trace.kind === "role" || trace.kind === "leader") this.#changed();
+      votes: event.kind === "role" && event.term === this.#ballot.term ? this.#ballot.from.size : 1,
+      voters: new Set([...voters, ...outgoing]).size,
+      everLinked: this.#met,
+    };
   }
 
   received(from: NodeId, packet: Packet): void {
@@ -309,31 +316,17 @@ export class Telemetry implements TelemetrySource {
   }
 
   sent({ to, kind }: Message): void {
-    this.#counters.send(to, kind);
-  }
-
-  linked(peer: NodeId): void {
-    this.#met.add(peer);
-    this.#tell({ kind: "link", peer, text: `${this.#self} reaches ${peer}` });
-  }
-
-  unlinked(peer: NodeId): void {
-    const since = this.#met.has(peer) ? " any more" : "";
-    this.#tell({ kind: "link", peer, text: `${this.#self} does not reach ${peer}${since}` });
-  }
-
-  /** A peer refuses a link to this node. */
-  refused(peer: NodeId, detail: string): void {
-    this.#tell({ kind: "alarm", peer, text: `${peer} refuses ${this.#self}: ${detail}` });
-  }
-
-  stopping(): void {
-    this.#tell({ kind: "stopping", peer: undefined, text: `${this.#self} stops` });
-    this.#changed();
+    this.#counts.messagesSent += 1;
+    let kinds = this.#sent.get(to);
+    if (kinds === undefined) {
+      kinds = new Map();
+      this.#sent.set(to, kinds);
+    }
+    kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
   }
 
   answered(response: Response): void {
-    this.#counters.answer(response);
+    countResponse(this.#counts, response);
   }
 
   /** A write to the log has begun. @returns to be called when it is durable. */
@@ -347,7 +340,7 @@ export class Telemetry implements TelemetrySource {
       this.#writing.splice(this.#writing.indexOf(open), 1);
       const ms = performance.now() - beganMs;
       this.#measured("fsync", ms);
-      if (ms > SLOW_WRITE_MS) this.#slowWrite(ms);
+      if (ms > SLOW_WRITE_MS) this.report({ kind: "slowWrite", ms });
     };
   }
 
@@ -356,30 +349,22 @@ export class Telemetry implements TelemetrySource {
     if (digests.length > 0) this.#digests = [...this.#digests, ...digests].slice(-DIGESTS_SHOWN);
   }
 
-  snapshotTaken({ meta, bytes }: SnapshotManifest): void {
-    this.#counters.counts.snapshotsTaken += 1;
-    this.#tell(
-      snapshotEvent(`${this.#self} has taken a snapshot at entry ${meta.index} (${sizeText(bytes)})`),
-    );
-  }
-
   /** A snapshot replaced the state. */
   restored({ index }: SnapshotMeta, { digests }: Applied): void {
-    this.#counters.counts.snapshotsInstalled += 1;
     this.#digests = digests.slice(-DIGESTS_SHOWN);
-    const text = `${this.#self} has replaced its counters by the snapshot at entry ${index}`;
-    this.#tell(snapshotEvent(text));
+    this.report({ kind: "snapshotRestored", index });
   }
 
-  #follow(trace: NodeTrace): void {
-    if (trace.kind === "role") {
+  #follow(trace: TelemetryEvent): void {
+    if (trace.kind === "linked") {
+      this.#met.add(trace.peer);
+    } else if (trace.kind === "role") {
       this.#role = trace.role;
       this.#term = trace.term;
-      if (trace.role === "candidate") this.#counters.counts.elections += 1;
+      if (trace.role === "candidate") this.#counts.elections += 1;
       if (trace.role !== "leader") this.#commits.forget();
     } else if (trace.kind === "leader") {
       this.#term = trace.term;
-      this.#counters.leader(trace.leader, trace.term);
       this.#led(trace.leader);
     } else if (trace.kind === "configuration") {
       // A promoted learner becomes a follower without a trace of its own.
@@ -395,32 +380,13 @@ export class Telemetry implements TelemetrySource {
       this.#isLed = false;
       return;
     }
+    const leadership = `${leader} ${this.#term}`;
+    if (leadership !== this.#leadership) this.#counts.leaderChanges += 1;
+    this.#leadership = leadership;
     this.#isLed = true;
     if (this.#lostMs === undefined) return;
     this.#durations.election.observe((now - this.#lostMs) / 1_000);
     this.#lostMs = undefined;
-  }
-
-  #voters(): number {
-    const { voters = [], outgoing = [] } = this.#parts?.reducer.status().configuration ?? {};
-    return new Set([...voters, ...outgoing]).size;
-  }
-
-  /** A transfer to a peer has ended. */
-  snapshotSent(peer: NodeId, { index }: SnapshotMeta, ok: boolean): void {
-    const { counts } = this.#counters;
-    if (ok) counts.snapshotsSent += 1;
-    else counts.snapshotsFailed += 1;
-    const text = ok
-      ? `${peer} has received the snapshot at entry ${index} from ${this.#self}`
-      : `${peer} could not use the snapshot at entry ${index} of ${this.#self}`;
-    this.#tell(snapshotEvent(text, peer));
-  }
-
-  #slowWrite(ms: number): void {
-    this.#counters.counts.slowWrites += 1;
-    const text = `a write to the log of ${this.#self} took ${(ms / 1_000).toFixed(1)} s`;
-    this.#tell({ kind: "disk", peer: undefined, text });
   }
 
   /** Reports a write that hangs while it still does. The driver calls it. */
@@ -429,18 +395,7 @@ export class Telemetry implements TelemetrySource {
     const ms = this.writeAgeMs;
     if (oldest === undefined || oldest.told || ms <= SLOW_WRITE_MS) return;
     oldest.told = true;
-    const text = `a write to the log of ${this.#self} has been waiting for the disk for ${(ms / 1_000).toFixed(1)} s`;
-    this.#tell({ kind: "disk", peer: undefined, text });
-  }
-
-  #measureLoop(): NodeJS.Timeout {
-    let dueMs = performance.now() + LOOP_MS;
-    const timer = setInterval(() => {
-      const now = performance.now();
-      for (const viewer of this.#viewers) viewer.record("loop", Math.max(0, now - dueMs));
-      dueMs = now + LOOP_MS;
-    }, LOOP_MS);
-    return timer.unref();
+    this.report({ kind: "writeStalled", ms });
   }
 
   #measured(measure: Exclude<Measure, "loop">, ms: number): void {
@@ -450,298 +405,5 @@ export class Telemetry implements TelemetrySource {
 
   #changed(): void {
     for (const observer of this.#observers) observer.changed();
-  }
-}
-
-function termOf(trace: NodeTrace): number | undefined {
-  return trace.kind === "role" ? trace.term : undefined;
-}
-
-/* A viewer: durations and messages since its last picture. */
-
-/** Messages sent so far, by peer and kind. */
-type Sent = ReadonlyMap<NodeId, ReadonlyMap<string, number>>;
-
-/** Kinds of durations of which a picture has percentiles. */
-type Measure = "commit" | "fsync" | "apply" | "loop";
-
-/** Microseconds: whole numbers, as these histograms count. */
-const UNITS_PER_MS = 1_000;
-/** Longer durations count as this long: a minute. */
-const LONGEST = 60_000 * UNITS_PER_MS;
-
-export class Viewer implements StatusViewer {
-  readonly #histograms: Readonly<Record<Measure, RecordableHistogram>> = {
-    commit: durations(),
-    fsync: durations(),
-    apply: durations(),
-    loop: durations(),
-  };
-  readonly #onClose: (viewer: Viewer) => void;
-  #told: Map<NodeId, Map<string, number>>;
-
-  /** @param sent messages sent before, which do not count. */
-  constructor(sent: Sent, onClose: (viewer: Viewer) => void) {
-    this.#told = copyOf(sent);
-    this.#onClose = onClose;
-  }
-
-  record(measure: Measure, ms: number): void {
-    const units = Math.round(ms * UNITS_PER_MS);
-    this.#histograms[measure].record(Math.min(Math.max(units, 1), LONGEST));
-  }
-
-  /** Percentiles since the last call; undefined if nothing was recorded. */
-  take(measure: Measure): Percentiles | undefined {
-    const histogram = this.#histograms[measure];
-    if (histogram.count === 0) return undefined;
-    const spread = {
-      count: histogram.count,
-      p50: histogram.percentile(50) / UNITS_PER_MS,
-      p99: histogram.percentile(99) / UNITS_PER_MS,
-      max: histogram.max / UNITS_PER_MS,
-    };
-    histogram.reset();
-    return spread;
-  }
-
-  /** Messages since the last call. */
-  takeMessages(sent: Sent): readonly MessageCount[] {
-    const news: MessageCount[] = [];
-    for (const [to, kinds] of sent) {
-      for (const [kind, total] of kinds) {
-        const count = total - (this.#told.get(to)?.get(kind) ?? 0);
-        if (count > 0) news.push({ to, kind, count });
-      }
-    }
-    if (news.length > 0) this.#told = copyOf(sent);
-    return news;
-  }
-
-  close(): void {
-    this.#onClose(this);
-  }
-}
-
-function durations(): RecordableHistogram {
-  return createHistogram({ lowest: 1, highest: LONGEST, figures: 2 });
-}
-
-function copyOf(sent: Sent): Map<NodeId, Map<string, number>> {
-  return new Map([...sent].map(([to, kinds]) => [to, new Map(kinds)]));
-}
-
-/* Counters since the process started. */
-
-type Mutable<T> = { -readonly [K in keyof T]: T[K] };
-
-class Counters {
-  readonly tally: Mutable<Tally> = {
-    acknowledgedWrites: 0,
-    acknowledgedChanges: 0,
-    replays: 0,
-    reads: 0,
-    refused: 0,
-    unknown: 0,
-    revisionAtStart: 0,
-  };
-  readonly counts: Mutable<TelemetryCounts> = {
-    leaderChanges: 0,
-    elections: 0,
-    snapshotsTaken: 0,
-    snapshotsInstalled: 0,
-    snapshotsSent: 0,
-    snapshotsFailed: 0,
-    slowWrites: 0,
-    writesFailed: 0,
-    readsRefused: 0,
-    messagesSent: 0,
-    changesAcknowledged: 0,
-  };
-  readonly #sent: Map<NodeId, Map<string, number>> = new Map();
-  /** The latest leader and its term. */
-  #leadership = "";
-
-  /** Messages sent, by peer and kind. */
-  get sent(): ReadonlyMap<NodeId, ReadonlyMap<string, number>> {
-    return this.#sent;
-  }
-
-  send(to: NodeId, kind: string): void {
-    this.counts.messagesSent += 1;
-    let kinds = this.#sent.get(to);
-    if (kinds === undefined) {
-      kinds = new Map();
-      this.#sent.set(to, kinds);
-    }
-    kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
-  }
-
-  leader(leader: NodeId | undefined, term: number): void {
-    if (leader === undefined) return;
-    const leadership = `${leader} ${term}`;
-    if (leadership !== this.#leadership) this.counts.leaderChanges += 1;
-    this.#leadership = leadership;
-  }
-
-  answer(response: Response): void {
-    switch (response.kind) {
-      case "write":
-        return this.#write(response);
-      case "read":
-        if (response.result.kind === "answer") this.tally.reads += response.reads;
-        else this.counts.readsRefused += response.reads;
-    }
-  }
-
-  #write({ commands, result }: Extract<Response, { readonly kind: "write" }>): void {
-    if (result.kind === "redirect") return;
-    if (result.kind === "failed") {
-      this.counts.writesFailed += commands;
-      this.tally[result.code === "OUTCOME_UNKNOWN" ? "unknown" : "refused"] += commands;
-      return;
-    }
-    const done = result.outcomes.reduce((sum, outcome) => sum + this.#item(outcome), 0);
-    this.tally.acknowledgedWrites += done;
-    this.tally.refused += commands - done;
-  }
-
-  /** @returns how many commands of the item were done. */
-  #item(item: ItemOutcome): number {
-    if (item.kind === "command") return this.#command(item.outcome);
-    if (item.kind === "series") this.#changed(item.changes, revisionsIn(item.revisions));
-    else this.#changed(item.applied, item.applied);
-    return item.kind === "run" ? item.applied : 1;
-  }
-
-  #command(outcome: Outcome): number {
-    if (outcome.replayed) this.tally.replays += 1;
-    if (outcome.kind === "refused") return 0;
-    if (!outcome.replayed) this.#done(outcome);
-    return 1;
-  }
-
-  #done(outcome: Outcome): void {
-    if (outcome.kind === "refused") return;
-    const revisions = outcome.results.flatMap(({ changed, revision }) => (changed ? revision : []));
-    this.#changed(revisions.length, revisionsIn(revisions));
-    for (const part of outcome.parts ?? []) this.#done(part);
-  }
-
-  #changed(changes: number, revisions: number): void {
-    this.counts.changesAcknowledged += changes;
-    this.tally.acknowledgedChanges += revisions;
-  }
-}
-
-/**
- * How many revisions one command made.
- * @param ofChanges a new one is higher than those before it; a counter that changes again keeps its own.
- */
-function revisionsIn(ofChanges: readonly number[] | Float64Array): number {
-  let [count, highest] = [0, 0];
-  for (const revision of ofChanges) {
-    if (revision <= highest) continue;
-    highest = revision;
-    count += 1;
-  }
-  return count;
-}
-
-/* The log: its last entries, and how long this leader's entries take to be committed. */
-
-/** Entries of the log that a picture shows. */
-const ENTRIES_SHOWN = 40;
-
-export class LogTail {
-  #entries: TailEntry[] = [];
-
-  constructor(entries: readonly Entry[] = []) {
-    this.#append(entries);
-  }
-
-  write({ truncateFrom, install, append }: LogWrite): void {
-    if (truncateFrom !== undefined) this.#entries = this.#entries.filter(({ index }) => index < truncateFrom);
-    if (install !== undefined) this.#entries = [];
-    this.#append(append);
-  }
-
-  /** At most the last 40 entries, oldest first. */
-  get entries(): readonly TailEntry[] {
-    return this.#entries.slice(-ENTRIES_SHOWN);
-  }
-
-  #append(entries: readonly Entry[]): void {
-    for (const { index, term, kind } of entries.slice(-ENTRIES_SHOWN))
-      this.#entries.push({ index, term, kind });
-    if (this.#entries.length > 4 * ENTRIES_SHOWN) this.#entries = this.#entries.slice(-ENTRIES_SHOWN);
-  }
-}
-
-/** When this leader proposed each entry that is not committed yet. */
-export class CommitClock {
-  #open: { readonly index: number; readonly atMs: number }[] = [];
-
-  get pending(): number {
-    return this.#open.length;
-  }
-
-  /** This leader has appended these entries. */
-  proposed(entries: readonly Entry[], nowMs: number): void {
-    for (const { index, kind } of entries) if (kind === "command") this.#open.push({ index, atMs: nowMs });
-  }
-
-  /** @returns for each entry up to `index`, how long it took to be committed, ms. */
-  committed(index: number, nowMs: number): readonly number[] {
-    const open = this.#open.findIndex((entry) => entry.index > index);
-    const done = open === -1 ? this.#open.splice(0) : this.#open.splice(0, open);
-    return done.map(({ atMs }) => nowMs - atMs);
-  }
-
-  /** This node lost its leadership: another leader decides about its entries. */
-  forget(): void {
-    this.#open = [];
-  }
-}
-
-/* The free space on the disk of the data directory. */
-
-/** How often it is measured, ms. */
-const SPACE_MS = 5_000;
-
-class DiskSpaceWatch {
-  #space: DiskSpace | undefined;
-  #isAsking = false;
-  #timer: NodeJS.Timeout | undefined;
-
-  /** Undefined until it has been measured, or if that fails. */
-  get space(): DiskSpace | undefined {
-    return this.#space;
-  }
-
-  /** Measures at once and every few seconds. Does not keep the process alive. */
-  watch(directory: string): void {
-    const look = (): void => void this.#look(directory);
-    look();
-    this.#timer = setInterval(look, SPACE_MS).unref();
-  }
-
-  close(): void {
-    clearInterval(this.#timer);
-  }
-
-  async #look(directory: string): Promise<void> {
-    // A disk that hangs may never answer: further calls would only pile up.
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    try {
-      const { bavail, blocks, bsize } = await statfs(directory);
-      this.#space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-    } catch {
-      // Only information: a disk that fails shows at the next write.
-      this.#space = undefined;
-    } finally {
-      this.#isAsking = false;
-    }
   }
 }

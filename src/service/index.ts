@@ -30,15 +30,16 @@ export { leadsCheck, type ProbeAnswer, probeAnswer } from "./probes.ts";
 export { type Certificate, SecurePort, type SecurePortOptions } from "./secure-port.ts";
 export {
   type ClusterEvent,
+  COUNTS,
+  type CountMetric,
+  type CountName,
+  type Counts,
   type DiskSpace,
   type MessageCount,
   type Percentiles,
   SLOW_WRITE_MS,
-  type StatusViewer,
   type TailEntry,
   type Tally,
-  type TelemetryCounts,
-  type TelemetryObserver,
   type ThreadUse,
   type Traffic,
 } from "./telemetry.ts";

@@ -26,17 +26,6 @@ export interface ThreadUse {
   readonly cpuSeconds: number | undefined;
 }
 
-export interface StatusViewer {
-  close(): void;
-}
-
-/** Each method is called synchronously and must be quick. */
-export interface TelemetryObserver {
-  event(event: ClusterEvent): void;
-  /** A role changed or a leader was learnt: worth a picture at once. */
-  changed(): void;
-}
-
 /** Something that happened to the node or that it noticed. */
 export interface ClusterEvent {
   /** Counts up from 1 since the process started. */
@@ -87,46 +76,83 @@ export interface MessageCount {
   readonly count: number;
 }
 
-/** Requests since the process started. */
+/** How a count is exported to Prometheus. */
+export interface CountMetric {
+  /** The name without the prefix `raftally_` and the suffix `_total`. */
+  readonly name: string;
+  readonly help: string;
+  /** The value of the `outcome` label, if several counts share the metric. */
+  readonly outcome?: string;
+}
+
+const WRITES = {
+  name: "writes",
+  help: "Writes that this node answered: done, refused (nothing changed), or of unknown outcome.",
+};
+const READS = { name: "reads", help: "Reads that this node answered: done or refused." };
+
+/**
+ * Everything that a node counts since its process started. The type {@link Counts}, the zero values and the metrics
+ * are derived from this table, so a new count needs only a row here and the code that increments it.
+ */
+export const COUNTS = {
+  leaderChanges: {
+    name: "leader_changes_seen",
+    help: "How often this node learnt of another leader or of a new term of the same.",
+  },
+  writesFailed: {
+    name: "proposals_failed",
+    help: "Writes that this node refused or could not tell the outcome of, other than by the rules of counters.",
+  },
+  /** A lost pre-vote is not counted. */
+  elections: { name: "raft_elections", help: "Elections that this node stood for." },
+  messagesSent: { name: "raft_messages_sent", help: "Messages that this node sent to its peers." },
+  writesDone: { ...WRITES, outcome: "done" },
+  writesRefused: { ...WRITES, outcome: "refused" },
+  writesUnknown: { ...WRITES, outcome: "unknown" },
+  readsDone: { ...READS, outcome: "done" },
+  readsRefused: { ...READS, outcome: "refused" },
+  changesAcknowledged: {
+    name: "changes_acknowledged",
+    help: "Changes of counters in the writes that this node acknowledged, without replays.",
+  },
+  /** Like `changesAcknowledged`, but a counter that one command changes several times counts once. It has no metric. */
+  revisionsAcknowledged: undefined,
+  replays: {
+    name: "idempotency_replays",
+    help: "Writes that were answered from an earlier attempt: duplicates that did not count twice.",
+  },
+  snapshotsTaken: { name: "snapshots_taken", help: "Snapshots that this node took of its state." },
+  snapshotsInstalled: {
+    name: "snapshots_installed",
+    help: "Snapshots of other nodes that replaced this node's state.",
+  },
+  snapshotsSent: { name: "snapshots_sent", help: "Snapshots that a peer has received from this node." },
+  snapshotsFailed: {
+    name: "snapshots_failed",
+    help: "Snapshots of this node that a peer did not get whole or could not use.",
+  },
+  /** The threshold is {@link SLOW_WRITE_MS}. */
+  slowWrites: { name: "slow_disk_writes", help: "Writes to the log that took longer than half a second." },
+} satisfies Record<string, CountMetric | undefined>;
+
+export type CountName = keyof typeof COUNTS;
+export type Counts = Readonly<Record<CountName, number>>;
+
+/** The request counts in a status snapshot. The field names are part of the HTTP API. */
 export interface Tally {
-  /** Writes that this node answered with "done". */
   readonly acknowledgedWrites: number;
-  /**
-   * Changes of counters in them, each of which advanced the revision by one: a counter that one command changes several times counts
-   * once. Replays do not count again.
-   */
+  /** The number of revisions that the acknowledged writes created. Replays are not counted. */
   readonly acknowledgedChanges: number;
-  /** Retries that were answered from the first attempt, and did not count twice. */
+  /** Retries that got the result of the first attempt instead of being applied again. */
   readonly replays: number;
   readonly reads: number;
+  /** Writes that were refused. */
   readonly refused: number;
+  /** Writes whose outcome is unknown. */
   readonly unknown: number;
   /** The revision of this node's state when it started. */
   readonly revisionAtStart: number;
-}
-
-/** What else is counted since the process started. */
-export interface TelemetryCounts {
-  /** How often this node learnt of another leader, or of another term of the same one. */
-  readonly leaderChanges: number;
-  /** Elections that this node stood for; a lost pre-vote does not count. */
-  readonly elections: number;
-  readonly snapshotsTaken: number;
-  /** Snapshots of other nodes that replaced this node's state. */
-  readonly snapshotsInstalled: number;
-  /** Snapshots that a peer has received from this node. */
-  readonly snapshotsSent: number;
-  /** Snapshots that a peer did not get whole, or could not use. */
-  readonly snapshotsFailed: number;
-  /** Writes to the log that took longer than {@link SLOW_WRITE_MS}. */
-  readonly slowWrites: number;
-  /** Writes that this node refused or does not know the outcome of; not those refused by the rules of counters. */
-  readonly writesFailed: number;
-  readonly readsRefused: number;
-  /** To all peers together. */
-  readonly messagesSent: number;
-  /** Changes of counters in acknowledged writes, each of them, without replays. */
-  readonly changesAcknowledged: number;
 }
 
 /** A write to the log that takes longer than this is worth an event, ms. */

@@ -9,13 +9,13 @@ import type { Configuration, Member, NodeId, RoleKind } from "../raft/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest, StateDigest } from "../store/index.ts";
 import type {
   ClusterEvent,
+  Counts,
   DiskSpace,
   Durations,
   MessageCount,
   Percentiles,
   TailEntry,
   Tally,
-  TelemetryCounts,
   ThreadUse,
   Traffic,
 } from "./telemetry.ts";
@@ -294,8 +294,7 @@ export type TelemetryUpdate =
 export interface NodeMeasures {
   readonly status: NodeStatus;
   readonly checks: readonly Check[];
-  readonly tally: Tally;
-  readonly counts: TelemetryCounts;
+  readonly counts: Counts;
   /** Entries of this leader that are not committed yet. */
   readonly proposalsPending: number;
   /** All zero while the node is starting. */

@@ -34,7 +34,7 @@ async function open(query = "", headers: Readonly<Record<string, string>> = {}):
 
 /** A link comes and goes: an event each. */
 function happen(times: number): void {
-  for (let time = 0; time < times; time++) bench.service.telemetry.linked(N2);
+  for (let time = 0; time < times; time++) bench.service.telemetry.report({ kind: "linked", peer: N2 });
 }
 
 function seqsOf(reader: EventReader): readonly number[] {
@@ -56,7 +56,7 @@ describe("events", () => {
     happen(2);
     const reader = await open();
     await reader.until((seen) => seqsOf(seen).length === 2);
-    bench.service.telemetry.unlinked(N2);
+    bench.service.telemetry.report({ kind: "unlinked", peer: N2 });
     await reader.until((seen) => seqsOf(seen).length === 3);
     const last = reader.events.at(-1);
     expect(JSON.parse(last?.data ?? "")).toEqual({
@@ -133,7 +133,7 @@ describe("pictures", () => {
   it("come before their time when the role changes", async () => {
     const reader = await open("?pictures=5000");
     await reader.until((seen) => picturesOf(seen).length === 1);
-    bench.service.telemetry.trace({ kind: "role", role: "follower", term: term(9), why: "a test" });
+    bench.service.telemetry.report({ kind: "role", role: "follower", term: term(9), why: "a test" });
     await reader.until((seen) => picturesOf(seen).length === 2);
   });
 

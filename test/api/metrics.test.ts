@@ -68,10 +68,10 @@ it("says who leads and how far the node is, in etcd's words", async () => {
 it("counts leaders and terms that it saw, each once", async () => {
   const { telemetry: live } = bench.service;
   const leads = (id: string, inTerm: number): void =>
-    live.trace({ kind: "leader", leader: nodeId(id), term: term(inTerm) });
+    live.report({ kind: "leader", leader: nodeId(id), term: term(inTerm) });
   leads("n2", 5);
   leads("n2", 5);
-  live.trace({ kind: "leader", leader: undefined, term: term(6) });
+  live.report({ kind: "leader", leader: undefined, term: term(6) });
   leads("n2", 6);
   leads("n1", 7);
   expect(numberOf(await scrape(), "raftally_leader_changes_seen_total")).toBe(3);
@@ -156,7 +156,7 @@ it("counts how writes and reads ended", async () => {
 it("measures how long a node knew no leader, but not how long it looked for its first", async () => {
   const { telemetry: live } = bench.service;
   const know = (leader: string | undefined): void =>
-    live.trace({ kind: "leader", leader: leader === undefined ? undefined : nodeId(leader), term: term(3) });
+    live.report({ kind: "leader", leader: leader === undefined ? undefined : nodeId(leader), term: term(3) });
   const name = "raftally_election_duration_seconds";
   const measured = async (what: "sum" | "count"): Promise<number | undefined> =>
     samplesOf(await scrape(), name).find((sample) => sample.name === `${name}_${what}`)?.value;

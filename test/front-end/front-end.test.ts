@@ -91,7 +91,7 @@ describe("the thread that serves HTTP", () => {
     const gone = new AbortController();
     const response = await fetch(`http://127.0.0.1:${port}/v1/cluster/events`, { signal: gone.signal });
     const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
-    service.telemetry.stopping();
+    service.telemetry.report({ kind: "stopping" });
     let text = "";
     while (!text.includes("n1 stops")) text += (await reader?.read())?.value ?? "";
     gone.abort();

@@ -1,12 +1,23 @@
 import { describe, expect, it } from "vitest";
-import { clusterEventOf, type Situation, sizeText, TraceFilter } from "../../src/node/cluster-events.ts";
 import type { NodeTrace } from "../../src/node/index.ts";
+import { type EventContext, findReporting, sizeText } from "../../src/node/telemetry/events.ts";
+import { TraceFilter } from "../../src/node/telemetry/trace-filter.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 
-const SITUATION: Situation = { self: nodeId("n1"), role: "follower", term: 6, votes: 2, voters: 3 };
+const SITUATION: EventContext = {
+  self: nodeId("n1"),
+  role: "follower",
+  term: 6,
+  votes: 2,
+  voters: 3,
+  everLinked: new Set(),
+};
 
-function told(trace: NodeTrace, situation: Partial<Situation> = {}): readonly [string, string] | undefined {
-  const event = clusterEventOf(trace, { ...SITUATION, ...situation });
+function told(
+  trace: NodeTrace,
+  situation: Partial<EventContext> = {},
+): readonly [string, string] | undefined {
+  const event = findReporting(trace)?.stream?.(trace, { ...SITUATION, ...situation });
   return event === undefined ? undefined : [event.kind, event.text];
 }
 

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { LOOP_WATCHED_MS, LoopDelay } from "../../src/node/loop-delay.ts";
+import { LOOP_WATCHED_MS, LoopDelay } from "../../src/node/telemetry/loop-delay.ts";
 
 describe("how late the event loop is", () => {
   afterEach(() => {
@@ -44,5 +44,22 @@ describe("how late the event loop is", () => {
     vi.advanceTimersByTime(10);
     // The time in between is no stall.
     expect(delay.read().count).toBe(count + 5);
+  });
+
+  it("samples every 20 ms on the same timer, whether or not the histogram is being filled", () => {
+    vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
+    const delay = new LoopDelay();
+    const samples: number[] = [];
+    delay.sample((ms) => samples.push(ms));
+    vi.advanceTimersByTime(100);
+    expect([samples.length, delay.read().count]).toEqual([5, 0]);
+    vi.advanceTimersByTime(100);
+    expect([samples.length, delay.read().count, vi.getTimerCount()]).toEqual([10, 50, 1]);
+    vi.advanceTimersByTime(LOOP_WATCHED_MS + 2);
+    samples.length = 0;
+    vi.advanceTimersByTime(100);
+    expect(samples).toEqual([0, 0, 0, 0, 0]);
+    delay.sample(undefined);
+    expect(vi.getTimerCount()).toBe(0);
   });
 });

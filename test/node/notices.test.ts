@@ -1,7 +1,12 @@
 import { describe, expect, it } from "vitest";
 import type { NodeNotice } from "../../src/node/index.ts";
-import { NoticeFilter, noticeOf } from "../../src/node/notices.ts";
+import { NoticeFilter } from "../../src/node/notices.ts";
+import { findReporting, type TelemetryEvent } from "../../src/node/telemetry/events.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
+
+function noticeOf(event: TelemetryEvent): NodeNotice | undefined {
+  return findReporting(event)?.log?.(event);
+}
 
 it("names everyone of a configuration, and who leaves it", () => {
   const configuration = {

@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { LocalService, type Telemetry } from "../../src/node/index.ts";
-import { CommitClock, LogTail, Viewer } from "../../src/node/telemetry.ts";
+import { CommitClock } from "../../src/node/telemetry/commit-clock.ts";
+import { LogTail } from "../../src/node/telemetry/log-tail.ts";
+import { Viewer } from "../../src/node/telemetry/viewer.ts";
 import { type Entry, index, type LogWrite, nodeId, term } from "../../src/raft/index.ts";
 
 function entry(at: number, kind: "noop" | "command" = "command"): Entry {
@@ -151,22 +153,22 @@ describe("a disk that hangs", () => {
     expect(texts().at(-1)).toBe("a write to the log of n1 took 1.5 s");
     const { fsync } = (await live.measures()).durations;
     expect([fsync.count, fsync.sum]).toEqual([1, 1.5]);
-    expect(live.counts.slowWrites).toBe(1);
+    expect((await live.measures()).counts.slowWrites).toBe(1);
     expect(live.writeAgeMs).toBe(0);
   });
 
-  it("is not told of while writes are quick", () => {
+  it("is not told of while writes are quick", async () => {
     for (let time = 0; time < 5; time++) {
       const finish = live.writing(write({}));
       vi.advanceTimersByTime(300);
       finish();
     }
     expect(texts()).toEqual([]);
-    expect(live.counts.slowWrites).toBe(0);
+    expect((await live.measures()).counts.slowWrites).toBe(0);
   });
 
   it("leaves word of what was remembered: at most 200 events, numbered without a gap", () => {
-    for (let time = 0; time < 500; time++) live.linked(nodeId("n2"));
+    for (let time = 0; time < 500; time++) live.report({ kind: "linked", peer: nodeId("n2") });
     const { events, first } = live.events(0);
     expect(events).toHaveLength(200);
     expect(first).toBe(302);
@@ -190,9 +192,9 @@ describe("a node that is still starting", () => {
     });
     const told: string[] = [];
     service.telemetry.observe({ event: ({ text }) => told.push(text), changed: () => undefined });
-    service.telemetry.unlinked(nodeId("n2"));
-    service.telemetry.linked(nodeId("n2"));
-    service.telemetry.unlinked(nodeId("n2"));
+    service.telemetry.report({ kind: "unlinked", peer: nodeId("n2") });
+    service.telemetry.report({ kind: "linked", peer: nodeId("n2") });
+    service.telemetry.report({ kind: "unlinked", peer: nodeId("n2") });
     expect(told).toEqual(["n1 does not reach n2", "n1 reaches n2", "n1 does not reach n2 any more"]);
     expect(service.telemetry.roleAndTerm).toBeUndefined();
     viewer.close();

@@ -1,16 +1,32 @@
 /** The events and pictures of a node for one watcher of `GET /v1/cluster/events`. */
 
-import type { ClusterEvent, FollowOptions, StatusViewer, TelemetryUpdate } from "../service/index.ts";
-import type { Telemetry } from "./telemetry.ts";
+import type { ClusterEvent, FollowOptions, StatusSnapshot, TelemetryUpdate } from "../../service/index.ts";
+import type { Viewer } from "./viewer.ts";
 
 /** Pictures because of a new role or leader come at least this far apart, ms. */
 const PICTURE_MS_MIN = 50;
 
+/** Both methods are called synchronously and must return quickly. */
+export interface TelemetryObserver {
+  event(event: ClusterEvent): void;
+  /** The node's role or its leader has changed, so a new status snapshot should be sent now. */
+  changed(): void;
+}
+
+/** The part of `Telemetry` that a feed uses. */
+interface FeedSource {
+  readonly run: string;
+  events(afterSeq: number): { readonly events: readonly ClusterEvent[]; readonly first: number };
+  observe(observer: TelemetryObserver): () => void;
+  viewer(): Viewer;
+  picture(viewer: Viewer): StatusSnapshot;
+}
+
 export class TelemetryFeed {
-  readonly #live: Telemetry;
+  readonly #live: FeedSource;
   readonly #hear: (news: TelemetryUpdate) => void;
   readonly #picturesMs: number | undefined;
-  readonly #viewer: StatusViewer | undefined;
+  readonly #viewer: Viewer | undefined;
   readonly #stop: () => void;
   #timer: NodeJS.Timeout | undefined;
   #picturedMs = Number.NEGATIVE_INFINITY;
@@ -18,7 +34,7 @@ export class TelemetryFeed {
   #seq: number;
 
   constructor(
-    telemetry: Telemetry,
+    telemetry: FeedSource,
     { lastId, snapshotsMs }: FollowOptions,
     hear: (news: TelemetryUpdate) => void,
   ) {

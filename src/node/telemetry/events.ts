@@ -1,0 +1,231 @@
+/** The table of what can happen to a node: each event with its log line, its text in the event stream, and its count. */
+
+import type { Configuration, NodeId } from "../../raft/index.ts";
+import type { ClusterEvent, CountName } from "../../service/index.ts";
+import type { NodeTrace } from "../decide/events.ts";
+import type { NodeNotice } from "../notices.ts";
+
+/** A state transition of the reducer, or something that the code around the reducer has observed. */
+export type TelemetryEvent =
+  | NodeTrace
+  | { readonly kind: "started"; readonly last: number; readonly committed: number }
+  | { readonly kind: "stopping" }
+  | { readonly kind: "linked"; readonly peer: NodeId }
+  | { readonly kind: "unlinked"; readonly peer: NodeId }
+  | { readonly kind: "linkRefused"; readonly peer: NodeId; readonly detail: string }
+  | { readonly kind: "snapshotTaken"; readonly index: number; readonly bytes: number }
+  | { readonly kind: "snapshotRestored"; readonly index: number }
+  | { readonly kind: "snapshotSent"; readonly peer: NodeId; readonly index: number }
+  | { readonly kind: "snapshotFailed"; readonly peer: NodeId; readonly index: number }
+  | { readonly kind: "writeStalled"; readonly ms: number }
+  | { readonly kind: "slowWrite"; readonly ms: number };
+
+/** The state of the node just before an event. */
+export interface EventContext {
+  readonly self: NodeId;
+  readonly role: string;
+  readonly term: number;
+  /** The votes that this node received in the election that it won, including its own. */
+  readonly votes: number;
+  readonly voters: number;
+  /** The peers that this node has had a link to at any time. */
+  readonly everLinked: ReadonlySet<NodeId>;
+}
+
+/** A `ClusterEvent` before it gets its sequence number and timestamp. */
+export type StreamEvent = Pick<ClusterEvent, "kind" | "peer" | "text">;
+
+/** How one kind of event is reported. A function returns undefined to leave an event out. */
+export interface Reporting<E = TelemetryEvent> {
+  readonly log?: (event: E) => NodeNotice | undefined;
+  readonly stream?: (event: E, context: EventContext) => StreamEvent | undefined;
+  /** The count that each event increments. */
+  readonly count?: CountName;
+}
+
+type EventOfKind<K> = Extract<TelemetryEvent, { readonly kind: K }>;
+
+const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K>> } = {
+  role: {
+    log: ({ role, why, term }) => ({ level: "info", event: role, detail: why, term }),
+    stream: roleEvent,
+  },
+  leader: {
+    log: ({ leader, term }) =>
+      leader === undefined ? undefined : { level: "info", event: "leader", detail: `${leader} leads`, term },
+    // The winner of an election has already reported its new role.
+    stream: ({ leader, term }, { self }) =>
+      leader === undefined || leader === self
+        ? undefined
+        : streamEvent("leader", `${self} follows ${leader}, the leader of term ${term}`, leader),
+  },
+  configuration: {
+    log: ({ configuration }) => ({
+      level: "info",
+      event: "configuration",
+      detail: formatMembers(configuration, ["voters", "until now", "learners"]),
+    }),
+    stream: ({ configuration, index }, { self }) => {
+      const members = formatMembers(configuration, [
+        "the voters",
+        "until the change is through also",
+        "the learners",
+      ]);
+      return streamEvent("configuration", `${self} knows ${members} (entry ${index})`);
+    },
+  },
+  autoremove: {
+    log: ({ peer, silentMs }) => ({
+      level: "warn",
+      event: "autoremove",
+      detail: `${peer} was not heard of for ${formatSeconds(silentMs, 0)}, so this leader removes it from the cluster`,
+    }),
+    stream: ({ peer, silentMs }, { self }) =>
+      streamEvent(
+        "configuration",
+        `${self} removes ${peer}, which was not heard of for ${formatSeconds(silentMs, 0)}`,
+        peer,
+      ),
+  },
+  install: {
+    log: ({ index }) => ({
+      level: "info",
+      event: "install",
+      detail: `snapshot at ${index} replaces the log`,
+    }),
+    stream: ({ index }, { self }) =>
+      streamEvent("snapshot", `${self} puts a snapshot at entry ${index} in the place of its log`),
+  },
+  compact: {
+    log: ({ index }) => ({ level: "info", event: "compact", detail: `the log begins after ${index}` }),
+  },
+  transfer: {
+    stream: ({ to, ended }, { self }) =>
+      ended ? undefined : streamEvent("role", `${self} hands its leadership over to ${to}`, to),
+  },
+  progress: {
+    stream: ({ peer, state }, { self }) =>
+      state === "snapshot"
+        ? streamEvent("snapshot", `${peer} is so far behind that ${self} sends it a snapshot`, peer)
+        : undefined,
+  },
+  alarm: {
+    log: ({ text }) => ({ level: "error", event: "alarm", detail: text }),
+    stream: ({ text }) => streamEvent("alarm", text),
+  },
+  started: {
+    stream: ({ last, committed }, { self, term }) =>
+      streamEvent(
+        "started",
+        `${self} takes part, in term ${term} with ${last} entries of the log, ${committed} of them known to be committed`,
+      ),
+  },
+  stopping: { stream: (_, { self }) => streamEvent("stopping", `${self} stops`) },
+  linked: {
+    log: ({ peer }) => ({ level: "info", event: "linked", detail: `${peer} is reachable` }),
+    stream: ({ peer }, { self }) => streamEvent("link", `${self} reaches ${peer}`, peer),
+  },
+  unlinked: {
+    log: ({ peer }) => ({ level: "warn", event: "unlinked", detail: `${peer} is not reachable` }),
+    stream: ({ peer }, { self, everLinked }) =>
+      streamEvent("link", `${self} does not reach ${peer}${everLinked.has(peer) ? " any more" : ""}`, peer),
+  },
+  linkRefused: {
+    log: ({ peer, detail }) => ({
+      level: "error",
+      event: "refused",
+      detail: `${peer} refused the link: ${detail}`,
+    }),
+    stream: ({ peer, detail }, { self }) => streamEvent("alarm", `${peer} refuses ${self}: ${detail}`, peer),
+  },
+  snapshotTaken: {
+    count: "snapshotsTaken",
+    stream: ({ index, bytes }, { self }) =>
+      streamEvent("snapshot", `${self} has taken a snapshot at entry ${index} (${sizeText(bytes)})`),
+  },
+  snapshotRestored: {
+    count: "snapshotsInstalled",
+    stream: ({ index }, { self }) =>
+      streamEvent("snapshot", `${self} has replaced its counters by the snapshot at entry ${index}`),
+  },
+  snapshotSent: {
+    count: "snapshotsSent",
+    stream: ({ peer, index }, { self }) =>
+      streamEvent("snapshot", `${peer} has received the snapshot at entry ${index} from ${self}`, peer),
+  },
+  snapshotFailed: {
+    count: "snapshotsFailed",
+    stream: ({ peer, index }, { self }) =>
+      streamEvent("snapshot", `${peer} could not use the snapshot at entry ${index} of ${self}`, peer),
+  },
+  writeStalled: {
+    stream: ({ ms }, { self }) =>
+      streamEvent(
+        "disk",
+        `a write to the log of ${self} has been waiting for the disk for ${formatSeconds(ms, 1)}`,
+      ),
+  },
+  slowWrite: {
+    count: "slowWrites",
+    stream: ({ ms }, { self }) =>
+      streamEvent("disk", `a write to the log of ${self} took ${formatSeconds(ms, 1)}`),
+  },
+};
+
+/** Returns the row for this event, or undefined if its kind is not reported. Pass the row no other event. */
+export function findReporting(event: TelemetryEvent): Reporting | undefined {
+  return EVENTS[event.kind] as Reporting | undefined;
+}
+
+function streamEvent(kind: StreamEvent["kind"], text: string, peer?: NodeId): StreamEvent {
+  return { kind, peer, text };
+}
+
+function roleEvent({ role, term, why }: EventOfKind<"role">, before: EventContext): StreamEvent | undefined {
+  const { self, votes, voters } = before;
+  switch (role) {
+    case "leader":
+      return streamEvent(
+        "leader",
+        `${self} won the election of term ${term} with ${votes} of ${voters} votes`,
+      );
+    case "candidate":
+      return streamEvent("election", `${self} stands for election in term ${term}: ${why}`);
+    case "preCandidate":
+      return streamEvent("election", `${self} asks who would vote for it in term ${term + 1}: ${why}`);
+    case "follower":
+    case "learner":
+      if (role !== before.role)
+        return streamEvent("role", `${self} becomes a ${role} in term ${term}: ${why}`);
+      // If role and term are unchanged, only the leader is new, and the `leader` event reports that.
+      return term > before.term ? streamEvent("role", `${self} enters term ${term}: ${why}`) : undefined;
+  }
+}
+
+/** @param headings the words that introduce the voters, the outgoing voters and the learners. */
+function formatMembers(
+  { voters, outgoing, learners }: Configuration,
+  headings: readonly [string, string, string],
+): string {
+  const parts = [`${headings[0]} ${voters.join(", ")}`];
+  if (outgoing.length > 0) parts.push(`${headings[1]} ${outgoing.join(", ")}`);
+  if (learners.length > 0) parts.push(`${headings[2]} ${learners.join(", ")}`);
+  return parts.join("; ");
+}
+
+function formatSeconds(ms: number, decimals: number): string {
+  return `${(ms / 1_000).toFixed(decimals)} s`;
+}
+
+/** Bytes for people, in powers of ten. */
+export function sizeText(bytes: number): string {
+  const units = ["bytes", "kB", "MB", "GB", "TB", "PB"];
+  let value = bytes;
+  let unit = 0;
+  // 999.5 kB would be rounded to 1,000 kB.
+  while (value >= 999.5 && unit < units.length - 1) {
+    value /= 1_000;
+    unit += 1;
+  }
+  return `${unit === 0 ? value : value.toPrecision(3)} ${units[unit] ?? ""}`;
+}

@@ -1,0 +1,32 @@
+/** Keeps the positions of the last log entries, which the dashboard shows. */
+
+import type { Entry, LogWrite } from "../../raft/index.ts";
+import type { TailEntry } from "../../service/index.ts";
+
+/** Entries of the log that a picture shows. */
+const ENTRIES_SHOWN = 40;
+
+export class LogTail {
+  #entries: TailEntry[] = [];
+
+  constructor(entries: readonly Entry[] = []) {
+    this.#append(entries);
+  }
+
+  write({ truncateFrom, install, append }: LogWrite): void {
+    if (truncateFrom !== undefined) this.#entries = this.#entries.filter(({ index }) => index < truncateFrom);
+    if (install !== undefined) this.#entries = [];
+    this.#append(append);
+  }
+
+  /** At most the last 40 entries, oldest first. */
+  get entries(): readonly TailEntry[] {
+    return this.#entries.slice(-ENTRIES_SHOWN);
+  }
+
+  #append(entries: readonly Entry[]): void {
+    for (const { index, term, kind } of entries.slice(-ENTRIES_SHOWN))
+      this.#entries.push({ index, term, kind });
+    if (this.#entries.length > 4 * ENTRIES_SHOWN) this.#entries = this.#entries.slice(-ENTRIES_SHOWN);
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * How late the event loop is, as a histogram that only grows, so that several programs may read it. prom-client's own
+ * gauges are reset at each scrape, measure every 10 ms, and end at p99.
+ */
+
+import { Buckets, type Histogram } from "../../base/index.ts";
+
+/** How often the delay is measured, ms. Timers are no finer than 1 ms. */
+const LOOK_MS = 2;
+
+/** Measuring ends when nobody has read the histogram for this long, ms. */
+export const LOOP_WATCHED_MS = 600_000;
+
+/** A longer delay was probably a suspended machine. It counts as this long, ms. */
+const STALL_MS_MAX = 60_000;
+
+/** Upper bounds in seconds. */
+const BOUNDS = [
+  0.001, 0.002, 0.003, 0.004, 0.006, 0.008, 0.01, 0.012, 0.015, 0.02, 0.025, 0.03, 0.04, 0.05, 0.075, 0.1,
+  0.25, 0.5, 1, 2.5,
+];
+
+/** The interval of the samples for status snapshots, in ms. */
+const SAMPLE_MS = 20;
+
+export class LoopDelay {
+  readonly #buckets = new Buckets(BOUNDS);
+  #timer: NodeJS.Timeout | undefined;
+  /** The interval of the running timer, in ms. */
+  #intervalMs: number | undefined;
+  /** When the histogram was last read; undefined while it is not being filled. */
+  #readMs: number | undefined;
+  #onSample: ((lateMs: number) => void) | undefined;
+
+  /** Whether the timer is running. */
+  get measures(): boolean {
+    return this.#timer !== undefined;
+  }
+
+  /** Returns the histogram, and keeps filling it for the next {@link LOOP_WATCHED_MS}. */
+  read(): Histogram {
+    this.#readMs = performance.now();
+    this.#adjustTimer();
+    return this.#buckets.read();
+  }
+
+  /** Calls `onSample` with the delay every {@link SAMPLE_MS}, whether or not the histogram is read. Undefined stops it. */
+  sample(onSample: ((lateMs: number) => void) | undefined): void {
+    this.#onSample = onSample;
+    this.#adjustTimer();
+  }
+
+  close(): void {
+    this.#readMs = undefined;
+    this.sample(undefined);
+  }
+
+  /** Runs the timer as rarely as its current users allow, and not at all if there are none. */
+  #adjustTimer(): void {
+    const sampleMs = this.#onSample === undefined ? undefined : SAMPLE_MS;
+    const intervalMs = this.#readMs === undefined ? sampleMs : LOOK_MS;
+    if (intervalMs === this.#intervalMs) return;
+    clearInterval(this.#timer);
+    this.#intervalMs = intervalMs;
+    this.#timer = intervalMs === undefined ? undefined : this.#start(intervalMs);
+  }
+
+  #start(intervalMs: number): NodeJS.Timeout {
+    let dueMs = performance.now() + intervalMs;
+    let sampleDueMs = performance.now() + SAMPLE_MS;
+    return setInterval(() => {
+      const nowMs = performance.now();
+      if (intervalMs === SAMPLE_MS || nowMs >= sampleDueMs) {
+        // The fast timer reaches a sample's time up to one interval late, which is not a delay of the event loop.
+        this.#onSample?.(Math.max(0, nowMs - Math.max(dueMs, sampleDueMs)));
+        sampleDueMs = nowMs + SAMPLE_MS;
+      }
+      if (this.#readMs !== undefined) {
+        this.observe(nowMs - dueMs);
+        // A single scrape must not permanently cost hundreds of wake-ups a second.
+        if (nowMs - this.#readMs > LOOP_WATCHED_MS) this.#readMs = undefined;
+      }
+      dueMs = nowMs + intervalMs;
+      this.#adjustTimer();
+    }, intervalMs).unref();
+  }
+
+  /**
+   * Counts a timer that fired late. The timers that should have fired during a long delay are counted too, each with
+   * the delay that was left. So a share of the values is a share of the time, as for requests at a steady rate.
+   * @param lateMs less than 0 counts as 0: a timer may fire early by a fraction.
+   */
+  observe(lateMs: number): void {
+    for (let left = Math.min(Math.max(0, lateMs), STALL_MS_MAX); ; left -= LOOK_MS) {
+      this.#buckets.observe(left / 1_000);
+      if (left < LOOK_MS) return;
+    }
+  }
+}

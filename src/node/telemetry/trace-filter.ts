@@ -1,0 +1,27 @@
+import type { Term } from "../../raft/index.ts";
+import type { TelemetryEvent } from "./events.ts";
+
+/** A node that goes on without a leader says so this often, ms. */
+const REPEAT_MS = 60_000;
+
+/**
+ * Passes over the repeated pre-votes of a node that finds no leader. It asks several times a second; that would be some
+ * ten thousand equal lines an hour, and push all earlier events off the list within a minute.
+ */
+export class TraceFilter {
+  #last: { readonly term: Term; readonly atMs: number } | undefined;
+
+  /** False for a repeated attempt. @param nowMs of a monotonic clock. */
+  isNews(trace: TelemetryEvent, nowMs: number): boolean {
+    if (trace.kind === "leader" && trace.leader !== undefined) this.#last = undefined;
+    if (trace.kind !== "role") return true;
+    const last = this.#last;
+    if (trace.role !== "preCandidate") {
+      this.#last = undefined;
+      return true;
+    }
+    if (last !== undefined && last.term === trace.term && nowMs - last.atMs < REPEAT_MS) return false;
+    this.#last = { term: trace.term, atMs: nowMs };
+    return true;
+  }
+}
