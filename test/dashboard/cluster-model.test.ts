@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { ClusterModel } from "../../src/dashboard/index.ts";
+import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import { configurationOf, pictureOf, START, sceneView, urlOf } from "./pictures.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);

@@ -1,9 +1,10 @@
 import { describe, expect, it } from "vitest";
 import type { NodePicture } from "../../src/client/index.ts";
-import { ClusterModel, type ClusterView } from "../../src/dashboard/index.ts";
+import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import { History, SAMPLES_MAX } from "../../src/dashboard/model/history.ts";
 import { PromiseLedger } from "../../src/dashboard/model/promises.ts";
 import { patternOf, treeRows } from "../../src/dashboard/model/tree.ts";
+import type { ClusterView } from "../../src/dashboard/model/view.ts";
 import { configurationOf, pictureOf, START, urlOf } from "./pictures.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);

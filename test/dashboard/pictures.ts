@@ -1,7 +1,8 @@
 /** Builds short descriptions of nodes into pictures, and shows them to the page's model. */
 
 import type { NodePicture, NodeRole, PictureConfiguration } from "../../src/client/index.ts";
-import { ClusterModel, type ClusterView } from "../../src/dashboard/index.ts";
+import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
+import type { ClusterView } from "../../src/dashboard/model/view.ts";
 
 export function urlOf(id: string): string {
   return `http://${id}.test:4000`;

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodePicture } from "../../src/client/index.ts";
-import type { ViewedNode } from "../../src/dashboard/index.ts";
+import type { ViewedNode } from "../../src/dashboard/model/view.ts";
 import { MessageTraffic } from "../../src/dashboard/topology/comets.ts";
 import { COMETS_MAX, Flight } from "../../src/dashboard/topology/flight.ts";
 import { between, labelPlace, layOut } from "../../src/dashboard/topology/layout.ts";

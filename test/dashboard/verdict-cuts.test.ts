@@ -1,7 +1,7 @@
 /** The verdict on links that are cut, and on voters that come and go. */
 
 import { describe, expect, it } from "vitest";
-import type { Verdict } from "../../src/dashboard/index.ts";
+import type { Verdict } from "../../src/dashboard/model/view.ts";
 import { configurationOf, type Scene, sceneView } from "./pictures.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { ClusterModel, type Verdict } from "../../src/dashboard/index.ts";
+import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
+import type { Verdict } from "../../src/dashboard/model/view.ts";
 import { configurationOf, pictureOf, type Scene, START, sceneView, urlOf } from "./pictures.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);

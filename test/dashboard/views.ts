@@ -1,7 +1,8 @@
 /** Creates views of a cluster from recorded pictures, without a browser. */
 
 import type { NodePicture } from "../../src/client/index.ts";
-import { ClusterModel, type ClusterView } from "../../src/dashboard/index.ts";
+import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
+import type { ClusterView } from "../../src/dashboard/model/view.ts";
 import { type Change, changed, healthy, type Seat } from "./recorded.ts";
 
 export const NOW = 1_800_000_000_000;

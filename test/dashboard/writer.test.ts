@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import type { ClusterView } from "../../src/dashboard/index.ts";
 import { Access } from "../../src/dashboard/live/access.ts";
 import { urlsOf, Writer } from "../../src/dashboard/live/writer.ts";
+import type { ClusterView } from "../../src/dashboard/model/view.ts";
 import { configurationOf, sceneView, urlOf } from "./pictures.ts";
 
 const VIEW: ClusterView = sceneView({
