@@ -1,37 +1,23 @@
 /**
- * The repository's own rules, as data: test/tidy/ holds them, each with offenders.
+ * The repository's rules that Biome cannot check: those for documents, comments and configuration files.
  *
- * For each rule it is shown that every offender is caught, that what only resembles one passes, and that the
- * repository keeps the rule. The compiler's and the linter's rules are shown to bite in test/tidy/toolchain.test.ts.
+ * Each rule must catch its offenders, accept its clean example, and hold in the repository.
  */
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { leftovers, overviews, silencers } from "./tidy/comments.ts";
 import { files, links, names, paths, titles } from "./tidy/documents.ts";
-import { COMPUTED_IMPORTS, imports, packages, projects } from "./tidy/layers.ts";
+import { projects } from "./tidy/layers.ts";
 import { machinePaths, registries } from "./tidy/places.ts";
-import { decisions, determinism } from "./tidy/purity.ts";
 import { format, type Rule } from "./tidy/rule.ts";
-import { BRAND_MINTS, brands, defaults, doors, leftovers, manuals, silencers, types } from "./tidy/shape.ts";
-import { hooks, REAL_TIME, skips, sleeps } from "./tidy/testing.ts";
 import { exists, readTree, treeOf } from "./tidy/tree.ts";
 
 const RULES: readonly Rule[] = [
-  imports,
-  packages,
   projects,
-  determinism,
-  decisions,
-  brands,
-  doors,
-  manuals,
-  defaults,
-  types,
+  overviews,
   silencers,
   leftovers,
-  skips,
-  sleeps,
-  hooks,
   titles,
   links,
   files,
@@ -64,11 +50,5 @@ describe("tidy", () => {
       expect(exists(tree, path), path).toBe(true);
     }
     expect(tree.files.some(({ path }) => /node_modules|\.git\//.test(path))).toBe(false);
-  });
-
-  it("excuses no file that is not there, and none without a reason", () => {
-    const exceptions = [...BRAND_MINTS, ...COMPUTED_IMPORTS];
-    expect(exceptions.filter(({ path }) => !exists(tree, path)).map(({ path }) => path)).toEqual([]);
-    for (const { reason } of [...exceptions, ...REAL_TIME]) expect(reason.length).toBeGreaterThan(10);
   });
 });

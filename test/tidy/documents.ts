@@ -2,8 +2,7 @@
 
 import { posix } from "node:path";
 import { type Rule, type Violation, violation } from "./rule.ts";
-import { isScript, type SourceFile } from "./source.ts";
-import { exists, type Tree, textAt } from "./tree.ts";
+import { exists, isScript, type SourceFile, type Tree, textAt } from "./tree.ts";
 
 function isDocument(path: string): boolean {
   return path.endsWith(".md");

@@ -2,7 +2,24 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type SourceFile, sourceFile } from "./source.ts";
+import { parseSync } from "rolldown/utils";
+
+export interface SourceFile {
+  /** Relative to the root of the repository, with `/`. */
+  readonly path: string;
+  readonly text: string;
+  /** The comments of a script, with their offsets. Other files have none. */
+  readonly comments: readonly { readonly start: number; readonly text: string }[];
+}
+
+export function isScript(path: string): boolean {
+  return /\.(?:ts|js|mjs|cjs|tsx)$/.test(path);
+}
+
+function sourceFile(path: string, text: string): SourceFile {
+  const found = isScript(path) ? parseSync(path, text).comments : [];
+  return { path, text, comments: found.map(({ start, end }) => ({ start, text: text.slice(start, end) })) };
+}
 
 export interface Tree {
   readonly files: readonly SourceFile[];
@@ -53,7 +70,7 @@ export function readTree(root: string): Tree {
  * `name/`, `*.ending` and `name`.
  * @throws {Error} for any other form.
  */
-export function ignores(gitignore: string): (name: string, directory: boolean) => boolean {
+function ignores(gitignore: string): (name: string, directory: boolean) => boolean {
   const lines = gitignore.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
   for (const line of lines) {
     if (!/^(?:\*?[\w.-]+|[\w.-]+\/)$/.test(line)) throw new Error(`.gitignore: tidy cannot read ${line}`);
