@@ -1,6 +1,6 @@
 /** What is exported, as prom-client knows it. Loaded with the first scrape: prom-client takes longer than a start should. */
 
-import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
+import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "@prometheus-io/client";
 import { defined } from "../base/index.ts";
 import {
   type HistogramMetric,
@@ -9,6 +9,13 @@ import {
   NODE_METRICS,
   type NodeMetric,
 } from "./metrics-node.ts";
+
+/**
+ * Default metrics that are not exported, because `raftally_http_thread_active_seconds_total` already gives the event
+ * loop utilization. The library cannot turn them off, so their timer gets the longest interval instead.
+ */
+const UNUSED_DEFAULTS = ["nodejs_eventloop_utilization_summary", "nodejs_eventloop_utilization_histogram"];
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class MetricsRegistry {
   readonly #registry = new Registry();
@@ -24,7 +31,8 @@ export class MetricsRegistry {
       new SummedHistogram({ ...histogram, name: prefix + histogram.name, series }, this.#registry);
     }
     // They watch the process (its event loop, its garbage collections), which nobody needs who does not ask.
-    collectDefaultMetrics({ register: this.#registry });
+    collectDefaultMetrics({ register: this.#registry, eventLoopUtilizationTimeout: TIMER_MS_MAX });
+    for (const name of UNUSED_DEFAULTS) this.#registry.removeSingleMetric(name);
   }
 
   /** Prometheus' text format 0.0.4. */
