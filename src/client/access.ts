@@ -4,10 +4,11 @@ import { PERMISSIONS } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
 import { whenText } from "./checks.ts";
-import { decodeAccess, decodeNewToken, decodeTokens, object } from "./decode.ts";
+import { decodeAccess, decodeNewToken, decodeTokens } from "./decode.ts";
 import { OutcomeUnknown, Refused } from "./errors.ts";
 import { type Json, printExact } from "./json.ts";
 import { type CallLimits, CHANGE_ATTEMPT_MS } from "./operations.ts";
+import { anyObject } from "./readers.ts";
 import type { Anyone, NewToken, Rights, Tokens } from "./types.ts";
 
 const TOKENS = "/v1/tokens";
@@ -45,7 +46,7 @@ export async function revokeToken(caller: Caller, name: string, limits: CallLimi
     throw new Refused("TOKEN_NOT_FOUND", `${JSON.stringify(name)} cannot be the name of a token`, []);
   }
   const request: HttpRequest = { method: "DELETE", path: `${TOKENS}/${name}`, headers: ACCEPT };
-  const decode = ({ json }: { readonly json: Json | undefined }): void => void object(json, "answer");
+  const decode = ({ json }: { readonly json: Json | undefined }): void => void anyObject(json, "answer");
   const effect = { kind: "change" } as const;
   try {
     await caller.run({ ...limits, request, effect, attemptTimeoutMs: CHANGE_ATTEMPT_MS, decode });

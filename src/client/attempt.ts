@@ -3,6 +3,8 @@
 import { type CertificateProblem, certificateProblem } from "../base/index.ts";
 import { baseUrlOf } from "./base-url.ts";
 import { type Json, tryParse } from "./json.ts";
+import { lenient, object, pick } from "./readers.ts";
+import * as wire from "./wire.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -125,12 +127,11 @@ async function findLeader(base: string, fetchIt: typeof fetch, signal: AbortSign
   }
 }
 
+const readLeader = lenient(object({ leader: object(pick(wire.Leader, "url")) }));
+
 function leaderUrlOf(json: Json | undefined): string | undefined {
-  if (typeof json !== "object" || json === null || !("leader" in json)) return undefined;
-  const { leader } = json as Readonly<Record<string, Json | undefined>>;
-  if (typeof leader !== "object" || leader === null || !("url" in leader)) return undefined;
-  const { url } = leader as Readonly<Record<string, Json | undefined>>;
-  return typeof url === "string" ? baseUrlOf(url) : undefined;
+  const status = readLeader(json, "status");
+  return status && baseUrlOf(status.leader.url);
 }
 
 /** The base URL of the node that a redirect leads to; undefined if it leads to some other path. */

@@ -2,7 +2,7 @@
 
 import { ERRORS, type ErrorCode } from "../base/index.ts";
 import { type AttemptResult, attempt, distrust, type HttpRequest, type HttpResponse } from "./attempt.ts";
-import { type Fields, Malformed, membersOf } from "./decode.ts";
+import { membersOf } from "./decode.ts";
 import {
   type Attempt,
   type FailureCode,
@@ -15,6 +15,8 @@ import {
 } from "./errors.ts";
 import type { Json } from "./json.ts";
 import { Nodes } from "./nodes.ts";
+import { lenient, lenientFields, Malformed, object } from "./readers.ts";
+import * as wire from "./wire.ts";
 
 export interface CallerOptions {
   readonly urls: readonly string[];
@@ -310,33 +312,26 @@ interface ProblemFields {
   readonly prefixes: readonly string[] | undefined;
 }
 
+const readProblemFields = lenient(object(lenientFields(wire.Problem)));
+
+/** Returns undefined unless `json` is a problem document with a known code. */
 function readProblem(json: Json | undefined): ProblemFields | undefined {
-  if (typeof json !== "object" || json === null || !("code" in json)) return undefined;
-  const { code, detail, outcome, position, prefixes, retryAfterMs } = json as Fields;
-  if (typeof code !== "string" || !Object.hasOwn(ERRORS, code)) return undefined;
-  const info = ERRORS[code as ErrorCode];
-  const wait = typeof retryAfterMs === "number" && retryAfterMs >= 0 ? retryAfterMs : undefined;
-  return {
-    code: code as ErrorCode,
-    detail: typeof detail === "string" ? detail : info.title,
-    // An answer that does not say counts as what the table says of its code.
-    outcome: typeof outcome === "string" ? outcome : info.outcome,
-    position: typeof position === "number" ? position : undefined,
-    retryAfterMs: wait,
-    limit: limitOf(json as Fields, wait),
-    prefixes: Array.isArray(prefixes) ? prefixes.map(String) : undefined,
-  };
-}
-
-function limitOf(fields: Fields, retryAfterMs: number | undefined): LimitMet | undefined {
-  const { value, remaining, expiresAt } = fields;
-  if (!isWhole(value) || !isWhole(remaining)) return undefined;
-  const ends = typeof expiresAt === "string" ? expiresAt : undefined;
-  return { value: BigInt(value), remaining: BigInt(remaining), expiresAt: ends, retryAfterMs };
-}
-
-function isWhole(value: Json | undefined): value is number | bigint {
-  return typeof value === "bigint" || Number.isSafeInteger(value);
+  const problem = readProblemFields(json, "problem");
+  if (problem?.code === undefined || !Object.hasOwn(ERRORS, problem.code)) return undefined;
+  const code = problem.code as ErrorCode;
+  const {
+    detail = ERRORS[code].title,
+    outcome = ERRORS[code].outcome,
+    position,
+    prefixes,
+    value,
+    remaining,
+    expiresAt,
+  } = problem;
+  const retryAfterMs = (problem.retryAfterMs ?? 0) >= 0 ? problem.retryAfterMs : undefined;
+  const hasLimit = value !== undefined && remaining !== undefined;
+  const limit = hasLimit ? { value, remaining, expiresAt, retryAfterMs } : undefined;
+  return { code, detail, outcome, position, retryAfterMs, limit, prefixes };
 }
 
 /** `Retry-After` in its form of whole seconds, in ms; 0 if absent. */

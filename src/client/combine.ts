@@ -12,8 +12,9 @@
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import { checkKey, INT64_MAX, INT64_MIN, int64, milliseconds } from "./checks.ts";
-import { decodeBatchDone, Malformed } from "./decode.ts";
+import { decodeBatchDone } from "./decode.ts";
 import { OutcomeUnknown, Refused, Unavailable } from "./errors.ts";
+import { Malformed } from "./readers.ts";
 import type { BatchDone, CallOptions, Counter, Int64, LogPosition } from "./types.ts";
 
 declare global {

@@ -1,31 +1,43 @@
 /**
- * Decodes answers, field by field. A field that is not as documented is an error. A field that the client does not use
- * may be missing, because programs test themselves against small stand-ins for a node.
+ * Turns responses into the client's public results, using the tables in `wire.ts`.
+ *
+ * A field that the client does not use may be missing, and some others have a default, because older servers omit them and
+ * programs test themselves against small mock servers. The order of fields matters, because the CLI prints results as JSON.
  */
 
-import { readMember } from "../base/index.ts";
 import type { HttpResponse } from "./attempt.ts";
 import type { Json } from "./json.ts";
 import type { Members } from "./nodes.ts";
+import {
+  anyObject,
+  explicitObject,
+  int64,
+  lenient,
+  lenientFields,
+  list,
+  Malformed,
+  object,
+  optional,
+  pick,
+  string,
+  withDefault,
+} from "./readers.ts";
 import type {
   Allocation,
   Anyone,
   BackupDownload,
   BatchDone,
   Changed,
-  Counter,
-  FaultTolerance,
   GroupSum,
   Incremented,
   LogPosition,
   Membership,
   MembershipDone,
   MembershipPlan,
-  MemberView,
   NewToken,
+  NodeReport,
   NodeView,
   Page,
-  PeerView,
   Reading,
   Rights,
   Selection,
@@ -33,211 +45,219 @@ import type {
   Tokens,
   TokenView,
 } from "./types.ts";
+import * as wire from "./wire.ts";
 
-/** The answer is not what a Raftally node gives. */
-export class Malformed extends Error {
-  override readonly name: string = "Malformed";
+/** The name of a response body in error messages. */
+const BODY = "answer";
+
+const POSITION = pick(wire.Counter, "index", "term");
+
+const { expiresAt, ...RESULT } = wire.BatchResult;
+const CHANGED = { ...RESULT, changed: withDefault(RESULT.changed, true), expiresAt };
+const readIncremented = object<Changed & LogPosition>({ ...CHANGED, ...POSITION });
+
+export function decodeIncremented(response: HttpResponse): Incremented {
+  return { ...readIncremented(response.json, BODY), replayed: wasReplayed(response) };
 }
 
-export type Fields = Readonly<Record<string, Json | undefined>>;
+const readChanged = object<Changed>(CHANGED);
 
-export function decodeIncremented(answer: HttpResponse): Incremented {
-  const fields = object(answer.json, "answer");
-  return { ...changed(fields), ...position(fields), replayed: wasReplayed(answer) };
-}
-
-export function decodeAllocation(answer: HttpResponse): Allocation {
-  const fields = object(answer.json, "answer");
-  const range = { from: int64(fields, "from"), to: int64(fields, "to"), count: int64(fields, "count") };
-  return { ...counter(fields), ...range, ...position(fields), replayed: wasReplayed(answer) };
-}
-
-/** The id of a session that was opened. */
-/** What became of operations that were passed on. */
-export function decodePassedOn(answer: HttpResponse): string {
-  return string(object(answer.json, "answer"), "outcome");
-}
-
-export function decodeSession(answer: HttpResponse): number {
-  return number(object(answer.json, "answer"), "session");
-}
-
-export function decodeSum(answer: HttpResponse): Sum {
-  const fields = object(answer.json, "answer");
+/** A batch has up to 1,000 results, so the common result without optional fields bypasses the table. */
+function readBatchResult(value: Json | undefined, name: string): Changed {
+  const row = anyObject(value, name);
+  if (typeof row["changed"] !== "boolean" || Object.keys(row).length !== 4) return readChanged(row, name);
   return {
-    ...groupSum(fields),
-    groups: list(fields, "groups").map((group) => groupSum(object(group, "group"))),
-    more: optional(fields, "more", boolean) ?? false,
-    ...position(fields),
-    ageMs: ageOf(answer, fields),
+    key: RESULT.key(row["key"], "key"),
+    value: RESULT.value(row["value"], "value"),
+    revision: RESULT.revision(row["revision"], "revision"),
+    changed: row["changed"],
   };
 }
 
-export function decodeSelection(answer: HttpResponse): Selection {
-  const fields = object(answer.json, "answer");
-  const counters = list(fields, "counters").map((row) => counter(object(row, "counter")));
-  const more = optional(fields, "more", boolean) ?? false;
-  return { counters, more, ...position(fields), ageMs: ageOf(answer, fields) };
+const readBatch = object<wire.BatchDone>({ ...wire.BatchDone, results: list(readBatchResult) });
+
+export function decodeBatchDone(response: HttpResponse): BatchDone {
+  return { ...readBatch(response.json, BODY), replayed: wasReplayed(response) };
 }
 
-function groupSum(fields: Fields): GroupSum {
-  const group = {
-    prefix: string(fields, "prefix"),
-    sum: int64(fields, "sum"),
-    counters: number(fields, "counters"),
-  };
-  return { ...group, ...endOf(fields) };
+const readAllocation = object<Omit<Allocation, "replayed">>({
+  ...wire.CounterRow,
+  ...wire.Allocated,
+  count: int64,
+});
+
+export function decodeAllocation(response: HttpResponse): Allocation {
+  return { ...readAllocation(response.json, BODY), replayed: wasReplayed(response) };
 }
 
-/** In the body, or only in the header, where a node also says that it does not know. */
-function ageOf({ headers }: HttpResponse, fields: Fields): number {
+function wasReplayed({ headers }: HttpResponse): boolean {
+  return headers.get("idempotency-replayed") === "true";
+}
+
+/** Returns the encoded outcome of forwarded operations. */
+export function decodePassedOn({ json }: HttpResponse): string {
+  return wire.CarriedOut.outcome(anyObject(json, BODY)["outcome"], "outcome");
+}
+
+/** Returns the ID of the new session. */
+export function decodeSession({ json }: HttpResponse): number {
+  return wire.Session.session(anyObject(json, BODY)["session"], "session");
+}
+
+const readCounter = object(wire.Counter);
+
+export function decodeReading(response: HttpResponse): Reading {
+  return withAge(readCounter(response.json, BODY), response);
+}
+
+const readPage = object(wire.Page);
+
+export function decodePage(response: HttpResponse): Page {
+  const { counters, next, hint, ...rest } = readPage(response.json, BODY);
+  return withAge({ counters, cursor: next, ...rest }, response);
+}
+
+const readSum = object<GroupSum & wire.Sum>({
+  ...wire.GroupSum,
+  ...wire.Sum,
+  more: withDefault(wire.Sum.more, false),
+});
+
+export function decodeSum(response: HttpResponse): Sum {
+  const { hint, ...sum } = readSum(response.json, BODY);
+  return withAge(sum, response);
+}
+
+const readSelection = object(wire.Selection);
+
+export function decodeSelection(response: HttpResponse): Selection {
+  const { counters, more = false, hint, ...rest } = readSelection(response.json, BODY);
+  return withAge({ counters, more, ...rest }, response);
+}
+
+/** Takes the age of a read from the body, or else from the header. Only the header can say that the age is unknown. */
+function withAge<T extends { readonly ageMs?: number }>(
+  body: T,
+  { headers }: HttpResponse,
+): T & { readonly ageMs: number } {
   const header = headers.get("raftally-age-ms") ?? "";
-  if (header === "unknown") return Number.POSITIVE_INFINITY;
-  return optional(fields, "ageMs", number) ?? (/^[0-9]{1,15}$/.test(header) ? Number(header) : 0);
+  if (header === "unknown") return { ...body, ageMs: Number.POSITIVE_INFINITY };
+  return { ...body, ageMs: body.ageMs ?? (/^[0-9]{1,15}$/.test(header) ? Number(header) : 0) };
 }
 
-export function decodeReading(answer: HttpResponse): Reading {
-  const fields = object(answer.json, "answer");
-  return { ...counter(fields), ...position(fields), ageMs: ageOf(answer, fields) };
+const STATUS = wire.NodeStatus;
+
+const readNodeView = explicitObject<Omit<NodeView, "url">>({
+  id: STATUS.id,
+  incarnation: (value, name) => optional(STATUS.incarnation)(value, name) || undefined,
+  peerAddress: optional(STATUS.peerAddress),
+  apiUrl: optional(STATUS.apiUrl),
+  state: withDefault(STATUS.state, "running"),
+  ...pick(STATUS, "clusterId", "version"),
+  // A later server may have new roles.
+  role: string,
+  ...pick(STATUS, "term", "leader", "commit", "applied", "revision", "counters"),
+  peers: list(explicitObject(pick(wire.Peer, "id", "api", "reachable", "roundTripMs"))),
+  ...pick(STATUS, "alarm", "uptimeMs"),
+});
+
+export function decodeNodeView({ base, json }: HttpResponse): NodeView {
+  return { url: base, ...readNodeView(json, BODY) };
 }
 
-export function decodePage(answer: HttpResponse): Page {
-  const fields = object(answer.json, "answer");
-  const counters = list(fields, "counters").map((row) => counter(object(row, "counter")));
-  const cursor = optional(fields, "next", string);
-  return { counters, cursor, ...position(fields), ageMs: ageOf(answer, fields) };
+const readNodeReport = lenient(
+  object<NodeReport>({
+    ...lenientFields(STATUS),
+    ...pick(STATUS, "id", "clusterId"),
+    configuration: lenient(
+      object<wire.Configuration>({
+        ...wire.Configuration,
+        removed: withDefault(wire.Configuration.removed, []),
+      }),
+    ),
+    peers: lenient(
+      list(
+        object<Partial<wire.Peer> & Pick<wire.Peer, "id">>({ ...lenientFields(wire.Peer), id: wire.Peer.id }),
+      ),
+    ),
+  }),
+);
+
+/** Returns undefined if `json` is not the status of a node. */
+export function decodeNodeReport(json: Json | undefined): NodeReport | undefined {
+  return readNodeReport(json, BODY);
 }
 
-export function decodeBatchDone(answer: HttpResponse): BatchDone {
-  const fields = object(answer.json, "answer");
-  const results = list(fields, "results").map((row) => changed(object(row, "result")));
-  return { results, ...position(fields), replayed: wasReplayed(answer) };
+const readDiscovery = lenient(
+  object({
+    ...pick(STATUS, "clusterId", "commit"),
+    configuration: object({ members: list(object(pick(wire.Member, "api"))) }),
+  }),
+);
+
+/** Extracts the members' URLs from a node's status. Returns undefined if `json` does not list them. */
+export function membersOf(json: Json | undefined): Members | undefined {
+  const status = readDiscovery(json, BODY);
+  if (status === undefined) return undefined;
+  const { clusterId, commit, configuration } = status;
+  return { clusterId, commit, apis: configuration.members.map(({ api }) => api) };
 }
 
-export function decodeNodeView(answer: HttpResponse): NodeView {
-  const fields = object(answer.json, "answer");
-  return {
-    url: answer.base,
-    id: string(fields, "id"),
-    incarnation: optional(fields, "incarnation", string) || undefined,
-    peerAddress: optional(fields, "peerAddress", string),
-    apiUrl: optional(fields, "apiUrl", string),
-    state: oneOf(STATES, optional(fields, "state", string) ?? "running", "state"),
-    clusterId: string(fields, "clusterId"),
-    version: string(fields, "version"),
-    role: string(fields, "role"),
-    term: number(fields, "term"),
-    leader: optional(fields, "leader", leaderOf),
-    commit: number(fields, "commit"),
-    applied: number(fields, "applied"),
-    revision: number(fields, "revision"),
-    counters: number(fields, "counters"),
-    peers: list(fields, "peers").map((peer) => decodePeer(object(peer, "peer"))),
-    alarm: optional(fields, "alarm", string),
-    uptimeMs: number(fields, "uptimeMs"),
-  };
+const readMembership = explicitObject<Membership>({
+  ...wire.Members,
+  members: list(explicitObject({ ...wire.MemberStatus, catchUp: optional(explicitObject(wire.CatchUp)) })),
+});
+
+export function decodeMembership({ json }: HttpResponse): Membership {
+  return readMembership(json, BODY);
 }
 
-const STATES = ["joining", "forming", "running"] as const;
-const ROLES = ["voter", "learner", "joining", "leaving"] as const;
+const readMembershipChange = object({
+  index: wire.MembershipChange.index,
+  configuration: object(pick(wire.Configuration, "voters", "learners")),
+});
 
-export function decodeMembership(answer: HttpResponse): Membership {
-  const fields = object(answer.json, "answer");
-  return {
-    members: list(fields, "members").map((member) => decodeMember(object(member, "member"))),
-    seenBy: string(fields, "seenBy"),
-    leader: optional(fields, "leader", leaderOf),
-  };
+export function decodeMembershipDone({ json }: HttpResponse): MembershipDone {
+  const { index, configuration } = readMembershipChange(json, BODY);
+  return { index, ...configuration };
 }
 
-function decodeMember(fields: Fields): MemberView {
-  const member = readMember(fields);
-  if (member === undefined) throw new Malformed("a member lacks a field");
-  const catchUp = optional(fields, "catchUp", fieldObject);
-  return {
-    ...member,
-    role: oneOf(ROLES, string(fields, "role"), "role"),
-    leads: boolean(fields, "leads"),
-    reachable: boolean(fields, "reachable"),
-    match: optional(fields, "match", number),
-    catchUp: catchUp && { percent: number(catchUp, "percent"), msLeft: optional(catchUp, "msLeft", number) },
-  };
+const readPlan = explicitObject<MembershipPlan>({
+  ...pick(wire.MembershipPlan, "before", "after"),
+  refusal: optional(object(pick(wire.Refusal, "code", "detail"))),
+});
+
+export function decodeMembershipPlan({ json }: HttpResponse): MembershipPlan {
+  return readPlan(json, BODY);
 }
 
-export function decodeMembershipDone(answer: HttpResponse): MembershipDone {
-  const fields = object(answer.json, "answer");
-  const configuration = fieldObject(fields, "configuration");
-  return {
-    index: number(fields, "index"),
-    voters: strings(configuration, "voters"),
-    learners: strings(configuration, "learners"),
-  };
+export function decodeLeader({ json }: HttpResponse): wire.Leader {
+  return object(wire.Transferred)(json, BODY).leader;
 }
 
-export function decodeMembershipPlan(answer: HttpResponse): MembershipPlan {
-  const fields = object(answer.json, "answer");
-  const refusal = optional(fields, "refusal", fieldObject);
-  return {
-    before: decodeTolerance(fieldObject(fields, "before")),
-    after: decodeTolerance(fieldObject(fields, "after")),
-    refusal: refusal && { code: string(refusal, "code"), detail: string(refusal, "detail") },
-  };
+/** Keeps permissions that only a later server knows, because a list of tokens must not hide any. */
+function readPermissions(value: Json | undefined, name: string): Rights {
+  const entries = Object.entries(anyObject(value, name));
+  return Object.fromEntries(
+    entries.map(([permission, prefixes]) => [permission, list(string)(prefixes, permission)]),
+  );
 }
 
-function decodeTolerance(fields: Fields): FaultTolerance {
-  return {
-    voters: number(fields, "voters"),
-    mayFail: number(fields, "mayFail"),
-    reachable: number(fields, "reachable"),
-  };
-}
-
-export function decodeLeader(answer: HttpResponse): { readonly id: string; readonly url: string } {
-  return leaderOf(object(answer.json, "answer"), "leader");
-}
-
-function leaderOf(fields: Fields, name: string): { readonly id: string; readonly url: string } {
-  const leader = fieldObject(fields, name);
-  return { id: string(leader, "id"), url: string(leader, "url") };
+function readAnyone(value: Json | undefined, name: string): Anyone {
+  return value === "everything" ? value : readPermissions(value, name);
 }
 
 export function decodeTokens({ json }: HttpResponse): Tokens {
-  const fields = object(json, "answer");
-  return {
-    tokens: list(fields, "tokens").map((token) => decodeToken(object(token, "token"))),
-    anyone: anyoneOf(fields),
-  };
-}
-
-function decodeToken(fields: Fields): TokenView {
-  const lastUsed = optional(fields, "lastUsed", string);
-  return {
-    name: string(fields, "name"),
-    may: rightsOf(fields, "may"),
-    created: string(fields, "created"),
-    ...endOf(fields),
-    ...(lastUsed === undefined ? {} : { lastUsed }),
-  };
+  const tokens = list(object<TokenView>({ ...wire.Token, may: readPermissions }));
+  return object<Tokens>({ tokens, anyone: readAnyone })(json, BODY);
 }
 
 export function decodeNewToken({ json }: HttpResponse): NewToken {
-  const fields = object(json, "answer");
-  const who = { name: string(fields, "name"), token: string(fields, "token") };
-  return { ...who, may: rightsOf(fields, "may"), ...endOf(fields) };
+  return object<NewToken>({ ...wire.CreatedToken, may: readPermissions })(json, BODY);
 }
 
 export function decodeAccess({ json }: HttpResponse): Anyone {
-  return anyoneOf(object(json, "answer"));
-}
-
-function anyoneOf(fields: Fields): Anyone {
-  return fields["anyone"] === "everything" ? "everything" : rightsOf(fields, "anyone");
-}
-
-/** Also those of a later version: a list must not hide a right. */
-function rightsOf(fields: Fields, name: string): Rights {
-  const rights = fieldObject(fields, name);
-  return Object.fromEntries(Object.keys(rights).map((right) => [right, strings(rights, right)]));
+  return readAnyone(anyObject(json, BODY)["anyone"], "anyone");
 }
 
 export function decodeBackup({ headers, stream }: HttpResponse): BackupDownload {
@@ -261,128 +281,4 @@ export function decodeBackup({ headers, stream }: HttpResponse): BackupDownload 
     sha256: header("raftally-backup-sha256"),
     filename: /filename="([\w.-]+)"/.exec(headers.get("content-disposition") ?? "")?.[1] ?? "raftally.backup",
   };
-}
-
-/** What a node says of its cluster; undefined if it does not, or is no node. */
-export function membersOf(json: Json | undefined): Members | undefined {
-  try {
-    const fields = object(json, "answer");
-    const members = list(fieldObject(fields, "configuration"), "members");
-    const apis = members.map((member) => string(object(member, "member"), "api"));
-    return { clusterId: string(fields, "clusterId"), commit: number(fields, "commit"), apis };
-  } catch (error) {
-    if (error instanceof Malformed) return undefined;
-    throw error;
-  }
-}
-
-function decodePeer(fields: Fields): PeerView {
-  return {
-    id: string(fields, "id"),
-    api: string(fields, "api"),
-    reachable: boolean(fields, "reachable"),
-    roundTripMs: optional(fields, "roundTripMs", number),
-  };
-}
-
-function counter(fields: Fields): Counter {
-  const row = {
-    key: string(fields, "key"),
-    value: int64(fields, "value"),
-    revision: number(fields, "revision"),
-  };
-  return { ...row, ...endOf(fields) };
-}
-
-function endOf(fields: Fields): { readonly expiresAt?: string } {
-  const expiresAt = optional(fields, "expiresAt", string);
-  return expiresAt === undefined ? {} : { expiresAt };
-}
-
-function changed(fields: Fields): Changed {
-  // Written out, for a batch has a thousand of them.
-  const result = {
-    key: string(fields, "key"),
-    value: int64(fields, "value"),
-    revision: number(fields, "revision"),
-    changed: optional(fields, "changed", boolean) ?? true,
-  };
-  const applied = optional(fields, "applied", int64);
-  if (applied === undefined && fields["expiresAt"] === undefined) return result;
-  return { ...result, ...(applied === undefined ? {} : { applied }), ...endOf(fields) };
-}
-
-export function position(fields: Fields): LogPosition {
-  return { index: number(fields, "index"), term: number(fields, "term") };
-}
-
-function wasReplayed(answer: HttpResponse): boolean {
-  return answer.headers.get("idempotency-replayed") === "true";
-}
-
-/** A field that may be absent or null. */
-export function optional<T>(
-  fields: Fields,
-  name: string,
-  read: (fields: Fields, name: string) => T,
-): T | undefined {
-  return fields[name] === undefined || fields[name] === null ? undefined : read(fields, name);
-}
-
-function fieldObject(fields: Fields, name: string): Fields {
-  return object(fields[name], name);
-}
-
-export function object(value: Json | undefined, name: string): Fields {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    throw new Malformed(`the ${name} is not a JSON object`);
-  }
-  return value as Fields;
-}
-
-function list(fields: Fields, name: string): readonly Json[] {
-  const value = fields[name];
-  if (!Array.isArray(value)) throw new Malformed(`"${name}" is not a list`);
-  return value;
-}
-
-function strings(fields: Fields, name: string): readonly string[] {
-  return list(fields, name).map((item) => {
-    if (typeof item !== "string") throw new Malformed(`"${name}" is not a list of strings`);
-    return item;
-  });
-}
-
-function oneOf<T extends string>(known: readonly T[], value: string, name: string): T {
-  const found = known.find((one) => one === value);
-  if (found === undefined) throw new Malformed(`"${name}" is none of ${known.join(", ")}`);
-  return found;
-}
-
-export function string(fields: Fields, name: string): string {
-  const value = fields[name];
-  if (typeof value !== "string") throw new Malformed(`"${name}" is not a string`);
-  return value;
-}
-
-export function number(fields: Fields, name: string): number {
-  const value = fields[name];
-  if (typeof value !== "number") throw new Malformed(`"${name}" is not a number`);
-  return value;
-}
-
-export function boolean(fields: Fields, name: string): boolean {
-  const value = fields[name];
-  if (typeof value !== "boolean") throw new Malformed(`"${name}" is not true or false`);
-  return value;
-}
-
-/** A whole number of any size. */
-export function int64(fields: Fields, name: string): bigint {
-  const value = fields[name];
-  if (typeof value === "bigint") return value;
-  if (typeof value !== "number" || !Number.isSafeInteger(value)) {
-    throw new Malformed(`"${name}" is not a whole number`);
-  }
-  return BigInt(value);
 }

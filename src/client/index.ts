@@ -87,6 +87,7 @@ export type {
   NewMember,
   NewToken,
   NodePicture,
+  NodeReport,
   NodeRole,
   NodeView,
   Operation,

@@ -1,8 +1,9 @@
 /** Requests to exactly one node, for tools that inspect or operate that node. Nothing is retried. */
 
 import { RaftallyClient } from "./client.ts";
+import { decodeNodeReport } from "./decode.ts";
 import { type Json, printExact, tryParse } from "./json.ts";
-import type { NodePicture } from "./types.ts";
+import type { NodePicture, NodeReport } from "./types.ts";
 
 /** Without either option, a request has no time limit. Both also apply to reading the response body. */
 export interface NodeRequestOptions {
@@ -36,13 +37,6 @@ export class BadResponse extends Error {
   }
 }
 
-interface NodeStatus {
-  readonly configuration?: {
-    readonly members: readonly { readonly id: string }[];
-    readonly removed: readonly { readonly id: string }[];
-  };
-}
-
 /** Every method throws {@link NoResponse} or {@link BadResponse}, unless its comment says otherwise. */
 export class NodeClient {
   readonly url: string;
@@ -66,11 +60,11 @@ export class NodeClient {
   /** The node's full status, and the response's `Date` header, which shows the node's clock. */
   async status(
     options: NodeRequestOptions = {},
-  ): Promise<{ readonly status: NodeStatus; readonly date: string | undefined }> {
+  ): Promise<{ readonly status: NodeReport; readonly date: string | undefined }> {
     const response = await this.#expectOk(await this.#send("/v1/cluster", options));
-    const body = tryParse(await this.#readText(response));
-    if (typeof body !== "object" || body === null) throw new BadResponse(response.status, undefined);
-    return { status: body as NodeStatus, date: response.headers.get("date") ?? undefined };
+    const status = decodeNodeReport(tryParse(await this.#readText(response)));
+    if (status === undefined) throw new BadResponse(response.status, undefined);
+    return { status, date: response.headers.get("date") ?? undefined };
   }
 
   /** The node's metrics, in the Prometheus text format. */

@@ -9,19 +9,9 @@
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import type { Caller } from "./call.ts";
 import { checkKey, countText, queryText } from "./checks.ts";
-import {
-  boolean,
-  type Fields,
-  int64,
-  Malformed,
-  number,
-  object,
-  optional,
-  position,
-  string,
-} from "./decode.ts";
 import { Refused, Unavailable } from "./errors.ts";
 import { type Json, parseExact } from "./json.ts";
+import { anyObject, type JsonObject, lenient, Malformed, object, pick, withDefault } from "./readers.ts";
 import type {
   ClusterEvent,
   ClusterEventOptions,
@@ -31,6 +21,7 @@ import type {
   WatchEvent,
   WatchOptions,
 } from "./types.ts";
+import * as wire from "./wire.ts";
 
 /** @throws {Refused} INVALID_KEY, INVALID_QUERY; and as `follow` does. */
 export function watch(caller: Caller, options: WatchOptions): AsyncGenerator<WatchEvent, void, void> {
@@ -44,30 +35,35 @@ export function watch(caller: Caller, options: WatchOptions): AsyncGenerator<Wat
   return follow(caller, { path, lastId, decode: decodeWatchEvent }, options);
 }
 
-/** Undefined for an event that means nothing here. @throws {Malformed} */
+const readOpened = object(wire.WatchOpened);
+const readChange = object<wire.WatchChange>({
+  ...wire.WatchChange,
+  deleted: withDefault(wire.WatchChange.deleted, false),
+  expired: lenient(wire.WatchChange.expired),
+});
+const readResync = object<wire.WatchResync>({
+  ...wire.WatchResync,
+  reason: withDefault(wire.WatchResync.reason, ""),
+});
+
+/** Returns undefined for an unknown kind of event. @throws {Malformed} */
 export function decodeWatchEvent({ name, data }: ServerSentEvent): WatchEvent | undefined {
   const fields = fieldsOf(data);
   switch (name) {
     case "open": {
-      const value = optional(fields, "value", int64);
-      const exists = optional(fields, "exists", boolean) ?? value !== undefined;
-      const counter = value === undefined ? undefined : { value, exists };
-      return { kind: "open", revision: number(fields, "revision"), counter, ...position(fields) };
+      const { revision, value, exists = true, ...position } = readOpened(fields, "event");
+      return {
+        kind: "open",
+        revision,
+        counter: value === undefined ? undefined : { value, exists },
+        ...position,
+      };
     }
     case "change":
-      return {
-        kind: "change",
-        key: string(fields, "key"),
-        value: int64(fields, "value"),
-        revision: number(fields, "revision"),
-        from: number(fields, "from"),
-        to: number(fields, "to"),
-        deleted: optional(fields, "deleted", boolean) ?? false,
-        ...(fields["expired"] === true ? { expired: true } : {}),
-      };
+      return { kind: "change", ...readChange(fields, "event") };
     case "resync": {
-      const reason = optional(fields, "reason", string) ?? "";
-      return { kind: "resync", revision: number(fields, "revision"), reason, ...position(fields) };
+      const { revision, reason, ...position } = readResync(fields, "event");
+      return { kind: "resync", revision, reason, ...position };
     }
     default:
       // Of a later version, perhaps.
@@ -85,16 +81,19 @@ export function clusterEvents(
   return follow(caller, { path, lastId: undefined, decode: decodeClusterEvent }, options);
 }
 
-/** Undefined for an event that means nothing here. @throws {Malformed} */
+/** These events are passed on whole, so that they keep the fields of later servers. Only a few fields are checked. */
+const checkEvent = object(pick(wire.ClusterEvent, "node", "kind", "text", "atMs"));
+const checkSnapshot = object({ status: object(pick(wire.NodeStatus, "id")) });
+
+/** Returns undefined for an unknown kind of event. @throws {Malformed} */
 export function decodeClusterEvent({ name, data }: ServerSentEvent): ClusterStreamEvent | undefined {
   const fields = name === "event" || name === "picture" ? fieldsOf(data) : {};
   switch (name) {
     case "event":
-      for (const field of ["node", "kind", "text"]) string(fields, field);
-      number(fields, "atMs");
+      checkEvent(fields, "event");
       return { kind: "event", event: fields as unknown as ClusterEvent };
     case "picture":
-      string(object(fields["status"], "status"), "id");
+      checkSnapshot(fields, "event");
       return { kind: "picture", picture: fields as unknown as NodePicture };
     case "resync":
       return { kind: "resync" };
@@ -103,14 +102,14 @@ export function decodeClusterEvent({ name, data }: ServerSentEvent): ClusterStre
   }
 }
 
-function fieldsOf(data: string): Fields {
+function fieldsOf(data: string): JsonObject {
   let json: Json;
   try {
     json = parseExact(data);
   } catch {
     throw new Malformed("an event is not JSON");
   }
-  return object(json, "event");
+  return anyObject(json, "event");
 }
 
 /** What kind of stream it is. */

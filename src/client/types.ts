@@ -1,6 +1,11 @@
 /** Options and results of the client. Counter values are bigint; everything else fits a number. */
 
 import type { Place } from "./errors.ts";
+import type { Explicit } from "./readers.ts";
+import type * as wire from "./wire.ts";
+
+/** `T` with all fields optional except `Name`. */
+type RequiredOnly<T, Name extends keyof T> = Pick<T, Name> & Partial<T>;
 
 /** A whole number in the signed 64-bit range. A `number` must be a safe integer. */
 export type Int64 = bigint | number;
@@ -141,29 +146,13 @@ export interface Increment {
 
 export type PeriodUnit = "hour" | "day" | "month";
 
-/** A counter as it was read. */
-export interface Counter {
-  readonly key: string;
-  readonly value: bigint;
-  /** The number of its latest change. */
-  readonly revision: number;
-  /** When it ends, such as `2030-01-31T12:00:00.000Z`; absent if it does not. */
-  readonly expiresAt?: string;
-}
+export type Counter = wire.CounterRow;
 
-/** Where in the log an answer belongs. */
-export interface LogPosition {
-  readonly index: number;
-  readonly term: number;
-}
+/** The log entry that a response belongs to. */
+export type LogPosition = Pick<wire.Counter, "index" | "term">;
 
-/** A counter after a change. */
-export interface Changed extends Counter {
-  /** False when nothing changed, for instance because the `once` member had been seen. */
-  readonly changed: boolean;
-  /** Of an increment with `onLimit: "saturate"` only: how much was added. */
-  readonly applied?: bigint;
-}
+/** A counter after a write. */
+export type Changed = wire.BatchResult;
 
 /** What an increment, a set or a delete gives; of a deleted counter the value is 0. */
 export interface Incremented extends Changed, LogPosition {
@@ -172,10 +161,8 @@ export interface Incremented extends Changed, LogPosition {
 }
 
 /** Numbers that nobody else gets: `from` to `to`, both included. */
-export interface Allocation extends Counter, LogPosition {
-  readonly from: bigint;
-  readonly to: bigint;
-  /** How many: to - from + 1. */
+export interface Allocation extends Counter, Omit<wire.Allocated, "count"> {
+  /** The size of the range: to - from + 1. */
   readonly count: bigint;
   readonly replayed: boolean;
 }
@@ -188,7 +175,7 @@ export interface Age {
   readonly ageMs: number;
 }
 
-export interface Reading extends Counter, LogPosition, Age {}
+export interface Reading extends Omit<wire.Counter, "ageMs">, Age {}
 
 /**
  * `linearizable` sees every write that was acknowledged before the read began. `stale` answers at once from
@@ -228,8 +215,7 @@ export interface ListOptions extends ReadOptions {
   readonly cursor?: string;
 }
 
-export interface Page extends LogPosition, Age {
-  readonly counters: readonly Counter[];
+export interface Page extends Omit<wire.Page, "next" | "hint" | "ageMs">, Age {
   /** Gives the next page; undefined on the last. */
   readonly cursor: string | undefined;
 }
@@ -241,27 +227,15 @@ export interface SumOptions extends ReadOptions {
   readonly depth?: number;
 }
 
-/** The sum of a group of counters; it may be beyond 64 bits. */
-export interface GroupSum {
-  /** What the keys of the group begin with. */
-  readonly prefix: string;
-  readonly sum: bigint;
-  readonly counters: number;
-  /** Of a group that is a single counter: when it ends; absent if it does not. */
-  readonly expiresAt?: string;
-}
+/** The sum of a group of counters, which may exceed 64 bits. `expiresAt` is set only for a group that is a single counter. */
+export type GroupSum = wire.GroupSum;
 
-export interface Sum extends GroupSum, LogPosition, Age {
-  readonly groups: readonly GroupSum[];
-  /** Whether there are more groups than are given. The sum is of all. */
-  readonly more: boolean;
-}
+/** `sum` covers all counters, even if `more` says that some groups were left out. */
+export interface Sum extends GroupSum, Omit<wire.Sum, "hint" | "ageMs">, Age {}
 
-/** Several counters as they were at one moment. */
-export interface Selection extends LogPosition, Age {
-  /** Those that exist. */
-  readonly counters: readonly Counter[];
-  /** Whether there are more than are given: at most 1,000 are. */
+/** A consistent snapshot of those of the requested counters that exist. */
+export interface Selection extends Omit<wire.Selection, "hint" | "ageMs">, Age {
+  /** True if more counters matched than the limit of 1,000. */
   readonly more: boolean;
 }
 
@@ -293,76 +267,49 @@ export interface SettleOperation {
   readonly once: string;
 }
 
-export interface BatchDone extends LogPosition {
-  /** One for each operation, in order. */
-  readonly results: readonly Changed[];
+/** `results` has one item for each operation, in order. */
+export interface BatchDone extends wire.BatchDone {
   readonly replayed: boolean;
 }
 
 /** A member as one node sees it. */
-export interface PeerView {
-  readonly id: string;
-  readonly api: string;
-  readonly reachable: boolean;
-  readonly roundTripMs: number | undefined;
-}
+export type PeerView = Explicit<Pick<wire.Peer, "id" | "api" | "reachable" | "roundTripMs">>;
 
-/** What one node says about itself and the cluster. */
-export interface NodeView {
-  /** Where this was asked. */
+/** A summary of one node's status. A node whose `state` is `joining` or `forming` does not take part in the cluster yet. */
+export interface NodeView
+  extends Pick<wire.NodeStatus, "id" | "state" | "clusterId" | "version" | "term" | "commit" | "applied">,
+    Explicit<Pick<wire.NodeStatus, "leader" | "revision" | "counters" | "alarm" | "uptimeMs">> {
+  /** The URL of the node that responded. */
   readonly url: string;
-  readonly id: string;
-  /** The identity that its data directory drew; undefined until the directory is open, and of older nodes. */
+  /** The random identity of the node's data directory. Undefined until the directory is open, and for older nodes. */
   readonly incarnation: string | undefined;
-  /** Its own addresses, as it was told them; undefined of older nodes. */
+  /** The node's own addresses, as configured. Undefined for older nodes. */
   readonly peerAddress: string | undefined;
   readonly apiUrl: string | undefined;
-  /** `joining` and `forming`: it does not take part yet. */
-  readonly state: "joining" | "forming" | "running";
-  readonly clusterId: string;
-  readonly version: string;
   readonly role: string;
-  readonly term: number;
-  readonly leader: { readonly id: string; readonly url: string } | undefined;
-  readonly commit: number;
-  readonly applied: number;
-  readonly revision: number;
-  readonly counters: number;
   readonly peers: readonly PeerView[];
-  readonly alarm: string | undefined;
-  readonly uptimeMs: number;
+}
+
+/** The full status of a node of any version, for diagnosis. Fields that the client cannot read are left out. */
+export interface NodeReport extends RequiredOnly<Omit<wire.NodeStatus, "peers">, "id" | "clusterId"> {
+  readonly peers?: readonly RequiredOnly<wire.Peer, "id">[];
 }
 
 /** A node to add, with the values that `status` of the new node shows. */
-export interface NewMember {
-  readonly id: string;
-  readonly incarnation: string;
-  /** host:port for its peers. */
-  readonly peer: string;
-  /** The URL that clients are sent to. */
-  readonly api: string;
-}
+export type NewMember = wire.Member;
 
 /** Where a member is reached from now on; at least one of the two. */
 export type NewAddresses = Partial<Pick<NewMember, "peer" | "api">>;
 
-/** One member of the cluster, as one node sees it. */
-export interface MemberView extends NewMember {
-  /** `joining` and `leaving`: a change of the voters is under way, and it votes in one half of it. */
-  readonly role: "voter" | "learner" | "joining" | "leaving";
-  readonly leads: boolean;
-  readonly reachable: boolean;
-  /** Entries that it is known to hold; only the leader knows. */
-  readonly match: number | undefined;
-  /** Of a learner that has not caught up: how far it is, 0 to 100, and about how long it still takes, ms. */
-  readonly catchUp: { readonly percent: number; readonly msLeft: number | undefined } | undefined;
+/** A member as one node sees it. While the voters change, a `joining` or `leaving` member votes in only one of the two sets. */
+export interface MemberView extends Explicit<Omit<wire.MemberStatus, "catchUp">> {
+  /** Set until a learner has caught up: its progress from 0 to 100, and the estimated time left in ms. */
+  readonly catchUp: Explicit<wire.CatchUp> | undefined;
 }
 
-export interface Membership {
+/** `seenBy` is the node whose view this is: the leader, while one is known. */
+export interface Membership extends Explicit<Omit<wire.Members, "members">> {
   readonly members: readonly MemberView[];
-  /** The node that sees them so: the leader, while one is known. */
-  readonly seenBy: string;
-  readonly leader: { readonly id: string; readonly url: string } | undefined;
 }
 
 /** A change of the membership. One is under way at a time. */
@@ -379,38 +326,28 @@ export type MembershipChange =
   | ({ readonly kind: "move"; readonly id: string } & NewAddresses);
 
 /** The membership once a change is in force. */
-export interface MembershipDone {
-  /** Where in the log; undefined if the answer was lost and the list of members showed that it was done. */
+export interface MembershipDone extends Pick<wire.Configuration, "voters" | "learners"> {
+  /** The log index of the change. Undefined if the response was lost and the member list showed that the change was made. */
   readonly index: number | undefined;
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
 }
 
-/** How many failures the cluster bears. */
-export interface FaultTolerance {
-  readonly voters: number;
-  /** Voters that may fail, while all are well. */
-  readonly mayFail: number;
-  /** Voters that can be reached now. */
-  readonly reachable: number;
-}
+/** How many failures the cluster tolerates. */
+export type FaultTolerance = wire.FaultTolerance;
 
-/** What a change would mean. */
-export interface MembershipPlan {
-  readonly before: FaultTolerance;
-  readonly after: FaultTolerance;
-  /** Why it would be refused now, and what to do. */
-  readonly refusal: { readonly code: string; readonly detail: string } | undefined;
+/** The effect that a membership change would have. */
+export interface MembershipPlan extends Pick<wire.MembershipPlan, "before" | "after"> {
+  /** Why the change would be refused now, and what to do about it. */
+  readonly refusal: Pick<wire.Refusal, "code" | "detail"> | undefined;
 }
 
 /**
  * `read`: values, sums, lists and changes. `count`: increments up and down, holds and sessions. `write`: everything that changes
  * counters. `operate`: members, backups, tokens.
  */
-export type Right = "read" | "count" | "write" | "operate";
+export type Right = keyof wire.Permissions;
 
 /** For each right how the keys begin that it is for. `""` is every key. */
-export type Rights = Readonly<Partial<Record<Right, readonly string[]>>>;
+export type Rights = wire.Permissions;
 
 /** What may be done without a token: `everything`, until access is required. */
 export type Anyone = Rights | "everything";
@@ -420,24 +357,11 @@ export interface CreateTokenOptions extends CallOptions {
   readonly expires?: string | Date;
 }
 
-/** A token that was made. Nobody can ask for its text again. */
-export interface NewToken {
-  readonly name: string;
-  readonly token: string;
-  readonly may: Rights;
-  /** Absent if it does not expire. */
-  readonly expiresAt?: string;
-}
+/** A newly created token. Its secret text cannot be retrieved again. */
+export type NewToken = wire.CreatedToken;
 
-export interface TokenView {
-  readonly name: string;
-  readonly may: Rights;
-  readonly created: string;
-  /** Absent if it does not expire. */
-  readonly expiresAt?: string;
-  /** By what the node that answered has seen since it started; other nodes may know a later use. */
-  readonly lastUsed?: string;
-}
+/** `lastUsed` covers only the responding node since it started. Other nodes may have seen a later use. */
+export type TokenView = wire.Token;
 
 export interface Tokens {
   readonly tokens: readonly TokenView[];
@@ -497,41 +421,26 @@ export type WatchEvent = WatchOpen | WatchChange | WatchResync;
  * The first event of a watch without `after`. To have the state too, list it with `minIndex: index` now: what changes
  * from here on comes as a change.
  */
-export interface WatchOpen extends LogPosition {
+export interface WatchOpen extends Omit<wire.WatchOpened, "value" | "exists"> {
   readonly kind: "open";
-  /** Of the state from which on changes are reported. */
-  readonly revision: number;
   /** Of a watch of one key. */
   readonly counter: { readonly value: bigint; readonly exists: boolean } | undefined;
 }
 
 /**
  * A counter has changed. Changes of one key that follow each other closely come as one, with the latest value. On one
- * connection the ranges `from` to `to` follow each other without gap or overlap.
+ * connection the ranges `from` to `to` follow each other without gap or overlap. Pass `to` as `after` to resume in a later watch.
  */
-export interface WatchChange {
+export interface WatchChange extends wire.WatchChange {
   readonly kind: "change";
-  readonly key: string;
-  readonly value: bigint;
-  /** Of the counter: the number of its latest change. */
-  readonly revision: number;
-  /** The first revision that this event stands for. */
-  readonly from: number;
-  /** The last one. Pass it as `after` to continue here in a later watch. */
-  readonly to: number;
-  readonly deleted: boolean;
-  /** Present if it was deleted because it has ended. */
-  readonly expired?: true;
 }
 
 /**
  * The cluster no longer remembers some changes that were missed: read the counters again. From here on no change is
  * missed.
  */
-export interface WatchResync extends LogPosition {
+export interface WatchResync extends wire.WatchResync {
   readonly kind: "resync";
-  readonly revision: number;
-  readonly reason: string;
 }
 
 export interface ClusterEventOptions extends StreamOptions {
@@ -547,103 +456,40 @@ export type ClusterStreamEvent =
   | { readonly kind: "resync" };
 
 /** Something that happened to a node or that it noticed. */
-export interface ClusterEvent {
-  /** Counts up from 1 since the node's process started. */
-  readonly seq: number;
-  /** By the node's wall clock, Unix ms. */
-  readonly atMs: number;
-  readonly node: string;
-  /** `election`, `role`, `leader`, `configuration`, `snapshot`, `link`, `disk`, `alarm`, `started`, `stopping`, … */
-  readonly kind: string;
-  readonly term: number;
-  /** The other node concerned. */
-  readonly peer?: string;
-  /** One sentence. */
-  readonly text: string;
-}
+export type ClusterEvent = wire.ClusterEvent;
 
-export type NodeRole = "follower" | "preCandidate" | "candidate" | "leader" | "learner";
+export type NodeRole = wire.NodeStatus["role"];
 
-/** A member as the configuration names it. */
-export interface PictureMember {
-  readonly id: string;
-  readonly incarnation: string;
-  readonly peer: string;
-  readonly api: string;
-}
+export type PictureMember = wire.Member;
 
-/** While `outgoing` is not empty, a change of the voters is under way: both halves need a majority. */
-export interface PictureConfiguration {
-  readonly voters: readonly string[];
-  readonly outgoing: readonly string[];
-  readonly learners: readonly string[];
-  readonly members: readonly PictureMember[];
-}
+/** While `outgoing` is not empty, the voters are changing, and decisions need a majority of both sets. */
+export type PictureConfiguration = RequiredOnly<
+  wire.Configuration,
+  "voters" | "outgoing" | "learners" | "members"
+>;
 
-/** Another member as the node of the picture sees it. */
-export interface PicturePeer {
-  readonly id: string;
-  readonly api: string;
-  readonly reachable: boolean;
-  readonly roundTripMs?: number;
-  /** Known on the leader only: the entries that it is known to hold. */
-  readonly match?: number;
-  /** Known on the leader only. */
-  readonly state?: "probe" | "replicate" | "snapshot";
-}
+/** Another member, as seen by the node that took the status snapshot. Only the leader knows `match` and `state`. */
+export type PicturePeer = RequiredOnly<wire.Peer, "id" | "api" | "reachable">;
 
-export interface PictureStatus {
-  readonly id: string;
-  readonly clusterId: string;
-  readonly apiUrl: string;
-  readonly state: "joining" | "forming" | "running";
-  readonly version: string;
-  readonly role: NodeRole;
-  readonly term: number;
-  readonly leader?: { readonly id: string; readonly url: string };
-  readonly commit: number;
-  readonly applied: number;
-  /** The last entry of the log. */
-  readonly last: number;
-  /** The first entry that is still in the log. */
-  readonly first: number;
-  /** The last entry that the newest snapshot holds. */
-  readonly snapshot: number;
-  readonly revision: number;
-  readonly counters: number;
-  /** The state digest at `applied`, equal on all nodes at that index. Absent unless the token may read every counter. */
-  readonly digest?: number;
+/** The fields of the status that every released server sends. */
+type AlwaysInStatus =
+  | ("id" | "clusterId" | "apiUrl" | "state" | "version" | "role" | "term" | "uptimeMs")
+  | ("commit" | "applied" | "last" | "first" | "snapshot" | "revision" | "counters");
+
+export interface PictureStatus
+  extends RequiredOnly<Omit<wire.NodeStatus, "configuration" | "peers">, AlwaysInStatus> {
   readonly configuration: PictureConfiguration;
   readonly peers: readonly PicturePeer[];
-  /** Set when digests of replicas differ. */
-  readonly alarm?: string;
-  /** How far the node's clock is ahead of the time by which counters end, ms. */
-  readonly clockAheadMs?: number;
-  readonly uptimeMs: number;
 }
 
-/** Of durations since the last picture, ms. */
-export interface PictureSpread {
-  readonly count: number;
-  readonly p50: number;
-  readonly p99: number;
-  readonly max: number;
-}
+/** Percentiles of one kind of duration since the previous status snapshot, in ms. */
+export type PictureSpread = NonNullable<wire.NodePicture["fsync"]>;
 
-/** One entry at the end of a log. */
-export interface PictureEntry {
-  readonly index: number;
-  readonly term: number;
-  readonly kind: "command" | "noop" | "configuration";
-}
+/** One of the last 40 entries of the log. */
+export type PictureEntry = wire.NodePicture["tail"][number];
 
-/** Messages of one kind that the node sent to one peer since the last picture. */
-export interface PictureMessages {
-  readonly to: string;
-  /** `append`, `appendResponse`, `heartbeat`, `requestVote`, … */
-  readonly kind: string;
-  readonly count: number;
-}
+/** The messages of one kind, such as `append` or `heartbeat`, sent to one peer since the previous status snapshot. */
+export type PictureMessages = wire.NodePicture["messages"][number];
 
 /** Counted since the node's process started. */
 export interface PictureTally {
@@ -659,26 +505,11 @@ export interface PictureTally {
   readonly revisionAtStart: number;
 }
 
-/** One node at one moment. Unknown fields are absent. */
-export interface NodePicture {
+/**
+ * A status snapshot of one node. Fields whose value the node does not know are absent. `checks` are the readiness checks.
+ * `digests` are the state digests at the most recently compared indexes, newest last; it is empty if `status.digest` is absent.
+ */
+export interface NodePicture extends Omit<wire.NodePicture, "status"> {
   readonly status: PictureStatus;
-  /** By the node's wall clock, Unix ms. */
-  readonly atMs: number;
-  /** The conditions of readiness. */
-  readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[];
-  /** How long it has waited for word of a leader, and after how long it stands for election; ms. */
-  readonly election?: { readonly elapsedMs: number; readonly timeoutMs: number };
-  /** At most the last 40 entries, oldest first. */
-  readonly tail: readonly PictureEntry[];
-  /** The last entry that is on the node's disk. */
-  readonly stable: number;
-  readonly commitLatency?: PictureSpread;
-  readonly fsync?: PictureSpread;
-  readonly apply?: PictureSpread;
-  readonly eventLoopDelay?: PictureSpread;
-  readonly messages: readonly PictureMessages[];
-  /** Digests of the state at the last indexes that are compared, newest last. Empty if `status.digest` is absent. */
-  readonly digests: readonly { readonly index: number; readonly digest: number }[];
   readonly tally: PictureTally;
-  readonly memoryBytes: number;
 }

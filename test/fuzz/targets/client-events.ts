@@ -1,7 +1,7 @@
 /** Tests how a client's watch handles the stream of a broken node, or of a server that is not a node. */
 
 import { isDeepStrictEqual } from "node:util";
-import { Malformed } from "../../../src/client/decode.ts";
+import { Malformed } from "../../../src/client/readers.ts";
 import {
   decodeClusterEvent,
   decodeWatchEvent,

@@ -1,0 +1,125 @@
+/** A small table-driven decoder for JSON. `wire.ts` has a generated table of readers for each response. */
+
+import type { Json } from "./json.ts";
+
+/** The response is not one that a Raftally node sends. */
+export class Malformed extends Error {
+  override readonly name: string = "Malformed";
+}
+
+/** Checks and converts one JSON value. `name` appears in the message. @throws {Malformed} */
+export type Reader<T> = (value: Json | undefined, name: string) => T;
+
+/** A reader for each field of `T`. */
+export type Readers<T> = { readonly [Name in keyof Required<T>]: Reader<T[Name]> };
+
+/** `T` with each optional field turned into a required one that may be undefined. */
+export type Explicit<T> = { readonly [Name in keyof Required<T>]: T[Name] };
+
+export type JsonObject = Readonly<Record<string, Json | undefined>>;
+
+export function string(value: Json | undefined, name: string): string {
+  if (typeof value !== "string") throw new Malformed(`"${name}" is not a string`);
+  return value;
+}
+
+export function number(value: Json | undefined, name: string): number {
+  if (typeof value !== "number") throw new Malformed(`"${name}" is not a number`);
+  return value;
+}
+
+export function boolean(value: Json | undefined, name: string): boolean {
+  if (typeof value !== "boolean") throw new Malformed(`"${name}" is not true or false`);
+  return value;
+}
+
+/** Reads an integer of any size. */
+export function int64(value: Json | undefined, name: string): bigint {
+  if (typeof value === "bigint") return value;
+  if (typeof value !== "number" || !Number.isSafeInteger(value)) {
+    throw new Malformed(`"${name}" is not a whole number`);
+  }
+  return BigInt(value);
+}
+
+export function oneOf<const T extends Json>(...known: readonly T[]): Reader<T> {
+  return (value, name) => {
+    if (!known.includes(value as T)) throw new Malformed(`"${name}" is none of ${known.join(", ")}`);
+    return value as T;
+  };
+}
+
+export function list<T>(read: Reader<T>): Reader<readonly T[]> {
+  return (value, name) => {
+    if (!Array.isArray(value)) throw new Malformed(`"${name}" is not a list`);
+    const itemName = `${name}[]`;
+    return value.map((item) => read(item, itemName));
+  };
+}
+
+export function anyObject(value: Json | undefined, name: string): JsonObject {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) {
+    throw new Malformed(`the ${name} is not a JSON object`);
+  }
+  return value as JsonObject;
+}
+
+/** Reads the fields in the table's order. The result omits absent fields and those that the table does not name. */
+export function object<T>(readers: Readers<T>): Reader<T> {
+  return objectReader(readers, false) as Reader<T>;
+}
+
+/** Like {@link object}, but an absent field appears in the result as undefined. */
+export function explicitObject<T>(readers: Readers<T>): Reader<Explicit<T>> {
+  return objectReader(readers, true) as Reader<Explicit<T>>;
+}
+
+function objectReader(readers: object, keepsAbsent: boolean): Reader<unknown> {
+  const entries: readonly [string, Reader<unknown>][] = Object.entries(readers);
+  return (value, name) => {
+    const fields = anyObject(value, name);
+    const result: Record<string, unknown> = {};
+    for (const [field, read] of entries) {
+      const decoded = read(fields[field], field);
+      if (decoded !== undefined || keepsAbsent) result[field] = decoded;
+    }
+    return result;
+  };
+}
+
+/** Accepts a field that is absent or null. */
+export function optional<T>(read: Reader<T>): Reader<T | undefined> {
+  return (value, name) => (value === undefined || value === null ? undefined : read(value, name));
+}
+
+/** Returns `fallback` for a field that is absent or null. */
+export function withDefault<T>(read: Reader<T | undefined>, fallback: NoInfer<T>): Reader<T> {
+  const readOptional = optional(read);
+  return (value, name) => readOptional(value, name) ?? fallback;
+}
+
+/** Returns undefined for a malformed value instead of throwing. */
+export function lenient<T>(read: Reader<T>): Reader<T | undefined> {
+  return (value, name) => {
+    try {
+      return value === undefined ? undefined : read(value, name);
+    } catch (error) {
+      if (error instanceof Malformed) return undefined;
+      throw error;
+    }
+  };
+}
+
+/** Applies {@link lenient} to each field of a table. */
+export function lenientFields<T>(readers: Readers<T>): Readers<Partial<T>> {
+  const entries: readonly [string, Reader<unknown>][] = Object.entries(readers);
+  return Object.fromEntries(entries.map(([name, read]) => [name, lenient(read)])) as Readers<Partial<T>>;
+}
+
+/** Selects fields of a table, in the given order. */
+export function pick<Table, Name extends keyof Table>(
+  table: Table,
+  ...names: readonly Name[]
+): Pick<Table, Name> {
+  return Object.fromEntries(names.map((name) => [name, table[name]])) as Pick<Table, Name>;
+}

@@ -1,0 +1,130 @@
+/** Generates src/client/wire.ts from the schemas, so that the published client needs no zod. */
+
+import { fileURLToPath } from "node:url";
+import { z } from "zod";
+import { ERRORS } from "../../src/base/index.ts";
+import { EVENT_SCHEMAS as EVENTS, RESPONSE_SCHEMAS as RESPONSES } from "../../src/schemas/index.ts";
+
+export const WIRE_FILE: string = fileURLToPath(new URL("../../src/client/wire.ts", import.meta.url));
+
+/** The client decodes these, so each gets a type and a table of readers. A table must follow the tables that it uses. */
+const DECODED = {
+  CounterRow: RESPONSES.CounterRow,
+  Counter: RESPONSES.Counter,
+  BatchResult: RESPONSES.BatchDone.shape.results.element,
+  BatchDone: RESPONSES.BatchDone,
+  Session: RESPONSES.Session,
+  CarriedOut: RESPONSES.CarriedOut,
+  Allocated: RESPONSES.Allocated,
+  Page: RESPONSES.Page,
+  GroupSum: RESPONSES.Sum.shape.groups.element,
+  Sum: RESPONSES.Sum,
+  Selection: RESPONSES.Selection,
+  Leader: RESPONSES.Leader,
+  Member: RESPONSES.Member,
+  Configuration: RESPONSES.Configuration,
+  CatchUp: RESPONSES.MemberStatus.shape.catchUp.unwrap(),
+  MemberStatus: RESPONSES.MemberStatus,
+  Members: RESPONSES.Members,
+  MembershipChange: RESPONSES.MembershipChange,
+  FaultTolerance: RESPONSES.MembershipPlan.shape.before,
+  Refusal: RESPONSES.MembershipPlan.shape.refusal.unwrap(),
+  MembershipPlan: RESPONSES.MembershipPlan,
+  Transferred: RESPONSES.Transferred,
+  Peer: RESPONSES.NodeStatus.shape.peers.element,
+  NodeStatus: RESPONSES.NodeStatus,
+  Permissions: RESPONSES.CreatedToken.shape.may,
+  Token: RESPONSES.Tokens.shape.tokens.element,
+  CreatedToken: RESPONSES.CreatedToken,
+  Problem: RESPONSES.Problem,
+  WatchOpened: EVENTS.WatchOpened,
+  WatchChange: EVENTS.WatchChange,
+  WatchResync: EVENTS.WatchResync,
+  ClusterEvent: EVENTS.ClusterEvent,
+};
+
+/** The client passes these on as they arrive, so each gets only a type. */
+const TYPED = { NodePicture: EVENTS.NodePicture };
+
+/** The part of JSON Schema that the response schemas produce. */
+interface JsonSchema {
+  readonly $ref?: string;
+  readonly type?: string;
+  readonly description?: string;
+  readonly const?: unknown;
+  readonly enum?: readonly string[];
+  readonly minimum?: number;
+  readonly items?: JsonSchema;
+  readonly properties?: Readonly<Record<string, JsonSchema>>;
+  readonly required?: readonly string[];
+}
+
+/** The source text of a TypeScript type, and of the reader that decodes it. */
+interface Source {
+  readonly type: string;
+  readonly reader: string;
+}
+
+const HEADER = `/** Generated from src/schemas by \`npm run docs\`. Do not edit. */
+// biome-ignore-all format: generated
+
+import { boolean, int64, list, number, object, oneOf, optional, type Readers, string } from "./readers.ts";
+`;
+
+/** The expected content of src/client/wire.ts. */
+export function generatedWire(): string {
+  const registry = z.registry<{ id: string }>();
+  for (const [id, schema] of Object.entries({ ...DECODED, ...TYPED })) registry.add(schema, { id });
+  const { schemas } = z.toJSONSchema(registry, { io: "input", unrepresentable: "any", uri: (id) => id });
+  const declarations = Object.entries(schemas).map(([name, schema]) => {
+    const { type, reader } = translateFields(schema as JsonSchema, "");
+    const table = name in DECODED ? `export const ${name}: Readers<${name}> = ${reader};\n` : "";
+    return `export interface ${name} ${type}\n${table}`;
+  });
+  return [HEADER, ...declarations].join("\n");
+}
+
+function translateFields({ properties = {}, required = [] }: JsonSchema, indent: string): Source {
+  const inner = `${indent}  `;
+  let types = "";
+  let readers = "";
+  for (const [name, field] of Object.entries(properties)) {
+    const { type, reader } = translate(field, inner);
+    const isRequired = required.includes(name);
+    if (field.description !== undefined) types += `${inner}/** ${field.description} */\n`;
+    types += `${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`;
+    readers += `${inner}${name}: ${isRequired ? reader : `optional(${reader})`},\n`;
+  }
+  return { type: `{\n${types}${indent}}`, reader: `{\n${readers}${indent}}` };
+}
+
+function translate(schema: JsonSchema, indent: string): Source {
+  if (schema.$ref !== undefined) return { type: schema.$ref, reader: `object(${schema.$ref})` };
+  const values = schema.const === undefined ? schema.enum : [schema.const];
+  // Error codes stay plain strings, because a later server may add codes.
+  if (values !== undefined && !values.every((value) => Object.hasOwn(ERRORS, String(value)))) {
+    const literals = values.map((value) => JSON.stringify(value));
+    return { type: literals.join(" | "), reader: `oneOf(${literals.join(", ")})` };
+  }
+  switch (schema.type) {
+    case "string":
+    case "number":
+    case "boolean":
+      return { type: schema.type, reader: schema.type };
+    case "integer":
+      // zod gives each safe integer a minimum. The others are the exact integers of src/schemas/fields.ts.
+      return schema.minimum === undefined
+        ? { type: "bigint", reader: "int64" }
+        : { type: "number", reader: "number" };
+    case "array": {
+      const { type, reader } = translate(schema.items ?? {}, indent);
+      return { type: `readonly ${schema.items?.enum ? `(${type})` : type}[]`, reader: `list(${reader})` };
+    }
+    case "object": {
+      const { type, reader } = translateFields(schema, indent);
+      return { type, reader: `object(${reader})` };
+    }
+    default:
+      throw new Error(`the client has no reader for the schema ${JSON.stringify(schema)}`);
+  }
+}
