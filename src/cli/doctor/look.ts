@@ -1,55 +1,18 @@
 /** Asks every node of a cluster what the doctor needs to know. Changes nothing. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import {
-  type ConfigurationFields,
-  type MemberFields,
-  type ObservedNode,
-  readConfiguration,
-} from "../../base/index.ts";
-import {
-  type Json,
-  type NodePicture,
-  parseExact,
-  RaftallyClient,
-  RaftallyError,
-} from "../../client/index.ts";
-import { bearer } from "../credentials.ts";
+import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
+import { BadResponse, NodeClient, type NodePicture, type NodeReport, NoResponse, RaftallyError } from "../../client/index.ts";
 import { systemReason } from "../output.ts";
 import { askOnwards } from "../status.ts";
 
-type JsonFields = Readonly<Record<string, Json | undefined>>;
+/** The fields of a status that get a default if the node omits them. */
+type Defaulted =
+  | ("incarnation" | "state" | "version" | "role" | "apiUrl")
+  | ("term" | "commit" | "applied" | "upgradeAwaits" | "peers");
 
-/** What a node says of itself, and of the members. */
-export interface StatusLook extends ConfigurationFields {
-  readonly id: string;
-  readonly incarnation: string;
-  readonly clusterId: string;
-  readonly state: string;
-  readonly version: string;
-  readonly role: string;
-  readonly term: number;
-  readonly leader: { readonly id: string } | undefined;
-  readonly commit: number;
-  readonly applied: number;
-  readonly digest: number | undefined;
-  readonly apiUrl: string;
-  readonly alarm: string | undefined;
-  readonly idempotencyWindowMs: number | undefined;
-  /** Undefined from nodes that know no tokens. */
-  readonly accessRequired: boolean | undefined;
-  /** Members that keep the cluster from what its newer nodes add. */
-  readonly upgradeAwaits: readonly string[];
-  /** The peers to which this node, as the leader, is sending a snapshot. */
-  readonly sendsSnapshotTo: readonly string[];
-  /** Undefined from nodes of older releases. */
-  readonly electionTimeoutMs: number | undefined;
-  readonly peers: readonly {
-    readonly id: string;
-    readonly reachable: boolean;
-    readonly roundTripMs: number | undefined;
-  }[];
-}
+/** A node's status, with defaults, and with the fields of its configuration at the top level. */
+export type StatusLook = NodeReport & Required<Pick<NodeReport, Defaulted>> & ConfigurationFields;
 
 export interface NodeLook {
   readonly url: string;
@@ -197,19 +160,46 @@ export async function askNodes(
 const TOKEN_ADVICE = "give --secret-file with the secret of the cluster, or --token";
 
 async function askStatus(url: string, timeoutMs: number, token: string | undefined): Promise<AskedNode> {
-  const before = Date.now();
-  const got = await get(`${url}/v1/cluster`, timeoutMs, token);
-  if (typeof got === "string") {
-    return { url, status: undefined, reason: got, clock: undefined, isSilent: got.startsWith(SILENCE) };
+  const sentMs = Date.now();
+  try {
+    const { status, date } = await new NodeClient(url, { token }).status({ timeoutMs });
+    const clock = clockOf(date, sentMs, Date.now());
+    return { url, status: withDefaults(status), reason: undefined, clock, isSilent: false };
+  } catch (error) {
+    const isSilent = error instanceof NoResponse && error.timedOut;
+    return { url, status: undefined, reason: describeFailure(error, timeoutMs), clock: undefined, isSilent };
   }
-  const status = got.status === 200 ? statusOf(got.text) : undefined;
-  const other =
-    got.status === 401 || got.status === 403
-      ? `it requires a token for this: ${TOKEN_ADVICE}`
-      : `something other than a node answers there (${got.status})`;
-  const reason = status === undefined ? other : undefined;
-  const clock = status && clockOf(got.date, before, Date.now());
-  return { url, status, reason, clock, isSilent: false };
+}
+
+/** Rethrows an error that is not a failed request. */
+function describeFailure(error: unknown, timeoutMs: number): string {
+  if (error instanceof NoResponse) {
+    return error.timedOut ? `no answer in ${(timeoutMs / 1_000).toFixed(1)} s` : systemReason(error.cause);
+  }
+  if (!(error instanceof BadResponse)) throw error;
+  return error.status === 401 || error.status === 403
+    ? `it requires a token for this: ${TOKEN_ADVICE}`
+    : `something other than a node answers there (${error.status})`;
+}
+
+/** A node that is starting knows no configuration yet. */
+const NO_CONFIGURATION: ConfigurationFields = { voters: [], outgoing: [], learners: [], members: [] };
+
+function withDefaults(status: NodeReport): StatusLook {
+  const { voters, outgoing, learners, members } = status.configuration ?? NO_CONFIGURATION;
+  return {
+    ...{ incarnation: "", state: "running", version: "", role: "follower", apiUrl: "" } as const,
+    ...{ term: 0, commit: 0, applied: 0, upgradeAwaits: [], peers: [] },
+    ...status,
+    ...{ voters, outgoing, learners },
+    members: members.map((member) => ({ ...member, api: member.api.replace(/\/+$/, "") })),
+  };
+}
+
+/** For `catch`: turns a failed request into undefined, and rethrows any other error. */
+function ignoreFailure(error: unknown): undefined {
+  if (error instanceof NoResponse || error instanceof BadResponse) return undefined;
+  throw error;
 }
 
 /** `Date` has whole seconds: on average the node's clock is half a second ahead of it. */
@@ -220,33 +210,10 @@ function clockOf(date: string | undefined, sentMs: number, gotMs: number): NodeL
   return { aheadMs, exactMs: 500 + (gotMs - sentMs) / 2 };
 }
 
-interface Got {
-  readonly status: number;
-  readonly text: string;
-  readonly date: string | undefined;
-}
-
-const SILENCE = "no answer in";
-
-/** @returns the reason as a string if there is no answer. */
-async function get(url: string, timeoutMs: number, token?: string): Promise<Got | string> {
-  try {
-    const signal = AbortSignal.timeout(timeoutMs);
-    const response = await fetch(url, { signal, redirect: "error", headers: bearer(token) });
-    const text = await response.text();
-    return { status: response.status, text, date: response.headers.get("date") ?? undefined };
-  } catch (error) {
-    if (error instanceof Error && error.name === "TimeoutError")
-      return `${SILENCE} ${(timeoutMs / 1_000).toFixed(1)} s`;
-    const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    return systemReason(cause);
-  }
-}
-
 /** The failed readiness checks of a node, in its own words; undefined if it does not answer. */
 export async function failingChecks(url: string, timeoutMs: number): Promise<readonly string[] | undefined> {
-  const got = await get(`${url}/readyz?verbose`, timeoutMs);
-  if (typeof got === "string") return undefined;
+  const got = await new NodeClient(url).probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
+  if (got === undefined) return undefined;
   const failed = got.text.split("\n").flatMap((line) => /^\[-\](.*)$/.exec(line)?.[1] ?? []);
   return got.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${got.status}`];
 }
@@ -259,13 +226,10 @@ async function pictureOf(
 ): Promise<NodePicture | undefined> {
   let latest: NodePicture | undefined;
   try {
-    const sent = token === undefined ? {} : { token };
-    const client = new RaftallyClient({ urls: [url], timeoutMs, discoverMs: 0, ...sent });
     const signal = AbortSignal.timeout(timeoutMs);
     let pictures = 0;
-    for await (const event of client.clusterEvents({ url, pictures: 400, signal })) {
-      if (event.kind !== "picture") continue;
-      latest = event.picture;
+    for await (const picture of new NodeClient(url, { token }).statusSnapshots(400, { signal, timeoutMs })) {
+      latest = picture;
       if (++pictures >= 2) break;
     }
   } catch (error) {
@@ -280,10 +244,10 @@ const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
 /** From the metrics for Prometheus. */
 async function measuredBy(url: string, timeoutMs: number, token: string | undefined): Promise<Measured> {
-  const got = await get(`${url}/metrics`, timeoutMs, token);
-  if (typeof got === "string" || got.status !== 200) return UNMEASURED;
+  const metrics = await new NodeClient(url, { token }).metrics({ timeoutMs }).catch(ignoreFailure);
+  if (metrics === undefined) return UNMEASURED;
   const value = (name: string): number =>
-    Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(got.text)?.[1]);
+    Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);
   const freeBytes = value("disk_free_bytes");
   const totalBytes = value("disk_size_bytes");
   const endsS = value("certificate_expiry_timestamp_seconds");
@@ -291,79 +255,4 @@ async function measuredBy(url: string, timeoutMs: number, token: string | undefi
     diskSpace: Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes },
     certificateMs: Number.isNaN(endsS) ? undefined : endsS * 1_000 - Date.now(),
   };
-}
-
-/** A node that is starting knows no configuration yet. */
-const NO_CONFIGURATION: ConfigurationFields = { voters: [], outgoing: [], learners: [], members: [] };
-
-/** Undefined if `text` is not the status of a node. */
-function statusOf(text: string): StatusLook | undefined {
-  const json = tryParse(text);
-  if (json === undefined) return undefined;
-  const configuration = readConfiguration(json["configuration"]) ?? NO_CONFIGURATION;
-  const leader = textIn(fieldsIn(json["leader"]) ?? {}, "id");
-  const { id, clusterId } = json;
-  if (typeof id !== "string" || typeof clusterId !== "string") return undefined;
-  return {
-    id,
-    clusterId,
-    incarnation: textIn(json, "incarnation"),
-    state: textIn(json, "state") || "running",
-    version: textIn(json, "version"),
-    role: textIn(json, "role"),
-    term: numberIn(json, "term") ?? 0,
-    leader: leader === "" ? undefined : { id: leader },
-    commit: numberIn(json, "commit") ?? 0,
-    applied: numberIn(json, "applied") ?? 0,
-    digest: numberIn(json, "digest"),
-    apiUrl: textIn(json, "apiUrl"),
-    alarm: textIn(json, "alarm") || undefined,
-    idempotencyWindowMs: numberIn(json, "idempotencyWindowMs"),
-    accessRequired: typeof json["accessRequired"] === "boolean" ? json["accessRequired"] : undefined,
-    upgradeAwaits: textsIn(json, "upgradeAwaits"),
-    sendsSnapshotTo: objectsIn(json, "peers")
-      .filter((peer) => peer["state"] === "snapshot")
-      .map((peer) => textIn(peer, "id")),
-    ...configuration,
-    members: configuration.members.map((member) => ({ ...member, api: member.api.replace(/\/+$/, "") })),
-    electionTimeoutMs: numberIn(json, "electionTimeoutMs"),
-    peers: objectsIn(json, "peers").map((peer) => ({
-      id: textIn(peer, "id"),
-      reachable: peer["reachable"] === true,
-      roundTripMs: numberIn(peer, "roundTripMs"),
-    })),
-  };
-}
-
-function tryParse(text: string): JsonFields | undefined {
-  try {
-    return fieldsIn(parseExact(text));
-  } catch {
-    return undefined;
-  }
-}
-
-function fieldsIn(json: Json | undefined): JsonFields | undefined {
-  return typeof json === "object" && json !== null && !Array.isArray(json) ? (json as JsonFields) : undefined;
-}
-
-function textIn(fields: JsonFields, name: string): string {
-  const value = fields[name];
-  return typeof value === "string" ? value : "";
-}
-
-function textsIn(fields: JsonFields, name: string): readonly string[] {
-  const value = fields[name];
-  return Array.isArray(value) ? value.filter((one) => typeof one === "string") : [];
-}
-
-function numberIn(fields: JsonFields, name: string): number | undefined {
-  const value = fields[name];
-  return typeof value === "number" ? value : undefined;
-}
-
-function objectsIn(fields: JsonFields, name: string): readonly JsonFields[] {
-  const value = fields[name];
-  const items: readonly Json[] = Array.isArray(value) ? value : [];
-  return items.map(fieldsIn).filter((item) => item !== undefined);
 }
