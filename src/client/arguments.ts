@@ -2,7 +2,21 @@
 
 import type { CombiningOptions } from "./combine.ts";
 import { Refused } from "./errors.ts";
-import { type Fields, type FieldType, Shape, type ShapeOptions } from "./shape.ts";
+import { INCREMENT, type Increment } from "./increment.ts";
+import {
+  BOOLEAN,
+  CALLBACK,
+  CHECKED_LATER,
+  EXPIRY,
+  type Fields,
+  type FieldType,
+  NUMBER,
+  ofType,
+  orNull,
+  Shape,
+  type ShapeOptions,
+  STRING,
+} from "./shape.ts";
 import type {
   AllocateOptions,
   CallOptions,
@@ -13,7 +27,6 @@ import type {
   ExpireOperation,
   ExpireOptions,
   GetOptions,
-  Increment,
   ListOptions,
   MembershipChange,
   NewAddresses,
@@ -28,25 +41,6 @@ import type {
   WriteOptions,
 } from "./types.ts";
 
-function ofType(type: string): FieldType {
-  return { expected: `a ${type}`, accepts: (value) => typeof value === type };
-}
-
-/** For options where null selects the default, as `signal: null` does in fetch. */
-function orNull({ expected, accepts }: FieldType): FieldType {
-  return { expected, accepts: (value) => value === null || accepts(value) };
-}
-
-/** The code that uses the field, or the node, checks its type together with its range. */
-const CHECKED_LATER: FieldType = { expected: "", accepts: () => true };
-const STRING = ofType("string");
-const NUMBER = ofType("number");
-const BOOLEAN = ofType("boolean");
-const CALLBACK = orNull(ofType("function"));
-const EXPIRY: FieldType = {
-  expected: 'a duration such as "60s", a timestamp or a Date',
-  accepts: (value) => typeof value === "string" || value instanceof Date,
-};
 const SIGNAL = orNull({
   expected: "an AbortSignal",
   // Polyfills and other realms have their own class.
@@ -61,18 +55,6 @@ const STREAM: Fields<StreamOptions> = {
   silenceMs: NUMBER,
   giveUpMs: orNull(NUMBER),
   onConnection: CALLBACK,
-};
-const INCREMENT: Fields<Increment> = {
-  by: CHECKED_LATER,
-  min: CHECKED_LATER,
-  max: CHECKED_LATER,
-  once: STRING,
-  onLimit: STRING,
-  expires: EXPIRY,
-  hold: EXPIRY,
-  renew: BOOLEAN,
-  per: STRING,
-  zone: STRING,
 };
 
 /** Writes are always linearizable, and reads are always safe to repeat. */

@@ -3,7 +3,10 @@
 import { baseUrlOf } from "./base-url.ts";
 import { Refused } from "./errors.ts";
 import type { CallLimits } from "./operations.ts";
-import type { CallOptions, Int64 } from "./types.ts";
+import type { CallOptions } from "./types.ts";
+
+/** A whole number in the signed 64-bit range. A `number` must be a safe integer. */
+export type Int64 = bigint | number;
 
 export const INT64_MIN: bigint = -(2n ** 63n);
 export const INT64_MAX: bigint = 2n ** 63n - 1n;

@@ -11,6 +11,7 @@ import {
   checkText,
   counterPath,
   countText,
+  type Int64,
   int64,
   kindOf,
   limitsOf,
@@ -32,6 +33,7 @@ import {
   decodeSum,
 } from "./decode.ts";
 import { Refused } from "./errors.ts";
+import { type Increment, incrementBody } from "./increment.ts";
 import { type Json, printExact } from "./json.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
 import { randomId } from "./random-id.ts";
@@ -55,9 +57,7 @@ import type {
   ExpireOperation,
   ExpireOptions,
   GetOptions,
-  Increment,
   Incremented,
-  Int64,
   ListOptions,
   Membership,
   MembershipChange,
@@ -564,13 +564,6 @@ function batchRequest(operations: readonly (Operation | ExpireOperation | Settle
   checkArray("the operations", operations, "INVALID_BODY");
   const body = printExact({ operations: operations.map(operationBody) });
   return { method: "POST", path: "/v1/batch", headers: {}, body };
-}
-
-function incrementBody(change: Increment): { readonly [name: string]: Json | undefined } {
-  const { by, min, max, once, onLimit, expires, hold, renew, per, zone } = change;
-  const range = { min: optionalInt64("min", min), max: optionalInt64("max", max) };
-  const end = { expires: whenText(expires), hold: whenText(hold), renew };
-  return { by: optionalInt64("by", by), ...range, once, onLimit, ...end, per, zone };
 }
 
 function operationBody(operation: Operation | ExpireOperation | SettleOperation): Json {

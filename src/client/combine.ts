@@ -11,11 +11,11 @@
  */
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
-import { checkKey, INT64_MAX, INT64_MIN, int64, milliseconds } from "./checks.ts";
+import { checkKey, INT64_MAX, INT64_MIN, type Int64, int64, milliseconds } from "./checks.ts";
 import { decodeBatchDone } from "./decode.ts";
 import { OutcomeUnknown, Refused, Unavailable } from "./errors.ts";
 import { Malformed } from "./readers.ts";
-import type { BatchDone, CallOptions, Counter, Int64, LogPosition } from "./types.ts";
+import type { BatchDone, CallOptions, Counter, LogPosition } from "./types.ts";
 
 declare global {
   /** As the library of ESNext has it, for programs that are compiled against an older one. */

@@ -35,6 +35,7 @@
  * costs the cluster less.
  */
 export { distrust } from "./attempt.ts";
+export type { Int64 } from "./checks.ts";
 export { escapeGlob, RaftallyClient } from "./client.ts";
 export type { Combined, CombinedSum, Combining, CombiningFailure, CombiningOptions } from "./combine.ts";
 
@@ -48,6 +49,7 @@ export {
   Refused,
   Unavailable,
 } from "./errors.ts";
+export type { Increment, PeriodUnit } from "./increment.ts";
 export { type Json, parseExact, printExact } from "./json.ts";
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
 export type {
@@ -73,9 +75,7 @@ export type {
   FaultTolerance,
   GetOptions,
   GroupSum,
-  Increment,
   Incremented,
-  Int64,
   ListOptions,
   LogPosition,
   Membership,
@@ -93,7 +93,6 @@ export type {
   Operation,
   Page,
   PeerView,
-  PeriodUnit,
   PictureConfiguration,
   PictureEntry,
   PictureMember,

@@ -9,6 +9,26 @@ export interface FieldType {
   readonly accepts: (value: unknown) => boolean;
 }
 
+export function ofType(type: string): FieldType {
+  return { expected: `a ${type}`, accepts: (value) => typeof value === type };
+}
+
+/** For options where null selects the default, as `signal: null` does in fetch. */
+export function orNull({ expected, accepts }: FieldType): FieldType {
+  return { expected, accepts: (value) => value === null || accepts(value) };
+}
+
+/** The code that uses the field, or the node, checks its type together with its range. */
+export const CHECKED_LATER: FieldType = { expected: "", accepts: () => true };
+export const STRING: FieldType = ofType("string");
+export const NUMBER: FieldType = ofType("number");
+export const BOOLEAN: FieldType = ofType("boolean");
+export const CALLBACK: FieldType = orNull(ofType("function"));
+export const EXPIRY: FieldType = {
+  expected: 'a duration such as "60s", a timestamp or a Date',
+  accepts: (value) => typeof value === "string" || value instanceof Date,
+};
+
 /** A table must list every field of `T`, so a new option does not compile until it is checked. */
 export type Fields<T> = { readonly [Name in keyof T]-?: FieldType };
 

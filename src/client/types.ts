@@ -1,14 +1,13 @@
 /** Options and results of the client. Counter values are bigint; everything else fits a number. */
 
+import type { Int64 } from "./checks.ts";
 import type { Place } from "./errors.ts";
+import type { Increment, PeriodUnit } from "./increment.ts";
 import type { Explicit } from "./readers.ts";
 import type * as wire from "./wire.ts";
 
 /** `T` with all fields optional except `Name`. */
 type RequiredOnly<T, Name extends keyof T> = Pick<T, Name> & Partial<T>;
-
-/** A whole number in the signed 64-bit range. A `number` must be a safe integer. */
-export type Int64 = bigint | number;
 
 export interface ClientOptions {
   /**
@@ -107,44 +106,6 @@ export interface AllocateOptions extends WriteOptions {
   /** Refused with LIMIT_REACHED if a number above this would be handed out. */
   readonly max?: Int64;
 }
-
-/** What an increment may carry. */
-export interface Increment {
-  /** 1 when left out; negative to count down. */
-  readonly by?: Int64;
-  /** Refused with LIMIT_REACHED if it would take the counter below this, or further below. */
-  readonly min?: Int64;
-  /** Refused with LIMIT_REACHED if it would take the counter above this, or further above. */
-  readonly max?: Int64;
-  /** Counts only the first time this member is seen for this key. 1 to 512 bytes of UTF-8. */
-  readonly once?: string;
-  /**
-   * `saturate`: instead of being refused, adds only as much as `min` and `max` allow, down to nothing; `applied` of the
-   * answer says how much that was. `reject` by default.
-   */
-  readonly onLimit?: "reject" | "saturate";
-  /**
-   * The counter ends after a duration, such as `1m` or `1h30m`, or at a moment: a `Date`, or text with a time zone. The next
-   * increment then begins a new one. A counter that has an end keeps it.
-   */
-  readonly expires?: string | Date;
-  /**
-   * With `once`: the member goes then, as `expires` says it, and what it added is taken back, unless {@link
-   * RaftallyClient.confirm} keeps it.
-   */
-  readonly hold?: string | Date;
-  /** `expires` and `hold` also replace an end that is there. */
-  readonly renew?: boolean;
-  /**
-   * Counts in a counter of its own for each hour, day or month, such as `visits:2026-12-24`; the answer has its key. `expires`
-   * then counts from the end of the period.
-   */
-  readonly per?: PeriodUnit;
-  /** With `per`: the time zone whose days and hours count, such as `Europe/Berlin`. `UTC` when left out. */
-  readonly zone?: string;
-}
-
-export type PeriodUnit = "hour" | "day" | "month";
 
 export type Counter = wire.CounterRow;
 

@@ -33,7 +33,11 @@ function diagnose(node: Answering, nodes: readonly Answering[]): Omit<Finding, "
   }
   const wait = `Wait, and run the doctor again. Do not restart ${status.id}: that may undo its progress.`;
   const waiting = { code: "node-behind", severity: "warning", todo: wait } as const;
-  if (nodes.some((other) => other.status.peers.some((peer) => peer.id === status.id && peer.state === "snapshot"))) {
+  if (
+    nodes.some((other) =>
+      other.status.peers.some((peer) => peer.id === status.id && peer.state === "snapshot"),
+    )
+  ) {
     return { ...waiting, what: "It is loading a snapshot from the leader." };
   }
   const gained = status.applied - (before?.applied ?? status.applied);

@@ -2,7 +2,14 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
-import { BadResponse, NodeClient, type NodePicture, type NodeReport, NoResponse, RaftallyError } from "../../client/index.ts";
+import {
+  BadResponse,
+  NodeClient,
+  type NodePicture,
+  type NodeReport,
+  NoResponse,
+  RaftallyError,
+} from "../../client/index.ts";
 import { systemReason } from "../output.ts";
 import { askOnwards } from "../status.ts";
 
@@ -188,7 +195,7 @@ const NO_CONFIGURATION: ConfigurationFields = { voters: [], outgoing: [], learne
 function withDefaults(status: NodeReport): StatusLook {
   const { voters, outgoing, learners, members } = status.configuration ?? NO_CONFIGURATION;
   return {
-    ...{ incarnation: "", state: "running", version: "", role: "follower", apiUrl: "" } as const,
+    ...({ incarnation: "", state: "running", version: "", role: "follower", apiUrl: "" } as const),
     ...{ term: 0, commit: 0, applied: 0, upgradeAwaits: [], peers: [] },
     ...status,
     ...{ voters, outgoing, learners },
