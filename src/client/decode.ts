@@ -35,12 +35,12 @@ import type {
   MembershipDone,
   MembershipPlan,
   NewToken,
-  NodeReport,
   NodeView,
   Page,
   Reading,
   Rights,
   Selection,
+  StatusReport,
   Sum,
   Tokens,
   TokenView,
@@ -165,8 +165,14 @@ export function decodeNodeView({ base, json }: HttpResponse): NodeView {
   return { url: base, ...readNodeView(json, BODY) };
 }
 
-const readNodeReport = lenient(
-  object<NodeReport>({
+const readPeerReport = object<Partial<wire.Peer> & Pick<wire.Peer, "id" | "reachable">>({
+  ...lenientFields(wire.Peer),
+  id: wire.Peer.id,
+  reachable: (value) => value === true,
+});
+
+const readStatusReport = lenient(
+  object<StatusReport>({
     ...lenientFields(STATUS),
     ...pick(STATUS, "id", "clusterId"),
     configuration: lenient(
@@ -175,17 +181,13 @@ const readNodeReport = lenient(
         removed: withDefault(wire.Configuration.removed, []),
       }),
     ),
-    peers: lenient(
-      list(
-        object<Partial<wire.Peer> & Pick<wire.Peer, "id">>({ ...lenientFields(wire.Peer), id: wire.Peer.id }),
-      ),
-    ),
+    peers: lenient(list(readPeerReport)),
   }),
 );
 
 /** Returns undefined if `json` is not the status of a node. */
-export function decodeNodeReport(json: Json | undefined): NodeReport | undefined {
-  return readNodeReport(json, BODY);
+export function decodeStatusReport(json: Json | undefined): StatusReport | undefined {
+  return readStatusReport(json, BODY);
 }
 
 const readDiscovery = lenient(

@@ -1,9 +1,9 @@
 /** Requests to exactly one node, for tools that inspect or operate that node. Nothing is retried. */
 
 import { RaftallyClient } from "./client.ts";
-import { decodeNodeReport } from "./decode.ts";
+import { decodeStatusReport } from "./decode.ts";
 import { type Json, printExact, tryParse } from "./json.ts";
-import type { NodePicture, NodeReport } from "./types.ts";
+import type { NodePicture, StatusReport } from "./types.ts";
 
 /** Without either option, a request has no time limit. Both also apply to reading the response body. */
 export interface NodeRequestOptions {
@@ -60,9 +60,9 @@ export class NodeClient {
   /** The node's full status, and the response's `Date` header, which shows the node's clock. */
   async status(
     options: NodeRequestOptions = {},
-  ): Promise<{ readonly status: NodeReport; readonly date: string | undefined }> {
+  ): Promise<{ readonly status: StatusReport; readonly date: string | undefined }> {
     const response = await this.#expectOk(await this.#send("/v1/cluster", options));
-    const status = decodeNodeReport(tryParse(await this.#readText(response)));
+    const status = decodeStatusReport(tryParse(await this.#readText(response)));
     if (status === undefined) throw new BadResponse(response.status, undefined);
     return { status, date: response.headers.get("date") ?? undefined };
   }

@@ -14,7 +14,9 @@ export type Reader<T> = (value: Json | undefined, name: string) => T;
 export type Readers<T> = { readonly [Name in keyof Required<T>]: Reader<T[Name]> };
 
 /** `T` with each optional field turned into a required one that may be undefined. */
-export type Explicit<T> = { readonly [Name in keyof Required<T>]: T[Name] };
+export type Explicit<T> = {
+  readonly [Name in keyof Required<T>]: undefined extends T[Name] ? Required<T>[Name] | undefined : T[Name];
+};
 
 export type JsonObject = Readonly<Record<string, Json | undefined>>;
 

@@ -252,8 +252,8 @@ export interface NodeView
 }
 
 /** The full status of a node of any version, for diagnosis. Fields that the client cannot read are left out. */
-export interface NodeReport extends RequiredOnly<Omit<wire.NodeStatus, "peers">, "id" | "clusterId"> {
-  readonly peers?: readonly RequiredOnly<wire.Peer, "id">[];
+export interface StatusReport extends RequiredOnly<Omit<wire.NodeStatus, "peers">, "id" | "clusterId"> {
+  readonly peers?: readonly RequiredOnly<wire.Peer, "id" | "reachable">[];
 }
 
 /** A node to add, with the values that `status` of the new node shows. */
@@ -308,7 +308,7 @@ export interface MembershipPlan extends Pick<wire.MembershipPlan, "before" | "af
 export type Right = keyof wire.Permissions;
 
 /** For each right how the keys begin that it is for. `""` is every key. */
-export type Rights = wire.Permissions;
+export type Rights = Readonly<wire.Permissions>;
 
 /** What may be done without a token: `everything`, until access is required. */
 export type Anyone = Rights | "everything";

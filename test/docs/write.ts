@@ -1,10 +1,11 @@
-/** Writes the generated parts of docs/: `npm run docs`. A test compares them with the files. */
+/** Writes the generated parts of docs/ and of the client: `npm run docs`. A test compares them with the files. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { apiMarkdown } from "../../src/api/reference/docs-markdown.ts";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import { COMMANDS } from "../../src/resp/commands.ts";
+import { generatedWire, WIRE_FILE } from "./client-wire.ts";
 
 /** The expected content of docs/api.md. */
 export function generatedApi(): string {
@@ -30,4 +31,5 @@ export const API_FILE: string = fileURLToPath(new URL("../../docs/api.md", impor
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   writeFileSync(API_FILE, generatedApi());
   writeFileSync(REDIS_FILE, generatedRedis());
+  writeFileSync(WIRE_FILE, generatedWire());
 }

@@ -6,9 +6,9 @@ import {
   BadResponse,
   NodeClient,
   type NodePicture,
-  type NodeReport,
   NoResponse,
   RaftallyError,
+  type StatusReport,
 } from "../../client/index.ts";
 import { systemReason } from "../output.ts";
 import { askOnwards } from "../status.ts";
@@ -19,7 +19,7 @@ type Defaulted =
   | ("term" | "commit" | "applied" | "upgradeAwaits" | "peers");
 
 /** A node's status, with defaults, and with the fields of its configuration at the top level. */
-export type StatusLook = NodeReport & Required<Pick<NodeReport, Defaulted>> & ConfigurationFields;
+export type StatusLook = StatusReport & Required<Pick<StatusReport, Defaulted>> & ConfigurationFields;
 
 export interface NodeLook {
   readonly url: string;
@@ -192,7 +192,7 @@ function describeFailure(error: unknown, timeoutMs: number): string {
 /** A node that is starting knows no configuration yet. */
 const NO_CONFIGURATION: ConfigurationFields = { voters: [], outgoing: [], learners: [], members: [] };
 
-function withDefaults(status: NodeReport): StatusLook {
+function withDefaults(status: StatusReport): StatusLook {
   const { voters, outgoing, learners, members } = status.configuration ?? NO_CONFIGURATION;
   return {
     ...({ incarnation: "", state: "running", version: "", role: "follower", apiUrl: "" } as const),

@@ -1,0 +1,7 @@
+import { readFileSync } from "node:fs";
+import { expect, it } from "vitest";
+import { generatedWire, WIRE_FILE } from "../docs/client-wire.ts";
+
+it("src/client/wire.ts is what `npm run docs` generates from the schemas", () => {
+  expect(readFileSync(WIRE_FILE, "utf8")).toBe(generatedWire());
+});
