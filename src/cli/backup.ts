@@ -3,12 +3,11 @@
 import { existsSync, linkSync, renameSync, rmSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { type Json, parseExact, printExact, Refused } from "../client/index.ts";
+import { BadResponse, type Json, NodeClient, printExact, Refused } from "../client/index.ts";
 import { type BackupManifest, readBackup } from "../node/index.ts";
 import { asking } from "./ask.ts";
 import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
-import { bearer } from "./credentials.ts";
 import { GaveUp } from "./gave-up.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
@@ -76,7 +75,7 @@ export async function copyState(
     const lacks = "the copy lacks what was counted without it, if anything was";
     terminal.error(`No node is ready. ${node} answers, and ${lacks}: see raftally status.`);
   }
-  await download({ node, token }, part, signal);
+  await download(new NodeClient(node, { token }), part, signal);
 }
 
 /** What a backup holds, in lines. The digest is what every node shows that has applied the same index. */
@@ -105,12 +104,11 @@ async function firstReady(
   let isSilent = true;
   for (let waitMs = READY_MS; isSilent && !signal.aborted; waitMs *= 2) {
     isSilent = false;
-    for (const probe of ["readyz", "livez"]) {
+    for (const probe of ["readyz", "livez"] as const) {
       for (const url of urls) {
         const late = AbortSignal.timeout(waitMs);
         const soon = AbortSignal.any([signal, late]);
-        const response = await fetch(`${url}/${probe}`, { signal: soon }).catch(() => undefined);
-        await response?.body?.cancel();
+        const response = await new NodeClient(url).probe(probe, { signal: soon }).catch(() => undefined);
         if (response?.status === 200) return { node: url, isReady: probe === "readyz" };
         isSilent ||= late.aborted;
       }
@@ -119,30 +117,23 @@ async function firstReady(
   throw failed(`No node answers at ${urls.join(", ")}.`, "nothing was copied", "raftally status --url URL");
 }
 
-interface Source {
-  readonly node: string;
-  readonly token: string | undefined;
-}
-
 /** @throws {GaveUp} with what went wrong on the way. @throws {Refused} if the token does not allow it. */
-async function download({ node, token }: Source, part: string, signal: AbortSignal): Promise<void> {
+async function download(node: NodeClient, part: string, signal: AbortSignal): Promise<void> {
   let handle: FileHandle | undefined;
   try {
-    const response = await fetch(`${node}/v1/backup`, { signal, redirect: "error", headers: bearer(token) });
-    if (response.status !== 200 || response.body === null) {
-      const why = problemOf(response.status, await response.text());
-      if (response.status === 401) throw new Refused("TOKEN_REQUIRED", why, []);
-      if (response.status === 403) throw new Refused("NOT_ALLOWED", why, []);
-      throw failed(`${node} gave no backup.`, why, "another --url");
-    }
+    const stream = await node.backup({ signal });
     handle = await open(part, "wx", 0o600);
-    for await (const chunk of response.body) await handle.write(chunk);
+    for await (const chunk of stream) await handle.write(chunk);
     await handle.sync();
   } catch (error) {
-    if (error instanceof GaveUp || error instanceof Refused) throw error;
+    if (error instanceof BadResponse) {
+      if (error.status === 401) throw new Refused("TOKEN_REQUIRED", error.message, []);
+      if (error.status === 403) throw new Refused("NOT_ALLOWED", error.message, []);
+      throw failed(`${node.url} gave no backup.`, error.message, "another --url");
+    }
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     const why = signal.aborted ? "it took longer than --timeout" : systemReason(cause);
-    throw failed(`The backup of ${node} could not be copied to ${part}.`, why, "again, or another --url");
+    throw failed(`The backup of ${node.url} could not be copied to ${part}.`, why, "again, or another --url");
   } finally {
     await handle?.close();
   }
@@ -176,17 +167,6 @@ export function giveName(part: string, file: string): void {
     if (code === "EEXIST" || existsSync(file)) throw taken(file);
     renameSync(part, file);
   }
-}
-
-function problemOf(status: number, text: string): string {
-  try {
-    const problem = parseExact(text);
-    if (typeof problem === "object" && problem !== null && "detail" in problem)
-      return String(problem["detail"]);
-  } catch {
-    // The status below is all that is known.
-  }
-  return `it answered ${status}`;
 }
 
 export function taken(file: string, by = "a backup"): GaveUp {

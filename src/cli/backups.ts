@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { BadResponse, NodeClient } from "../client/index.ts";
 import { restoreBackup } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
 import { asking } from "./ask.ts";
@@ -11,7 +12,6 @@ import { copyState, failed, giveName, refusalOf, tellOf } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
 import type { backupCommand } from "./commands/data.ts";
-import { bearer } from "./credentials.ts";
 import { systemReason, type Terminal } from "./output.ts";
 import { onStopSignal } from "./signals.ts";
 
@@ -198,16 +198,13 @@ async function announce(
   { values: { url, token, every = 0 } }: ParsedBy<typeof backupCommand>,
   terminal: Terminal,
 ): Promise<void> {
-  const body = JSON.stringify({ next: `${Math.ceil((every + LATE_MS) / 1_000)}s` });
-  const headers = { ...bearer(token), "Content-Type": "application/json" };
+  const next = `${Math.ceil((every + LATE_MS) / 1_000)}s`;
   const reasons: string[] = [];
   for (const node of url) {
     try {
-      const response = await fetch(`${node}/v1/backup`, { method: "PUT", headers, body });
-      if (response.ok) return;
-      reasons.push(`${node} answered ${response.status}`);
-    } catch {
-      reasons.push(`${node} did not answer`);
+      return await new NodeClient(node, { token }).announceBackup(next);
+    } catch (error) {
+      reasons.push(`${node} ${error instanceof BadResponse ? `answered ${error.status}` : "did not answer"}`);
     }
   }
   terminal.error(`(no alert will tell if the next backup is missing: ${reasons.join(", ")})`);

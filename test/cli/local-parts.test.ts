@@ -43,13 +43,16 @@ describe("the links between groups", () => {
 
 describe("the id of a newcomer", () => {
   it("is none that the cluster ever knew, nor one whose files lie about", async () => {
-    const removed = { configuration: { members: [{ id: "n1" }, { id: "n7" }], removed: [{ id: "n9" }] } };
-    const known = createHttpServer((_, answer) => void answer.end(JSON.stringify(removed)));
+    const member = (id: string) => ({ id, peer: "127.0.0.1:1", api: "http://127.0.0.1:1" });
+    const members = ["n1", "n7"].map((id) => ({ ...member(id), incarnation: "a" }));
+    const removed = [{ id: "n9", incarnation: "a" }];
+    const configuration = { voters: ["n1", "n7"], outgoing: [], learners: [], members, removed };
+    const status = { id: "n1", clusterId: "c", configuration };
+    const known = createHttpServer((_, answer) => void answer.end(JSON.stringify(status)));
     known.listen(0, "127.0.0.1");
     await once(known, "listening");
     const { port } = known.address() as AddressInfo;
     const data = mkdtempSync(join(tmpdir(), "raftally-fresh-"));
-    const member = (id: string) => ({ id, peer: "127.0.0.1:1", api: "http://127.0.0.1:1" });
     const plan = {
       ...{ clusterId: "c", secret: "s", existed: true, founding: false },
       members: ["n1", "n4", "n3"].map(member),

@@ -1,5 +1,6 @@
 /** The commands that show the state of a cluster. */
 
+import { NodeClient, NoResponse } from "../../client/index.ts";
 import { type Command, command, EXIT, USUAL_EXITS } from "../command.ts";
 import { CLIENT_OPTIONS, off, SHARED } from "../options.ts";
 import { systemReason } from "../output.ts";
@@ -34,22 +35,25 @@ export const healthCommand = command({
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
-    const { url, timeout, live } = parsed.values;
-    const probe = `${url[0]}/${live ? "livez" : "readyz"}`;
+    const {
+      url: [url = ""],
+      timeout,
+      live,
+    } = parsed.values;
+    const name = live ? "livez" : "readyz";
+    const probe = `${url}/${name}`;
     try {
-      const response = await fetch(probe, { signal: AbortSignal.timeout(timeout), redirect: "error" });
-      const text = (await response.text()).trim();
+      const response = await new NodeClient(url).probe(name, { timeoutMs: timeout });
+      const text = response.text.trim();
       if (response.status === 200) {
         terminal.out(text);
         return EXIT.done;
       }
       terminal.error(text === "" ? `${probe} answered ${response.status}` : text);
     } catch (error) {
-      const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-      const isLate = error instanceof Error && error.name === "TimeoutError";
-      terminal.error(
-        `${probe} did not answer: ${isLate ? `no answer in ${timeout / 1_000} s` : systemReason(cause)}`,
-      );
+      if (!(error instanceof NoResponse)) throw error;
+      const reason = error.timedOut ? `no answer in ${timeout / 1_000} s` : systemReason(error.cause);
+      terminal.error(`${probe} did not answer: ${reason}`);
     }
     return EXIT.failed;
   },

@@ -3,8 +3,13 @@
 import { readdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { operatorToken } from "../../access/index.ts";
-import { type MembershipChange, type MemberView, RaftallyClient, RaftallyError } from "../../client/index.ts";
-import { bearer } from "../credentials.ts";
+import {
+  type MembershipChange,
+  type MemberView,
+  NodeClient,
+  RaftallyClient,
+  RaftallyError,
+} from "../../client/index.ts";
 import { showCatchUp } from "../membership.ts";
 import { StartRefusal } from "../output.ts";
 import type { LocalNodes } from "./nodes.ts";
@@ -130,11 +135,11 @@ async function membersOf(nodes: LocalNodes): Promise<readonly MemberView[] | und
 /** The next of n1, n2, …: an id is never used twice in the life of a cluster. */
 export async function freshId(nodes: Pick<LocalNodes, "plan" | "urls">, data: string): Promise<string> {
   const { plan, urls } = nodes;
-  const headers = bearer(operatorToken(plan.secret));
+  const token = operatorToken(plan.secret);
   const used = [
     ...plan.members.map(({ id }) => id),
     ...plan.newcomers.flatMap(({ id, replaces }) => [id, replaces]),
-    ...(await Promise.all(urls.map((url) => idsKnownAt(url, headers)))).flat(),
+    ...(await Promise.all(urls.map((url) => idsKnownAt(url, token)))).flat(),
     ...(await readdir(data)).map((name) => name.replace(/\.log(?:\.1)?$/, "")),
   ];
   const numbers = used.map((id) => Number(/^n([1-9][0-9]{0,8})$/.exec(id)?.[1] ?? 0));
@@ -142,18 +147,12 @@ export async function freshId(nodes: Pick<LocalNodes, "plan" | "urls">, data: st
 }
 
 /** Every member, and everyone who was one, as the node at `url` knows it; none if it does not answer. */
-async function idsKnownAt(url: string, headers: Record<string, string>): Promise<readonly string[]> {
+async function idsKnownAt(url: string, token: string): Promise<readonly string[]> {
   try {
-    const answer = await fetch(`${url}/v1/cluster`, { signal: AbortSignal.timeout(ASK_MS), headers });
-    const { configuration } = (await answer.json()) as { readonly configuration?: KnownMembers };
-    const { members = [], removed = [] } = configuration ?? {};
+    const { status } = await new NodeClient(url, { token }).status({ timeoutMs: ASK_MS });
+    const { members = [], removed = [] } = status.configuration ?? {};
     return [...members, ...removed].map(({ id }) => id);
   } catch {
     return [];
   }
-}
-
-interface KnownMembers {
-  readonly members?: readonly { readonly id: string }[];
-  readonly removed?: readonly { readonly id: string }[];
 }
