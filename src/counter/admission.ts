@@ -4,6 +4,7 @@
  */
 
 import { FIRST_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { addVersion } from "./add.ts";
 import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
 import type { Batch, Change, Command, List, ListedOperation, Operation } from "./types.ts";
 import { BATCH_MAX, hasLoneSurrogate, idProblem, keyProblem, utf8Bytes } from "./validate.ts";
@@ -109,18 +110,13 @@ function firstProblem<T>(parts: readonly T[], check: (part: T) => string | undef
 export function requiredVersion(operation: Operation): number {
   if (operation.kind === "list" || operation.kind === "read" || operation.kind === "setting")
     return TIMED_VERSION;
-  return distinctChanges(operation).every(isInFirstVersion) ? FIRST_VERSION : TIMED_VERSION;
+  let version = FIRST_VERSION;
+  for (const change of distinctChanges(operation)) version = Math.max(version, changeVersion(change));
+  return version;
 }
 
-function isInFirstVersion(change: Change): boolean {
-  switch (change.kind) {
-    case "add":
-      return change.expiry === undefined && change.per === undefined && change.strict === undefined;
-    case "set":
-      return change.expiry === undefined && change.keepExpiry === undefined;
-    case "delete":
-      return true;
-    default:
-      return false;
-  }
+function changeVersion(change: Change): number {
+  if (change.kind === "add") return addVersion(change);
+  const isPlainSet = change.kind === "set" && change.expiry === undefined && change.keepExpiry === undefined;
+  return isPlainSet || change.kind === "delete" ? FIRST_VERSION : TIMED_VERSION;
 }

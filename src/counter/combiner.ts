@@ -8,10 +8,10 @@
  */
 
 import { assert, defined } from "../base/index.ts";
+import { isPlain, optionBytes } from "./add.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
-import { isPlain, resultsOf } from "./apply.ts";
 import { distinctChanges } from "./codec.ts";
-import { PERIOD_BYTES_MAX } from "./periods.ts";
+import { resultsOf } from "./series.ts";
 import type { Batch, Bundle, Change, Command, ItemOutcome, Operation, Outcome } from "./types.ts";
 import { utf8Bytes } from "./validate.ts";
 
@@ -33,8 +33,6 @@ interface OpenRun {
 
 /** Maximum bytes of an item or a change without its strings. */
 const ITEM_BYTES = 48;
-/** A period is named in the change and in its entry. */
-const PERIOD_COPIES = 2;
 
 export class Combiner {
   #items: (OpenRun | Exclude<Bundle["items"][number], { readonly kind: "run" }>)[] = [];
@@ -224,9 +222,5 @@ function keyBytes({ key }: { readonly key: string }): number {
 
 function changeBytes(change: Change): number {
   if (change.kind === "resolveHold") return keyBytes(change) + utf8Bytes(change.id);
-  if (change.kind !== "add") return keyBytes(change);
-  const { key, once = "", per } = change;
-  // The name of a time zone is ASCII, and so are the names of its periods, which the entry has once for all.
-  const period = per === undefined ? 0 : PERIOD_COPIES * (per.length + PERIOD_BYTES_MAX);
-  return ITEM_BYTES + utf8Bytes(key) + utf8Bytes(once) + period;
+  return keyBytes(change) + (change.kind === "add" ? optionBytes(change) : 0);
 }

@@ -3,16 +3,14 @@
  * Only this code, which runs when a command is applied, decides what is a retry.
  */
 
-import { digestAdd, digestRemove, type Hash52, hash52 } from "../base/index.ts";
-import { changesOf, decodeOutcome, encodeOutcome, OutcomeMismatch } from "./codec.ts";
+import { digestAdd, digestRemove, type Hash52 } from "../base/index.ts";
+import { decodeOutcome, encodeOutcome, OutcomeMismatch } from "./codec.ts";
 import { outcomeRowHash, sessionResponse, sessionRowHash } from "./digest.ts";
+import { fingerprintOf } from "./fingerprint.ts";
 import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
 import type {
-  Change,
-  Expiry,
   IdempotencyToken,
   Limits,
-  OpenSession,
   Operation,
   Outcome,
   RememberedOutcome,
@@ -290,76 +288,4 @@ function mayDiffer(outcome: Outcome): boolean {
 /** A lack of room is temporary, so it is not remembered: a retry may succeed. */
 function isRemembered(outcome: Outcome): boolean {
   return outcome.kind !== "refused" || outcome.code !== "IDEMPOTENCY_CAPACITY";
-}
-
-/** A hash of the whole operation, which tells a retry from another request with the same key. Replicated state. */
-function fingerprintOf(operation: Operation): Hash52 {
-  if (operation.kind === "openSession") return hash52([operation.kind]);
-  return hash52(operationParts(operation));
-}
-
-function operationParts(operation: Exclude<Operation, OpenSession>): (number | string)[] {
-  if (operation.kind === "read") return ["look", operation.key];
-  if (operation.kind === "setting") {
-    const { name, value, ifAbsent } = operation;
-    return [
-      "setting",
-      name,
-      ...(value === undefined ? ["gone"] : ["text", value]),
-      ifAbsent === true ? "new" : "any",
-    ];
-  }
-  if (operation.kind === "batch") return [operation.kind, ...changesOf(operation).flatMap(changeParts)];
-  if (operation.kind !== "list") return changeParts(operation);
-  const { operations, watched = [] } = operation;
-  const revisions = watched.flatMap(({ key, revision }) => [key, revision]);
-  const listed = operations.flatMap((one) => {
-    const parts = operationParts(one);
-    return [parts.length, ...parts];
-  });
-  return ["list", watched.length, ...revisions, ...listed];
-}
-
-function expiryParts(expiry: Expiry | undefined): (number | string)[] {
-  if (expiry === undefined) return ["never", 0];
-  return "at" in expiry ? ["at", expiry.at] : ["after", expiry.afterMs];
-}
-
-/** Each kind has a fixed number of parts, so that different lists of changes never have the same parts. */
-function changeParts(change: Change): (number | string)[] {
-  switch (change.kind) {
-    case "add": {
-      const plain = [
-        change.saturate === true ? "add, saturating" : "add",
-        change.key,
-        change.by.toString(),
-        change.min?.toString() ?? "none",
-        change.max?.toString() ?? "none",
-        change.once ?? "",
-      ];
-      const inPeriod = change.per === undefined ? plain : ["in a period", ...plain, change.per];
-      const parts = change.strict === true ? ["strict", ...inPeriod] : inPeriod;
-      if (change.expiry === undefined) return parts;
-      const { renews, holds } = change.expiry;
-      const kind = holds === true ? "holding" : "ending";
-      return [kind, ...parts, ...expiryParts(change.expiry), renews === true ? "renewed" : "once"];
-    }
-    case "set": {
-      const parts = ["set", change.key, change.value.toString(), change.ifRevision ?? "none"];
-      if (change.expiry === undefined && change.keepExpiry !== true) return parts;
-      return ["ending", ...parts, ...expiryParts(change.expiry), change.keepExpiry === true ? "kept" : "new"];
-    }
-    case "expire":
-      return [
-        "end",
-        change.key,
-        ...expiryParts(change.expiry),
-        change.ifRevision ?? "none",
-        ...(change.ifExpiry === undefined ? [] : [change.ifExpiry]),
-      ];
-    case "resolveHold":
-      return ["settle", change.key, change.id, change.confirms ? "kept" : "given back"];
-    case "delete":
-      return ["delete", change.key, change.ifRevision ?? "none"];
-  }
 }

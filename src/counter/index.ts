@@ -36,6 +36,8 @@
  * replicated state. Nodes that differ in any of them must not replicate the same log. A change needs a new payload
  * format; tests pin the current one.
  */
+
+export { isPlain } from "./add.ts";
 export {
   commandProblem,
   InvalidCommand,
@@ -44,7 +46,7 @@ export {
   listLength,
   requiredVersion,
 } from "./admission.ts";
-export { applyPayload, eachResult, isPlain } from "./apply.ts";
+export { applyPayload } from "./apply.ts";
 export {
   changesOf,
   decodeOutcome,
@@ -80,6 +82,7 @@ export {
   type PeriodUnit,
   perOf,
 } from "./periods.ts";
+export { eachResult } from "./series.ts";
 export {
   type Add,
   type Batch,

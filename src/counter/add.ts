@@ -1,0 +1,213 @@
+/** The add operation: its options, and what it does to a counter. */
+
+import { assert, defined, FIRST_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { expiryParts, expiryTime, NEVER, releaseHold } from "./expiry.ts";
+import { keyInPeriod, PERIOD_BYTES_MAX } from "./periods.ts";
+import { changedTo, nextRevision, overflow, unchanged } from "./results.ts";
+import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
+import type { Add, Change, Changed, Period } from "./types.ts";
+import { INT64_MAX, INT64_MIN, isInt64, utf8Bytes } from "./validate.ts";
+
+type OptionName = Exclude<keyof Add, "kind" | "key" | "by">;
+type Parts = (number | string)[];
+
+interface Option<Value> {
+  /** The first cluster version whose nodes understand the option. */
+  readonly version: number;
+  /** An upper bound for the bytes that the value takes in a log entry. Left out if the fixed size of an item covers it. */
+  bytes?(value: Value): number;
+  /**
+   * Adds the option to the parts of the request's fingerprint. It is called only if the option is set, so requests without the
+   * option keep their fingerprints. The options of the first version are always among the parts.
+   */
+  readonly fingerprint: "always" | { wrap(parts: Parts, value: Value): Parts };
+}
+
+/** Fingerprints are replicated state and depend on the order of these rows, so a new option goes at the end. */
+const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> } = {
+  min: { version: FIRST_VERSION, fingerprint: "always" },
+  max: { version: FIRST_VERSION, fingerprint: "always" },
+  saturate: { version: FIRST_VERSION, fingerprint: "always" },
+  once: { version: FIRST_VERSION, bytes: utf8Bytes, fingerprint: "always" },
+  per: {
+    version: TIMED_VERSION,
+    // The text is ASCII. It appears in the add, and again in the entry's table of periods.
+    bytes: (per) => 2 * (per.length + PERIOD_BYTES_MAX),
+    fingerprint: { wrap: (parts, per) => ["in a period", ...parts, per] },
+  },
+  strict: { version: TIMED_VERSION, fingerprint: { wrap: (parts) => ["strict", ...parts] } },
+  expiry: {
+    version: TIMED_VERSION,
+    fingerprint: {
+      wrap: (parts, expiry) => [
+        expiry.holds === true ? "holding" : "ending",
+        ...parts,
+        ...expiryParts(expiry),
+        expiry.renews === true ? "renewed" : "once",
+      ],
+    },
+  },
+};
+
+const ROWS = Object.entries(OPTIONS) as [OptionName, Option<unknown>][];
+/** `kind`, `key` and `by`. */
+const REQUIRED_FIELDS = 3;
+
+/** The rows of the options that are set. Most adds have none, and skip the table. */
+function optionsSet(add: Add): typeof ROWS {
+  return Object.keys(add).length === REQUIRED_FIELDS ? [] : ROWS.filter(([name]) => add[name] !== undefined);
+}
+
+/** Whether this is an add that only an overflow can refuse. An add of 0 is not plain, because it gets no revision. */
+export function isPlain(change: Change): change is Add {
+  return change.kind === "add" && change.by !== 0n && optionsSet(change).length === 0;
+}
+
+/** The oldest cluster version that understands all options of the add. */
+export function addVersion(add: Add): number {
+  return optionsSet(add).reduce((newest, [, { version }]) => Math.max(newest, version), FIRST_VERSION);
+}
+
+/** An upper bound for the bytes that the options of the add take, beyond the fixed size of an item. */
+export function optionBytes(add: Add): number {
+  return optionsSet(add).reduce((sum, [name, { bytes }]) => sum + (bytes?.(add[name]) ?? 0), 0);
+}
+
+/** The parts of the add's fingerprint. */
+export function addParts(add: Add): Parts {
+  const { key, by, min, max, once = "", saturate } = add;
+  const kind = saturate === true ? "add, saturating" : "add";
+  let parts: Parts = [kind, key, `${by}`, `${min ?? "none"}`, `${max ?? "none"}`, once];
+  for (const [name, { fingerprint }] of optionsSet(add))
+    if (fingerprint !== "always") parts = fingerprint.wrap(parts, add[name]);
+  return parts;
+}
+
+/** The key of the counter that a change affects. For an add with `per`, that is the counter of the current period. */
+export function targetKey(transaction: Transaction, change: Change): string {
+  const period = change.kind === "add" ? findPeriod(transaction, change) : undefined;
+  return period === undefined ? change.key : keyInPeriod(change.key, period);
+}
+
+function findPeriod({ periods }: Transaction, { per }: Add): Period | undefined {
+  if (per === undefined) return undefined;
+  return defined(periods?.get(per), "apply: an entry names the periods of its commands");
+}
+
+/** @param base the revision before the command. */
+export function tryAdd(transaction: Transaction, add: Add, base: number): Changed | CommandRefusal {
+  const counter = transaction.writeSet.at(targetKey(transaction, add));
+  const id = add.strict === true ? undefined : add.once;
+  const report = (result: Changed, applied: bigint): Changed =>
+    add.saturate === true ? { ...result, applied } : result;
+
+  if (id !== undefined && isCounted(transaction, counter, id, base)) {
+    updateHold(transaction, counter, id, add);
+    return report(unchanged(counter), 0n);
+  }
+  const goal = resolve(counter, add, transaction.format);
+  if (goal === "unchanged") return report(unchanged(counter), 0n);
+  if (goal === "overflow") return overflow(counter.value, add.by);
+  if (typeof goal !== "bigint") return limitReached(transaction, counter, add, goal.passed);
+
+  const applied = goal - counter.value;
+  transaction.writeSet.write(counter, goal, nextRevision(transaction, counter, base));
+  if (id !== undefined) recordId(transaction, counter, id, { ...add, by: applied });
+  applyExpiry(transaction, counter, add);
+  return report(changedTo(transaction, counter), applied);
+}
+
+/** The new value of the counter, or the reason why it has none. `passed` describes the limit, for the refusal. */
+type Resolution = bigint | "unchanged" | "overflow" | { readonly passed: string };
+
+function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["format"]): Resolution {
+  const { by, saturate, strict } = add;
+  const { min, max } = limitsInForce(add, format);
+  const sum = value + by;
+  const isAbove = max !== undefined && sum > max;
+  const isBelow = min !== undefined && sum < min;
+  // A limit lies within the 64-bit range, so it is passed before the counter overflows.
+  if (saturate !== true && isAbove) return { passed: `above the maximum of ${max}` };
+  if (saturate !== true && isBelow) return { passed: `below the minimum of ${min}` };
+
+  if (strict === true) {
+    const goal = isBelow ? min : isAbove ? max : sum;
+    // The reply includes the amount added, which does not fit if the counter jumps across most of the range.
+    if (!isInt64(goal - value)) return "overflow";
+    return exists && goal === value && add.expiry === undefined ? "unchanged" : goal;
+  }
+
+  assert(saturate !== true || (add.min ?? add.max) !== undefined, "add: a saturating add has a limit");
+  const goal = by > 0n && isAbove ? max : by < 0n && isBelow ? min : sum;
+  if (!isInt64(goal)) return "overflow";
+  const applied = goal - value;
+  const isBackwards = by > 0n ? applied < 0n : applied > 0n;
+  const isWithin = (min === undefined || goal >= min) && (max === undefined || goal <= max);
+  // If the limits leave no room, the ID is not recorded, so that it can count later.
+  const isNothing = !isWithin || isBackwards || (applied === 0n && by !== 0n);
+  return isNothing || (by === 0n && add.once === undefined) ? "unchanged" : goal;
+}
+
+/**
+ * An add must respect only the limit that it moves towards. An add of 0 tests the value against both limits. So does every add
+ * in payload format 1, and every strict add, whose limits default to the 64-bit range.
+ */
+function limitsInForce(
+  { by, min, max, strict }: Add,
+  format: Transaction["format"],
+): Record<"min" | "max", bigint | undefined> {
+  if (strict === true) return { min: min ?? INT64_MIN, max: max ?? INT64_MAX };
+  if (format === undefined) return { min, max };
+  return { min: by <= 0n ? min : undefined, max: by >= 0n ? max : undefined };
+}
+
+/** Whether the ID has been counted and still counts. A hold that expired before this entry is released first. */
+function isCounted(transaction: Transaction, counter: OpenCounter, id: string, base: number): boolean {
+  const { isPresent, hold, storedHold } = transaction.writeSet.id(counter, id);
+  if (hold === undefined || hold !== storedHold || hold.at > transaction.totals.time) return isPresent;
+  releaseHold(transaction, counter, hold, nextRevision(transaction, counter, base));
+  return false;
+}
+
+/** Repeating an ID adds nothing. But an add without a hold confirms the ID's hold, and one that renews moves its expiry. */
+function updateHold(transaction: Transaction, counter: OpenCounter, id: string, { expiry }: Add): void {
+  const { writeSet } = transaction;
+  const { hold } = writeSet.id(counter, id);
+  if (hold === undefined) return;
+  if (expiry?.holds !== true) writeSet.putId(counter, id, { isPresent: true, hold: undefined });
+  else if (expiry.renews === true)
+    writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at: expiryTime(transaction, expiry) } });
+}
+
+function recordId(transaction: Transaction, counter: OpenCounter, id: string, { by, expiry }: Add): void {
+  const hold =
+    expiry?.holds === true
+      ? { key: counter.key, at: expiryTime(transaction, expiry), hold: { id, by } }
+      : undefined;
+  transaction.writeSet.putId(counter, id, { isPresent: true, hold });
+}
+
+function applyExpiry(transaction: Transaction, counter: OpenCounter, add: Add): void {
+  const { expiry } = add;
+  if (expiry === undefined || expiry.holds === true) return;
+  if (counter.expiry !== undefined && expiry.renews !== true) return;
+  const period = findPeriod(transaction, add);
+  const after = period === undefined || "at" in expiry ? undefined : period.until + expiry.afterMs;
+  transaction.writeSet.setExpiry(counter, after ?? expiryTime(transaction, expiry));
+}
+
+function limitReached(
+  transaction: Transaction,
+  { value, expiry }: OpenCounter,
+  add: Add,
+  passed: string,
+): CommandRefusal {
+  const { by } = add;
+  const detail = `The counter is at ${value}; adding ${by} would bring it to ${value + by}, ${passed}.`;
+  const refusal = { code: "LIMIT_REACHED", detail } as const;
+  if (transaction.format === undefined) return refusal;
+  // The count starts over when the counter expires or the next period begins, whichever comes first.
+  const at = Math.min(expiry ?? NEVER, findPeriod(transaction, add)?.until ?? NEVER);
+  const reset = at === NEVER ? {} : { expiry: { at, inMs: at - transaction.totals.time } };
+  return { ...refusal, limit: { value, ...reset } };
+}

@@ -1,0 +1,49 @@
+/** TTLs and holds: when they expire, and what happens then. */
+
+import { defined } from "../base/index.ts";
+import { type OpenCounter, ownerOf, type Transaction } from "./transaction.ts";
+import type { Expiry, ExpiryRow } from "./types.ts";
+import { INT64_MAX, INT64_MIN } from "./validate.ts";
+
+export const NEVER: number = Number.POSITIVE_INFINITY;
+
+/** In the cluster's time, ms. */
+export function expiryTime({ totals }: Transaction, expiry: Expiry): number {
+  return "at" in expiry ? expiry.at : totals.time + expiry.afterMs;
+}
+
+/** Removes at most `budget` counters and members that have ended. Others are removed when a command names them, and hidden until then. */
+export function removeExpired(transaction: Transaction, budget: number): void {
+  const { table, totals, writeSet } = transaction;
+  if (totals.ends === 0 || totals.nextEnd > totals.time) return;
+  for (const row of table.expiriesUpTo(totals.time, budget)) {
+    if (row.generation !== undefined) writeSet.removeEarlierIds(row);
+    else if (row.hold === undefined) writeSet.at(row.key);
+    else {
+      const counter = writeSet.at(ownerOf(row.key));
+      const hold = writeSet.heldBy(counter, row);
+      if (hold === undefined) continue;
+      totals.revision++;
+      releaseHold(transaction, counter, hold, totals.revision);
+    }
+  }
+}
+
+/** Ignores bounds: they were for the increment. */
+export function releaseHold(
+  { writeSet, totals }: Transaction,
+  counter: OpenCounter,
+  { hold }: ExpiryRow,
+  revision: number,
+): void {
+  const { id, by } = defined(hold, "hold: the row is of a member");
+  const value = counter.value - by;
+  writeSet.write(counter, value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value, revision);
+  writeSet.putId(counter, id, { isPresent: false, hold: undefined });
+  totals.holdsEnded++;
+}
+
+export function expiryParts(expiry: Expiry | undefined): (number | string)[] {
+  if (expiry === undefined) return ["never", 0];
+  return "at" in expiry ? ["at", expiry.at] : ["after", expiry.afterMs];
+}

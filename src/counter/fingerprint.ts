@@ -1,0 +1,62 @@
+/**
+ * The fingerprint of an operation, which tells a retry from a different request with the same idempotency key. Fingerprints are
+ * replicated state: the words in this file must never change.
+ */
+
+import { type Hash52, hash52 } from "../base/index.ts";
+import { addParts } from "./add.ts";
+import { changesOf } from "./codec.ts";
+import { expiryParts } from "./expiry.ts";
+import type { Change, OpenSession, Operation } from "./types.ts";
+
+export function fingerprintOf(operation: Operation): Hash52 {
+  if (operation.kind === "openSession") return hash52([operation.kind]);
+  return hash52(operationParts(operation));
+}
+
+function operationParts(operation: Exclude<Operation, OpenSession>): (number | string)[] {
+  if (operation.kind === "read") return ["look", operation.key];
+  if (operation.kind === "setting") {
+    const { name, value, ifAbsent } = operation;
+    return [
+      "setting",
+      name,
+      ...(value === undefined ? ["gone"] : ["text", value]),
+      ifAbsent === true ? "new" : "any",
+    ];
+  }
+  if (operation.kind === "batch") return [operation.kind, ...changesOf(operation).flatMap(changeParts)];
+  if (operation.kind !== "list") return changeParts(operation);
+  const { operations, watched = [] } = operation;
+  const revisions = watched.flatMap(({ key, revision }) => [key, revision]);
+  const listed = operations.flatMap((one) => {
+    const parts = operationParts(one);
+    return [parts.length, ...parts];
+  });
+  return ["list", watched.length, ...revisions, ...listed];
+}
+
+/** Each kind has a fixed number of parts, so that different lists of changes never have the same parts. */
+function changeParts(change: Change): (number | string)[] {
+  switch (change.kind) {
+    case "add":
+      return addParts(change);
+    case "set": {
+      const parts = ["set", change.key, change.value.toString(), change.ifRevision ?? "none"];
+      if (change.expiry === undefined && change.keepExpiry !== true) return parts;
+      return ["ending", ...parts, ...expiryParts(change.expiry), change.keepExpiry === true ? "kept" : "new"];
+    }
+    case "expire":
+      return [
+        "end",
+        change.key,
+        ...expiryParts(change.expiry),
+        change.ifRevision ?? "none",
+        ...(change.ifExpiry === undefined ? [] : [change.ifExpiry]),
+      ];
+    case "resolveHold":
+      return ["settle", change.key, change.id, change.confirms ? "kept" : "given back"];
+    case "delete":
+      return ["delete", change.key, change.ifRevision ?? "none"];
+  }
+}

@@ -1,0 +1,53 @@
+/** Builds the results and refusals that all kinds of changes share. The texts of refusals are replicated state. */
+
+import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
+import type { Changed, ExpectedRevision } from "./types.ts";
+
+/** A command gives each counter at most one new revision. */
+export function nextRevision(transaction: Transaction, counter: OpenCounter, base: number): number {
+  if (counter.revision > base) return counter.revision;
+  transaction.totals.revision++;
+  return transaction.totals.revision;
+}
+
+/** The revision that clients see: 0 if the counter does not exist. */
+export function currentRevision(counter: OpenCounter): number {
+  return counter.exists ? counter.revision : 0;
+}
+
+/** The result of a change. If it has given the counter an end that is over, the counter goes with it. */
+export function changedTo({ writeSet, totals }: Transaction, counter: OpenCounter): Changed {
+  const { key, value, revision, expiry } = counter;
+  const result = { key, value, revision, changed: true, ...expiryField(counter) };
+  if (expiry !== undefined && expiry <= totals.time) writeSet.expire(counter, revision);
+  return result;
+}
+
+export function expiryField({ expiry }: Pick<OpenCounter, "expiry">): Pick<Changed, "expiresAt"> {
+  return expiry === undefined ? {} : { expiresAt: expiry };
+}
+
+export function unchanged(counter: OpenCounter): Changed {
+  const { key, value } = counter;
+  return { key, value, revision: currentRevision(counter), changed: false, ...expiryField(counter) };
+}
+
+export function overflow(value: bigint, by: bigint): CommandRefusal {
+  const detail = `The counter is at ${value}; adding ${by} would leave the signed 64-bit range.`;
+  return { code: "COUNTER_OVERFLOW", detail };
+}
+
+export function mismatch(counter: OpenCounter, expected: ExpectedRevision): CommandRefusal {
+  const code = "REVISION_MISMATCH";
+  if (expected === "any") return { code, detail: "The counter does not exist, but was expected to." };
+  if (!counter.exists) {
+    return { code, detail: `The counter does not exist, but was expected at revision ${expected}.` };
+  }
+  if (expected === 0) {
+    return {
+      code,
+      detail: `The counter exists at revision ${counter.revision}, but was expected not to exist.`,
+    };
+  }
+  return { code, detail: `The counter is at revision ${counter.revision}, but was expected at ${expected}.` };
+}
