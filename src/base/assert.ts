@@ -6,14 +6,15 @@ export class InvariantViolation extends Error {
 }
 
 /**
- * @param rule a literal that states the rule. Building a message with values would cost five times the check.
+ * @param rule a string literal that states the rule. Building a message from values would take five times as long as
+ * the check.
  * @throws {InvariantViolation} unless `condition` holds.
  */
 export function assert(condition: boolean, rule: string): asserts condition {
   if (!condition) throw new InvariantViolation(rule);
 }
 
-/** Ends an exhaustive switch: it does not compile while a case is missing. */
+/** For the default of an exhaustive switch: the call does not compile while a case is missing. */
 export function assertNever(value: never): never {
   throw new InvariantViolation(`unreachable: unexpected value ${JSON.stringify(value)}`);
 }

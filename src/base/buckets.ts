@@ -1,6 +1,9 @@
-/** Histograms that cost an addition for each value. */
+/** Cheap histograms: recording a value only increments a count. */
 
-/** Values in classes, each with an upper bound, as Prometheus counts them. Plain data. */
+/**
+ * A histogram in the form that Prometheus uses: buckets with upper bounds. It is plain data, so it can be sent between
+ * threads.
+ */
 export interface Histogram {
   /** For each bound, how many values do not exceed it. */
   readonly cumulative: readonly (readonly [bound: number, count: number])[];
@@ -10,12 +13,12 @@ export interface Histogram {
 
 export class Buckets {
   readonly #bounds: readonly number[];
-  /** One for each bound, and one for what is beyond the last. */
+  /** One count for each upper bound, and a last one for the values above all bounds. */
   readonly #counts: Float64Array;
   #sum = 0;
   #count = 0;
 
-  /** @param bounds rising. */
+  /** @param bounds the upper bounds of the buckets, in ascending order. */
   constructor(bounds: readonly number[]) {
     this.#bounds = bounds;
     this.#counts = new Float64Array(bounds.length + 1);
@@ -39,7 +42,7 @@ export class Buckets {
   }
 }
 
-/** The values of both, which have the same bounds. */
+/** Adds two histograms, which must have the same bounds. */
 export function addHistograms(one: Histogram, other: Histogram): Histogram {
   return {
     cumulative: one.cumulative.map(([bound, count], at) => [bound, count + (other.cumulative[at]?.[1] ?? 0)]),

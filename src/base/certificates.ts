@@ -1,9 +1,9 @@
-/** What is wrong with the certificate of a server that was asked, in words, by the code of the error. */
+/** Explains Node's TLS error codes: what is wrong with a server's certificate, and how to fix it. */
 
 export interface CertificateProblem {
-  /** A clause about the server. */
+  /** What is wrong, as a clause that can be used inside an error message. */
   readonly reason: string;
-  /** What to do, as the end of a sentence. */
+  /** How to fix it, as a clause that can end a sentence. */
   readonly todo: string;
 }
 
@@ -39,12 +39,12 @@ const PROBLEMS: Readonly<Record<string, CertificateProblem>> = {
   ERR_SSL_PACKET_LENGTH_TOO_LONG: NOT_TLS,
 };
 
-/** Undefined if `code` is of another kind of error. With any of these, no byte of the request was sent. */
+/** Undefined if `code` is not a certificate error. After a certificate error, no byte of the request has been sent. */
 export function certificateProblem(code: string | undefined): CertificateProblem | undefined {
   return code !== undefined && Object.hasOwn(PROBLEMS, code) ? PROBLEMS[code] : undefined;
 }
 
-/** The same as one clause. */
+/** The reason and the advice of {@link certificateProblem} as one clause. */
 export function certificateReason(code: string | undefined): string | undefined {
   const problem = certificateProblem(code);
   return problem === undefined ? undefined : `${problem.reason}: ${problem.todo}`;

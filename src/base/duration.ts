@@ -1,6 +1,6 @@
-/** How people and programs write durations. */
+/** Parses durations as people and programs write them. */
 
-/** By the first letters of what people write: 5s, 5sec, 5 seconds. */
+/** Each unit is recognized by its first letters, so that 5s, 5sec and 5 seconds all work. */
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:ms|msecs?|milliseconds?)$/i, 1],
   [/^(?:s|secs?|seconds?)$/i, 1_000],
@@ -9,10 +9,10 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:d|days?)$/i, 86_400_000],
 ];
 const PART = /([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([a-z]+) ?/gi;
-/** Longer texts are no durations, and are not looked through. */
+/** Longer texts are rejected without being parsed. */
 const DURATION_CHARACTERS_MAX = 64;
 
-/** In ms; NaN if it is no duration. Parts add up, as in Go: 1m30s. */
+/** Returns the duration in ms, or NaN if the text is not a duration. Several parts add up, as in Go: 1m30s. */
 export function durationMs(text: string): number {
   if (text === "" || text.length > DURATION_CHARACTERS_MAX || text.replace(PART, "") !== "")
     return Number.NaN;

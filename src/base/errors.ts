@@ -15,11 +15,11 @@ export interface ErrorInfo {
   /** Whether the same request may succeed later, unchanged. */
   readonly retry: boolean;
   /**
-   * Whether the state of the counters caused it. Then it holds for all attempts with the same idempotency key, even if
-   * the answer to an earlier one was lost.
+   * Whether the state of the counters caused the error. Such an error is remembered and applies to all attempts with
+   * the same idempotency key, even if the response to an earlier attempt was lost.
    */
   readonly byState: boolean;
-  /** A sentence for people, without details of the request. */
+  /** A human-readable summary, without details of the request. */
   readonly title: string;
 }
 

@@ -22,13 +22,13 @@ type Token =
   | { readonly kind: "char"; readonly char: number }
   | { readonly kind: "class"; readonly negated: boolean; readonly ranges: readonly Range[] };
 
-/** Code points, inclusive. */
+/** An inclusive range of code points. */
 type Range = readonly [low: number, high: number];
 
 const ANY: Token = { kind: "any" };
 const ONE: Token = { kind: "one" };
 
-/** Every text is a valid pattern. */
+/** Never throws: every text is a valid pattern. */
 export function compileGlob(pattern: string): Glob {
   const tokens = tokensOf(Array.from(pattern));
   const firstWild = tokens.findIndex((token) => token.kind !== "char");
@@ -56,7 +56,7 @@ function tokensOf(chars: readonly string[]): Token[] {
       at = end;
       continue;
     }
-    // A backslash at the very end stands for itself.
+    // A backslash at the very end of the pattern is a literal backslash.
     const isEscape = char === "\\" && at + 1 < chars.length;
     if (isEscape) at++;
     if (!isEscape && char === "*") {
@@ -68,7 +68,10 @@ function tokensOf(chars: readonly string[]): Token[] {
   return tokens;
 }
 
-/** Parses a class. `from` is the position after its bracket, `end` the one after the class. */
+/**
+ * Parses a character class. `from` is the position after its opening bracket; the returned `end` is the position after
+ * the class.
+ */
 function classAt(chars: readonly string[], from: number): { readonly token: Token; readonly end: number } {
   const negated = chars[from] === "^";
   const ranges: Range[] = [];
@@ -91,11 +94,14 @@ function codeOf(char: string | undefined): number {
   return char?.codePointAt(0) ?? -1;
 }
 
-/** Matches `key` from `from` on with the tokens from `first` on. */
+/** Matches the key, starting at position `from`, against the tokens starting at index `first`. */
 function matchFrom(tokens: readonly Token[], first: number, key: string, from: number): boolean {
   let token = first;
   let at = from;
-  /** The token after the latest `*`, or -1, and the position up to which that `*` matches. */
+  /**
+   * The index of the token after the latest `*` (-1 if there is none), and the position in the key up to which that `*`
+   * matches.
+   */
   let afterStar = -1;
   let reached = 0;
   while (at < key.length) {
@@ -128,7 +134,7 @@ function takes(token: Token, char: number): boolean {
   return token.ranges.some(([low, high]) => char >= low && char <= high) !== token.negated;
 }
 
-/** UTF-16 units of a character. */
+/** The number of UTF-16 code units of a code point. */
 function widthOf(char: number): number {
   return char > 0xffff ? 2 : 1;
 }

@@ -1,16 +1,16 @@
 /**
- * Judges the health of a cluster from what its nodes report. `raftally doctor`, the dashboard and the rolling restart share
- * this judgement, and each puts it into its own words. Pure, and small enough for a page.
+ * Judges the health of a cluster from its nodes' reports. `raftally doctor`, the dashboard and the rolling restart all
+ * use this, and each words the result itself. The code is pure and small, so that it can run in a browser.
  */
 
-/** One node as an observer sees it, be it a command or a page in a browser. */
+/** One node as seen by an observer, which is a CLI command or the dashboard. */
 export interface ObservedNode {
   readonly id: string;
-  /** What the node says of itself; undefined if it does not answer the observer. */
+  /** The node's own status; undefined if the node does not respond to the observer. */
   readonly report: NodeReport | undefined;
-  /** The nodes that answer the observer and have a link to this one. */
+  /** The responding nodes that have a link to this node. */
   readonly reachedBy: readonly string[];
-  /** Digests of its state. Old ones count: what a node has applied, it has applied for good. */
+  /** Digests of the node's state. Old digests stay valid, because applied entries are never undone. */
   readonly digests: readonly DigestAt[];
 }
 
@@ -35,16 +35,17 @@ interface Electorate {
 
 export interface ClusterHealth {
   /**
-   * The first that applies. `silent`: no node answers. `forming`: no node that answers takes part yet. `noQuorum`: no
-   * majority of the voters reach each other. `noLeader`: a majority has no leader. `led`: the cluster serves.
+   * The first state that applies. `silent`: no node responds. `forming`: no responding node has joined the cluster yet.
+   * `noQuorum`: no majority of the voters can reach each other. `noLeader`: there is a majority, but no leader. `led`:
+   * the cluster serves.
    */
   readonly state: "silent" | "forming" | "noQuorum" | "noLeader" | "led";
-  /** The node that leads, or still says so although it has lost its majority. */
+  /** The node that claims to be the leader, even if it has lost its majority. */
   readonly leader: string | undefined;
   readonly quorum: Quorum;
 }
 
-/** @param electorate of the newest configuration known. */
+/** @param electorate the voters of the newest known configuration. */
 export function judgeHealth(
   nodes: readonly ObservedNode[],
   electorate: Electorate | undefined,
@@ -67,8 +68,8 @@ function stateOf(
 }
 
 /**
- * The node that leads, as far as can be told: it says so itself, in the highest term in which any does; or it does not
- * answer, and a node that follows it in the newest term reaches it.
+ * The likely leader: the node that claims leadership in the highest term, or a node that does not respond to the
+ * observer but is followed and reached by a node in the newest term.
  */
 function leaderOf(nodes: readonly ObservedNode[]): string | undefined {
   const termOf = ({ report }: ObservedNode): number => report?.term ?? 0;
@@ -83,34 +84,34 @@ function leaderOf(nodes: readonly ObservedNode[]): string | undefined {
   return nodes.find(isFollowed)?.id;
 }
 
-/** Whether the node runs: it answers the observer, or another node has a link to it. */
+/** Whether the node is running: it responds to the observer, or another node has a link to it. */
 export function isUp({ report, reachedBy }: ObservedNode): boolean {
   return report !== undefined || reachedBy.length > 0;
 }
 
-/** Whether messages of `from` reach `to`, as `from` reports; undefined if it does not answer. */
+/** Whether `from` reports that its messages reach `to`; undefined if `from` does not respond. */
 export function reaches(from: ObservedNode, to: ObservedNode): boolean | undefined {
   return from.report?.peers.find(({ id }) => id === to.id)?.reachable;
 }
 
-/** Whether two nodes reach each other, as either of them reports; undefined if neither does. */
+/** Whether two nodes reach each other, according to their reports; undefined if neither responds. */
 export function areLinked(a: ObservedNode, b: ObservedNode): boolean | undefined {
   const reports = [reaches(a, b), reaches(b, a)];
   if (reports.includes(false)) return false;
   return reports.includes(true) ? true : undefined;
 }
 
-/** Which voters work together, and what that leaves of a majority. */
+/** Which voters can reach each other, and how far they are above or below a majority. */
 interface Quorum {
-  /** All who vote: voters, and those who leave while the voters are being changed. */
+  /** All voters, including the outgoing voters during a membership change. */
   readonly voters: readonly string[];
   /** The sets that each need a majority: one, or two while the voters are being changed. */
   readonly halves: readonly (readonly string[])[];
-  /** The voters that `id` can work with, itself included if it is up. */
+  /** The voters that the node `id` can reach, including itself if it is up. */
   readonly reach: (id: string) => readonly string[];
-  /** How many of these voters may still fail before the majority is lost. Negative: so many are missing. */
+  /** How many of these voters may still fail before the majority is lost. A negative number is how many are missing. */
   readonly spare: (ids: readonly string[]) => number;
-  /** The voters of the largest group around one node. */
+  /** The largest group of voters that any one node can reach. */
   readonly best: readonly string[];
 }
 
@@ -126,7 +127,7 @@ function quorumOf(nodes: readonly ObservedNode[], electorate: Electorate | undef
       const node = byId.get(other);
       if (node === undefined || !isUp(node)) return false;
       const link = areLinked(self, node);
-      // Nobody reports how two nodes are linked that only others reach.
+      // If neither node responds to the observer, no report says whether they are linked.
       const isUnknown = link === undefined && self.report === undefined && node.report === undefined;
       return other === id || link === true || isUnknown;
     });
@@ -146,10 +147,13 @@ function quorumOf(nodes: readonly ObservedNode[], electorate: Electorate | undef
 interface DigestComparison {
   /** The highest index at which at least two nodes can be compared; undefined if there is none yet. */
   readonly index: number | undefined;
-  /** The nodes that were compared there. */
+  /** The nodes that were compared at that index. */
   readonly nodes: readonly string[];
   readonly digest: number | undefined;
-  /** The lowest index at which nodes are known to differ, and which nodes have which digest there, most nodes first. */
+  /**
+   * The lowest index at which nodes are known to differ, with the nodes grouped by their digest there, largest group
+   * first.
+   */
   readonly fault:
     | { readonly index: number; readonly sides: readonly { digest: number; nodes: readonly string[] }[] }
     | undefined;
@@ -176,7 +180,7 @@ export function compareDigests(nodes: readonly Pick<ObservedNode, "id" | "digest
   };
 }
 
-/** Most nodes first: a side with a majority is most likely right. */
+/** Groups nodes by digest, largest group first: a group with a majority is most likely right. */
 function sidesOf(
   known: ReadonlyMap<string, number>,
 ): readonly { digest: number; nodes: readonly string[] }[] {

@@ -1,6 +1,6 @@
 /**
- * Helpers for all other folders: assertions, the error table, errors of certificates, a seeded random generator, hashes,
- * histograms, flags of Node.js, text, long integers, tables of counters, patterns for keys, the members and the health of a cluster. Imports nothing.
+ * Pure helpers for all other folders: assertions, the error table, hashes, a seeded random generator, histograms, key patterns,
+ * text and JSON handling, cluster versions, and the judgement of a cluster's health. This folder imports nothing.
  */
 
 export { assert, assertNever, defined, InvariantViolation } from "./assert.ts";

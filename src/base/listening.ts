@@ -1,4 +1,4 @@
-/** Why a server could not begin to listen. */
+/** The error for a server that cannot listen on its address. */
 
 const REASONS: Readonly<Record<string, string>> = {
   EADDRINUSE: "the port is in use by another program, or by another node",
@@ -7,7 +7,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOTFOUND: "this host name is not known",
 };
 
-/** The message says why and what to do. */
+/** The message explains the cause and what to do. */
 export class ListenError extends Error {
   override readonly name: string = "ListenError";
   /** Node's code, such as EADDRINUSE. */

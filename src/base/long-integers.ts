@@ -1,27 +1,27 @@
-/** JSON with integers that a double may not hold, in a third of the time that a reviver takes to look at each value. */
+/** Parses JSON with integers that are too large for a double, three times as fast as `JSON.parse` with a reviver. */
 
-/** An integer that long, where a value may stand. What looks like one may also be a part of a string. */
+/** Matches an integer of 16 or more digits where a JSON value can appear. It can also match text inside a string. */
 const LONG = /(^|[:,[])(\s*)(-?[1-9][0-9]{15,})(?=\s*(?:[,\]}]|$))/g;
-/** Begins the strings that stand for them while JSON is parsed. */
+/** Long integers are wrapped in strings that start with this character while the JSON is parsed. */
 const MARK = "\u0001";
-/** As JSON has to write it. */
+/** MARK as it is escaped in JSON text. */
 const MARK_WRITTEN = "\\u0001";
 
 /**
- * Parses JSON; integers outside the safe range become bigint, all other numbers are as JSON.parse reads them. Undefined if `text` is no
- * JSON, or has to be parsed in another way.
+ * Parses JSON. Integers outside the safe range become bigints, and all other numbers are read as by `JSON.parse`.
+ * Returns undefined if `text` is not JSON or this fast path cannot parse it; the caller must then use a general parser.
  */
 export function parseLongIntegers(text: string): unknown {
   if (text.includes(MARK_WRITTEN)) return undefined;
   try {
-    // Quotes within a string would end it too soon, and what follows would be no JSON.
+    // If a match lies inside a string, the added quotes make the JSON invalid, so a wrong value is never returned.
     return unmarked(JSON.parse(text.replace(LONG, `$1$2"${MARK_WRITTEN}$3"`)));
   } catch {
     return undefined;
   }
 }
 
-/** Changes lists and objects in place. */
+/** Turns the marked strings back into integers. Changes arrays and objects in place. */
 function unmarked(value: unknown): unknown {
   if (typeof value === "string") return value.startsWith(MARK) ? integer(value.slice(MARK.length)) : value;
   if (typeof value !== "object" || value === null) return value;

@@ -1,10 +1,12 @@
-/** Members and configurations as JSON, read with every field checked: from answers of nodes, and from their disks. */
+/**
+ * Reads members and configurations from parsed JSON, in responses of nodes and in their files, and checks every field.
+ */
 
 export interface MemberFields {
   readonly id: string;
-  /** The random identity of its data directory. */
+  /** The random ID of the member's data directory. */
   readonly incarnation: string;
-  /** host:port for other nodes. */
+  /** The host:port at which other nodes reach the member. */
   readonly peer: string;
   /** The URL for clients. */
   readonly api: string;

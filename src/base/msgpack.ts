@@ -8,11 +8,11 @@ const DEPTH_MAX = 8;
 const DEEP = "lists nested too deeply";
 const CUT = "a value that ends early";
 
-/** What is wrong with `bytes`, or undefined when they are exactly one plain value. */
+/** Returns what is wrong with the bytes, or undefined if they are exactly one value made of arrays and scalars. */
 export function plainFault(bytes: Uint8Array): string | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const end = bytes.length;
-  /** Elements still to come, by depth; the outermost "list" is the one value itself. */
+  /** The number of elements still to be read at each depth. The first count is for the top-level value. */
   const left: number[] = [1];
   let at = 0;
   for (;;) {
@@ -33,11 +33,11 @@ export function plainFault(bytes: Uint8Array): string | undefined {
 
 interface Step {
   readonly bytes: number;
-  /** How many elements follow, if this opens a list. */
+  /** If this token opens an array, the number of its elements. */
   readonly elements?: number;
 }
 
-/** Bytes of each scalar by its token, from 0xc0 on; 0 for what is not plain or has a length. */
+/** The size in bytes of each fixed-size scalar, by its first byte; 0 for all other tokens. */
 const SCALAR = new Uint8Array(256);
 for (const [token, bytes] of [
   [0xc0, 1],
@@ -57,7 +57,10 @@ for (const [token, bytes] of [
   SCALAR[token] = bytes;
 }
 
-/** What the token at `at` announces; undefined if it is not plain. Lengths that are cut off count as long. */
+/**
+ * Measures the token at `at`; undefined for a map or an extension. A truncated length is treated as too long for the
+ * input.
+ */
 function stepOver(view: DataView, at: number): Step | undefined {
   const token = view.getUint8(at);
   if (token < 0x80 || token >= 0xe0) return { bytes: 1 };

@@ -1,4 +1,4 @@
-/** "Did you mean": the known word nearest to one that was mistyped. */
+/** Suggestions for "Did you mean …?" messages. */
 
 /** The known word nearest to `word`; undefined if none is near enough. */
 export function suggest(word: string, known: readonly string[]): string | undefined {

@@ -1,9 +1,9 @@
-/** A counter as a row of a table for spreadsheets. */
+/** Formats counters as rows of CSV or TSV that are safe to open in a spreadsheet. */
 
 export interface TableRow {
   readonly key: string;
   readonly value: bigint;
-  /** ISO 8601; undefined if it does not end. */
+  /** The expiry in ISO 8601; undefined if the counter has none. */
   readonly expires: string | undefined;
 }
 
@@ -14,8 +14,8 @@ export function tableRow({ key, value, expires = "" }: TableRow, separator: "," 
 }
 
 /**
- * Spreadsheets take a cell for a formula that begins like this. An apostrophe before it says that it is text, so one more goes
- * before keys that have apostrophes there already: no two keys become the same cell.
+ * Spreadsheets treat a cell that starts like this as a formula, unless an apostrophe comes first. Keys that already
+ * have apostrophes there get one more, so that two different keys never become the same cell.
  */
 const FORMULA = /^'*[=+\-@\uff1d\uff0b\uff0d\uff20]/;
 

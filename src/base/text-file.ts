@@ -14,7 +14,7 @@ export function encodingOf([first, second]: Uint8Array): TextEncoding {
   return "utf-8";
 }
 
-/** `fault` is a clause. */
+/** On failure, `fault` is a clause that can be used inside an error message. */
 type JsonText =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly fault: string };
@@ -29,7 +29,7 @@ export function parseJson(text: string): JsonText {
   }
 }
 
-/** Finds the position in the error message of V8. Other engines have other messages. */
+/** Extracts the position from V8's error message. Other JavaScript engines word their messages differently. */
 function placeOf(message: string): string {
   const [, line, column] = /\(line ([0-9]+) column ([0-9]+)\)/.exec(message) ?? [];
   if (line !== undefined) return ` from line ${line}, column ${column} on`;

@@ -115,12 +115,12 @@ function applyChange(transaction: Transaction, change: Change): Outcome {
   return "code" in result ? refused(result) : done(result);
 }
 
-/** Applies all changes in order. If one is refused, it undoes those before it. */
+/** Applies all changes in order. If a change is refused, the changes before it are undone. */
 function applyBatch(transaction: Transaction, changes: readonly Change[]): Outcome {
   const base = transaction.totals.revision;
   const results: Changed[] = [];
   let refusal: CommandRefusal | undefined;
-  // What has ended is removed whatever becomes of the batch, and keeps its revision.
+  // Loading a counter removes it if it has expired. Do that first, because the removal must survive a refused batch.
   if (transaction.totals.ends > 0)
     for (const change of changes) transaction.writeSet.at(targetKey(transaction, change));
   const { revision, holdsEnded } = transaction.totals;
@@ -136,11 +136,11 @@ function applyBatch(transaction: Transaction, changes: readonly Change[]): Outco
   if (isDone) return done(...results);
   transaction.totals.revision = revision;
   transaction.totals.holdsEnded = holdsEnded;
-  assert(refusal !== undefined, "batch: what was taken back was refused");
+  assert(refusal !== undefined, "batch: a batch is undone only after a refusal");
   return refused(refusal, results.length);
 }
 
-/** The part of `EntryWork` that a run changes. Foresight has its own. */
+/** The parts of a `Transaction` that a run changes. Result prediction (foresight.ts) passes its own implementation. */
 interface RunTransaction {
   readonly writeSet: Pick<WriteSet, "at" | "write">;
   readonly totals: Pick<OpenTotals, "revision">;

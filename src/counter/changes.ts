@@ -8,7 +8,7 @@ import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts"
 import type { Change, Changed, Delete, ExpectedRevision, ResolveHold, SetExpiry, SetValue } from "./types.ts";
 import { isInt64 } from "./validate.ts";
 
-/** @param base the revision before the command. A counter changes its revision once for each command. */
+/** @param base the latest revision before the command. A command gives each counter at most one new revision. */
 export function tryChange(transaction: Transaction, change: Change, base: number): Changed | CommandRefusal {
   switch (change.kind) {
     case "add":
@@ -90,7 +90,7 @@ function tryResolveHold(
 ): Changed | CommandRefusal {
   const counter = transaction.writeSet.at(key);
   const { isPresent, hold } = transaction.writeSet.id(counter, id);
-  // Again what was done before.
+  // Repeating a confirm or release changes nothing.
   if (hold === undefined && isPresent === confirms) return unchanged(counter);
   if (hold === undefined || (confirms && hold.at <= transaction.totals.time)) {
     const detail = confirms

@@ -1,30 +1,28 @@
 /**
- * The bytes of payloads, in the log and between nodes, of bundles, and of remembered outcomes. All are MessagePack arrays.
+ * Encodes log entries, bundles and remembered outcomes. All of them are MessagePack arrays.
  *
- *     payload  [format, elapsed, [item ...], time?, periods?]        format 1, 2 or 3: see `Payload`
- *     periods  [per, name, until, per, name, until, ...]
- *     item     [0, key, by, count]                                   run
- *              [1, operation, once?]                                 command
- *     operation[0, key, by, min?, max?, member?]                     add
- *              [1, key, value, ifRevision?]                          set
- *              [2, key, ifRevision?]                                 delete
- *              [3, [operation ...]]                                  batch, of add, set and delete
- *              [4]                                                   openSession
- *              [5, key, by, min?, max?, member?]                     saturating add
- *              [6, [operation ...], places]                          batch with repeated changes
- *              [7, key, by, min?, max?, member?, end?, flags, per?]  add to a period or with an end; flags are 1: saturating, 2: renews
- *                                                                    the end, 4: it is that of the member, 8: strict
- *              [8, key, value, ifRevision?, end?, keeps?]            set that gives an end, or keeps it
- *              [9, key, end?, ifRevision?, ifEnd?]                   end; ifEnd is the place in `END_CONDITIONS`
- *              [10, key, member, keeps]                              settle
- *              [11, [operation ...], [key, revision, key, ...]?]     list, with the revisions that counters must have
- *              [12, key]                                             look
- *              [13, name, value?, ifAbsent?]                         setting
- *     places   for each change its index in the operations: a byte, or two (little-endian) if there are more than 256
- *              operations
- *     end      ms since 1970, or [ms] after the entry
+ *     payload   [format, elapsed, [item ...], time?, periods?]        format 1, 2 or 3: see `Payload`
+ *     periods   [per, name, until, per, name, until, ...]
+ *     item      [0, key, by, count]                                   run
+ *               [1, operation, token?]                                command
+ *     operation [0, key, by, min?, max?, id?]                         add
+ *               [1, key, value, ifRevision?]                          set
+ *               [2, key, ifRevision?]                                 delete
+ *               [3, [operation ...]]                                  batch
+ *               [4]                                                   open a session
+ *               [5, key, by, min?, max?, id?]                         saturating add
+ *               [6, [operation ...], order]                           batch with repeated changes
+ *               [7, key, by, min?, max?, id?, expiry?, flags, per?]   extended add; flags 1: saturate, 2: renew, 4: hold, 8: strict
+ *               [8, key, value, ifRevision?, expiry?, keepExpiry?]    set that sets or keeps an expiry
+ *               [9, key, expiry?, ifRevision?, ifExpiry?]             expire; ifExpiry is an index into `EXPIRY_CONDITIONS`
+ *               [10, key, id, confirms]                               confirm or release a hold
+ *               [11, [operation ...], [key, revision, key, ...]?]     list, with its watched revisions
+ *               [12, key]                                             read
+ *               [13, name, value?, ifAbsent?]                         setting
+ *     order     the batch's sequence as indexes into its operations: one byte each, or two (little-endian) for over 256 operations
+ *     expiry    a timestamp in ms since 1970, or [ms] for a TTL
  *     ifRevision  a revision, 0: must not exist, -1: must exist
- *     once     key  or  [session, seq, firstUnanswered]
+ *     token     an idempotency key, or [session, seq, firstUnanswered]
  *
  * Later versions may append fields to any array except the lists. Older ones ignore such fields, so they must not
  * affect the state. Anything else needs a new format or a new kind of operation, and an older node stops at both.
@@ -32,13 +30,13 @@
  * A known operation with an invalid field does not stop a node: it decodes as an `InvalidItem`, which every node refuses.
  * The ranges that the decoder accepts are therefore replicated state. Never widen or narrow them within a format.
  *
- *     outcome  [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [ends, ...]?, [key, ...]?]
- *              [format, 1, code, detail, position, value?, ends?]                                 refused
- *              [format, 2, [outcome ...], time]                                                   list
+ *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?]
+ *               [format, 1, code, detail, position, value?, expiry?]   refused
+ *               [format, 2, [outcome ...], time]                       list
  *
- * `applied` has one value per saturating add, `ends` one per result, null for never. Keys are left out, except those of periods: an
- * outcome is only returned for the operation that caused it, which has them. The digest covers these bytes, so equal outcomes must have equal bytes on every node, and
- * any change of them changes the format of the replicated state.
+ * There is one `applied` per saturating add, and one `expiry` per result (null for none). Only the keys of periods are stored: an
+ * outcome is only returned for the operation that produced it, which has the other keys. The digest covers these bytes, so equal
+ * outcomes must have equal bytes on every node, and any change to them changes the format of the replicated state.
  */
 
 import { assertNever, defined, plainFault, TIMED_VERSION } from "../base/index.ts";
@@ -100,19 +98,22 @@ const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, EXTENDED_ADD, SET_WITH_E
 const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, READ];
 const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING];
 
-/* Flags of such an add. */
+/* The flags of an extended add. */
 const SATURATES = 1;
 const RENEWS = 2;
 const HOLDS = 4;
 const STRICT = 8;
 
 const EXPIRY_CONDITIONS = ["none", "some", "later", "earlier", "sooner"] as const;
-/** Operations of a list. */
+/** The maximum number of operations in a list. */
 export const LIST_MAX = 10_000;
-/** For moments and durations: their sum is still a date of JavaScript (ECMA-262, "Time Values and Time Range"). */
+/**
+ * The maximum timestamp and TTL. The sum of the two is still a valid JavaScript date (ECMA-262, "Time Values and Time
+ * Range").
+ */
 export const EXPIRY_MS_MAX = 4_000_000_000_000_000;
 
-/** Changes that one byte can number. */
+/** A batch with up to this many distinct changes stores each index of its `order` in one byte. */
 const BYTE_VALUES = 256;
 
 /** The format of new entries in a cluster of this version; undefined for format 1. */
@@ -122,9 +123,8 @@ export function payloadFormat(clusterVersion: number): Payload["format"] {
 }
 
 /**
- * Keys and members must not contain lone surrogates. Integers must be in range.
- * @param elapsed whole ms on the leader's monotonic clock since its previous entry; 0 for the first entry of a term.
- *   Round down and carry the rest over, so that log time never runs ahead.
+ * Encodes a log entry. The items must have passed `commandProblem`. `elapsed` is in whole ms: round it down and carry
+ * the remainder over to the next entry, so that log time never runs ahead.
  */
 export function encodePayload(payload: Omit<Payload, "items"> & Pick<Bundle, "items">): Uint8Array {
   const { elapsed, time, periods, items } = payload;
@@ -139,7 +139,10 @@ export function encodePayload(payload: Omit<Payload, "items"> & Pick<Bundle, "it
   return wire.packWithItems([format, elapsed], parts, time === undefined ? [] : tail);
 }
 
-/** A bundle on its way between threads. Its commands are read by the state machine only. */
+/**
+ * Encodes a bundle for the main thread. Commands are encoded as log items, so that only the state machine has to decode
+ * them.
+ */
 export function packBundle({ items }: Pick<Bundle, "items">): Uint8Array {
   return wire.pack(
     items.map((item) => {
@@ -149,7 +152,7 @@ export function packBundle({ items }: Pick<Bundle, "items">): Uint8Array {
   );
 }
 
-/** What {@link packBundle} packed: runs, and commands in their bytes. */
+/** Decodes the result of {@link packBundle}. Commands stay encoded. */
 export function unpackBundle(bytes: Uint8Array): Bundle["items"] {
   return wire.unpackArray(bytes).map((item) => {
     if (item instanceof Uint8Array) return { kind: "packed", bytes: item };
@@ -163,7 +166,7 @@ export function unpackBundle(bytes: Uint8Array): Bundle["items"] {
   });
 }
 
-/** An item of a bundle, read if that is still to be done. */
+/** Decodes an item of a bundle if it is still encoded. */
 export function unpackItem(item: Bundle["items"][number]): Item {
   return item.kind === "packed" ? decodeItem(wire.unpackArray(item.bytes)) : item;
 }
@@ -174,7 +177,7 @@ export function unpackItem(item: Bundle["items"][number]): Item {
 export function decodePayload(bytes: Uint8Array): DecodedPayload {
   const [format, elapsed, items, at, named] = wire.unpackArray(bytes);
   if (format !== FORMAT && format !== TIMED_FORMAT && format !== NEWEST_FORMAT) {
-    // Only numbers are shown: printing deeply nested lists would exhaust the stack.
+    // Show only a numeric format: printing a deeply nested array would exhaust the stack.
     const shown = typeof format === "number" ? `${format}` : "that is no number";
     throw new MalformedBytes(
       `payload format ${shown} is not known; this program knows ${FORMAT} to ${NEWEST_FORMAT}`,
@@ -274,12 +277,12 @@ function decodeCommand(operation: unknown, idempotency: unknown): Command {
   return { operation: decoded, idempotency: decodeIdempotency(idempotency) };
 }
 
-/** An operation on its way from one node to another. */
+/** Encodes an operation that a follower forwards to the leader. */
 export function packOperation(operation: Operation): Uint8Array {
   return wire.pack(encodeOperation(operation));
 }
 
-/** @throws {MalformedBytes} if {@link packOperation} has not packed it, or a later version has. */
+/** @throws {MalformedBytes} unless the bytes are a valid operation that this version knows. */
 export function unpackOperation(bytes: Uint8Array): Operation {
   const fault = plainFault(bytes);
   if (fault !== undefined) throw new MalformedBytes(`the bytes hold ${fault}`);
@@ -376,7 +379,7 @@ function decodeExpiry(value: unknown): Expiry {
   return Array.isArray(value) ? { afterMs: wire.decodeCount(ms) } : { at: wire.decodeCount(ms) };
 }
 
-/** Negative, so that versions which do not know it refuse it. */
+/** Encodes `ifRevision: "any"`. It is negative so that a decoder which does not know it rejects it. */
 const MUST_EXIST = -1;
 
 function encodeExpected(expected: ExpectedRevision | undefined): Wire | undefined {
@@ -441,8 +444,8 @@ function decodeRepeatingBatch(list: unknown, written: unknown): Batch {
 }
 
 /**
- * Whether `places` uses all changes, in the order of their first use, and one of them twice. So each batch has only one
- * encoding.
+ * Whether `order` uses every change, lists the changes in the order of their first use, and repeats at least one. These
+ * rules give each batch exactly one encoding.
  */
 function isCanonicalOrder(order: Uint16Array<ArrayBuffer>, changes: number): boolean {
   let used = 0;
@@ -569,7 +572,7 @@ function encodeIdempotency(token: IdempotencyToken): Wire {
 }
 
 function decodeIdempotency(value: unknown): IdempotencyToken {
-  // wire.ts wraps some strings in an array.
+  // An array that starts with a string is not a session: wire.ts wraps strings with a byte order mark like that.
   if (!Array.isArray(value) || typeof value[0] === "string")
     return { kind: "key", key: wire.decodeString(value) };
   const [session, seq, firstUnanswered] = wire.decodeArray(value);
@@ -587,7 +590,7 @@ const DONE = 0;
 const REFUSED = 1;
 const DONE_LIST = 2;
 
-/** Never reuse a number. */
+/** The stored number of each refusal code. Never reuse a number. */
 const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
   COUNTER_OVERFLOW: 1,
   LIMIT_REACHED: 2,
@@ -605,7 +608,7 @@ const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
   Object.entries(CODE_NUMBERS).map(([code, number]) => [number, code as RefusalCode]),
 );
 
-/** @param operation that it is the outcome of. */
+/** @param operation the operation that produced the outcome. */
 export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
   return wire.pack(encodeOutcomeFields(outcome, operation));
 }
@@ -647,9 +650,9 @@ export class OutcomeMismatch extends MalformedBytes {
 
 /**
  * Decodes an outcome and marks it as replayed.
- * @param operation the operation that caused it.
- * @param time the cluster's, ms since 1970.
- * @throws {MalformedBytes} if the bytes are no outcome of this operation, or have a newer format.
+ * @param operation the operation that produced it.
+ * @param time the current cluster time, ms since 1970.
+ * @throws {MalformedBytes} if the bytes are not an outcome of this operation, or have a newer format.
  */
 export function decodeOutcome(bytes: Uint8Array, operation: Operation, time = 0): Outcome {
   return decodeOutcomeFields(wire.unpackArray(bytes), operation, time);
@@ -690,14 +693,14 @@ function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, t
   return { kind: "refused", ...refusal, limit };
 }
 
-/** What only some outcomes have. */
+/** The operation, and the optional fields of its encoded outcome. */
 interface Extras {
   readonly operation: Operation;
   /** How much each saturating add added. */
   readonly amounts: readonly unknown[];
-  /** For each result when its counter ends; empty if none does. */
+  /** The expiry of each result's counter; empty if no counter has one. */
   readonly expiries: readonly unknown[];
-  /** The counter of each add to a period. */
+  /** The full key, period included, of each add with `per`. */
   readonly keys: readonly unknown[];
 }
 
@@ -735,7 +738,7 @@ function isInPeriod(change: Change | Read): boolean {
   return change.kind === "add" && change.per !== undefined;
 }
 
-/** All changes of an operation in order. Repeated ones are the same object. */
+/** All changes of an operation in order, including the repeats in a batch. */
 export function changesOf(operation: Operation): readonly Change[] {
   if (operation.kind === "openSession" || operation.kind === "read" || operation.kind === "setting")
     return [];
@@ -743,10 +746,12 @@ export function changesOf(operation: Operation): readonly Change[] {
   if (operation.kind !== "batch") return [operation];
   const { changes, order } = operation;
   if (order === undefined) return changes;
-  return Array.from(order, (index) => defined(changes[index], "batch: each place is that of a change"));
+  return Array.from(order, (index) =>
+    defined(changes[index], "batch: each index in the order names a change"),
+  );
 }
 
-/** The changes of an operation. One that a batch repeats comes once. */
+/** The changes of an operation, without the repeats in a batch. */
 export function distinctChanges(operation: Operation): readonly Change[] {
   if (operation.kind === "list") return operation.operations.flatMap(distinctChanges);
   return operation.kind === "batch" ? operation.changes : changesOf(operation);

@@ -15,11 +15,11 @@ import { resultsOf } from "./series.ts";
 import type { Batch, Bundle, Change, Command, ItemOutcome, Operation, Outcome } from "./types.ts";
 import { utf8Bytes } from "./validate.ts";
 
-/** Finds the outcome of a command: the item, and the position in its run, from 0. */
+/** Locates the outcome of a command: the index of its item, and its position within a run. */
 export interface Ticket {
   readonly item: number;
   readonly offset: number;
-  /** Set for a batch: its results are computed from its changes. */
+  /** Set for a batch, because the results of a series are computed from the batch's changes. */
   readonly batch?: Batch;
 }
 
@@ -31,12 +31,12 @@ interface OpenRun {
   count: number;
 }
 
-/** Maximum bytes of an item or a change without its strings. */
+/** An upper bound for the encoded size of an item or a change, not counting its strings. */
 const ITEM_BYTES = 48;
 
 export class Combiner {
   #items: (OpenRun | Exclude<Bundle["items"][number], { readonly kind: "run" }>)[] = [];
-  /** By key, the run that an add can still join. */
+  /** For each key, the run that further adds can still join. */
   readonly #open: Map<string, OpenRun> = new Map();
   readonly #periods: Set<string> = new Set();
   #bytes = 0;
@@ -44,7 +44,7 @@ export class Combiner {
 
   /**
    * Every command enters the log through this method.
-   * @param times of a plain add: how often to carry it out. {@link partOf} finds all outcomes.
+   * @param times how often to apply a plain add. {@link partOf} finds all of its outcomes.
    * @throws {InvalidCommand} and leaves the combiner unchanged.
    */
   add(command: Command, times: number = 1): Ticket {
@@ -62,7 +62,7 @@ export class Combiner {
       const per = change.kind === "add" ? change.per : undefined;
       if (per === undefined) this.#open.delete(change.key);
       else {
-        // The key of its counter is not known here.
+        // The period, and so the counter's key, is not known yet. It could be the key of any open run.
         this.#open.clear();
         this.#periods.add(per);
       }
@@ -73,14 +73,14 @@ export class Combiner {
     return operation.kind === "batch" ? { ...ticket, batch: operation } : ticket;
   }
 
-  /** Adds a bundle. @returns a ticket for each of its items; of a run, for its first add. */
+  /** Adds a bundle. Returns a ticket for each of its items; the ticket of a run points to its first add. */
   join({ items, commands, bytes, periods }: Bundle): readonly Ticket[] {
     this.#commands += commands;
     this.#bytes += bytes;
     for (const per of periods ?? []) this.#periods.add(per);
     return items.map((item) => {
       if (item.kind === "run") return this.#addToRun(item.key, item.by, item.count);
-      // Its keys are not known here, so it ends all runs.
+      // The command is still encoded, so its keys are unknown and it must close all runs.
       this.#open.clear();
       this.#items.push(item);
       return { item: this.#items.length - 1, offset: 0 };
@@ -135,7 +135,11 @@ export class Combiner {
   }
 }
 
-/** The outcome of one item of a bundle. @param ticket of {@link Combiner.join}. @param count of its adds, for a run. */
+/**
+ * The outcome of one item of a bundle, cut out of the outcomes of the whole entry.
+ * @param ticket from {@link Combiner.join}.
+ * @param count the number of adds, if the item is a run.
+ */
 export function partOf(
   outcomes: readonly ItemOutcome[],
   { item, offset }: Ticket,
@@ -158,7 +162,7 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
   if (found.kind === "series") {
     const batch = defined(ticket.batch, "combiner: a series is the outcome of a batch");
     const series = { outcome: found, batch };
-    // Computed on access: the results of all batches of a group would take much memory at idempotency.
+    // The results are computed on access, because holding those of all batches of an entry would take a lot of memory.
     return {
       kind: "done",
       get results() {
@@ -178,7 +182,7 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
   return { kind: "refused", ...refusal, position: 0, replayed: false };
 }
 
-/** The keys that an operation looks at without a change. */
+/** The keys that an operation reads or watches without changing them. */
 function keysRead(operation: Operation): readonly string[] {
   if (operation.kind === "read") return [operation.key];
   if (operation.kind !== "list") return [];

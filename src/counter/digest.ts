@@ -26,7 +26,7 @@ const SETTING = 8;
 export function counterRowHash(row: CounterRow): Hash52 {
   const { key, value, revision } = row;
   const small = Number(value);
-  // Faster than hashing digits, and exact for most values.
+  // Hashing the value as a number is faster than hashing its digits, and is exact for safe integers.
   if (Number.isSafeInteger(small))
     return hash52([COUNTER, key, small < 0 ? 1 : 0, Math.abs(small), revision]);
   return hash52([COUNTER, key, value.toString(), revision]);

@@ -7,12 +7,15 @@ import { INT64_MAX, INT64_MIN } from "./validate.ts";
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 
-/** In the cluster's time, ms. */
+/** The cluster time at which an expiry set by this entry is due, ms since 1970. */
 export function expiryTime({ totals }: Transaction, expiry: Expiry): number {
   return "at" in expiry ? expiry.at : totals.time + expiry.afterMs;
 }
 
-/** Removes at most `budget` counters and members that have ended. Others are removed when a command names them, and hidden until then. */
+/**
+ * Removes at most `budget` expired counters and holds. The remaining expired counters are hidden from reads, and are
+ * removed when a command uses them or by a later entry.
+ */
 export function removeExpired(transaction: Transaction, budget: number): void {
   const { table, totals, writeSet } = transaction;
   if (totals.ends === 0 || totals.nextEnd > totals.time) return;
@@ -29,14 +32,17 @@ export function removeExpired(transaction: Transaction, budget: number): void {
   }
 }
 
-/** Ignores bounds: they were for the increment. */
+/**
+ * Subtracts a hold's amount and removes its ID. The add's `min` and `max` do not apply; the value is clamped to 64
+ * bits.
+ */
 export function releaseHold(
   { writeSet, totals }: Transaction,
   counter: OpenCounter,
   { hold }: ExpiryRow,
   revision: number,
 ): void {
-  const { id, by } = defined(hold, "hold: the row is of a member");
+  const { id, by } = defined(hold, "hold: the row describes a hold");
   const value = counter.value - by;
   writeSet.write(counter, value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value, revision);
   writeSet.putId(counter, id, { isPresent: false, hold: undefined });

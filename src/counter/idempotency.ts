@@ -43,7 +43,7 @@ export function performKeyed(
   return outcome;
 }
 
-/** Ignores an outcome that has expired but was not removed yet. */
+/** The remembered outcome of the key. An outcome that has expired is removed instead of returned. */
 function remembered(transaction: Transaction, key: string): RememberedOutcome | undefined {
   const row = transaction.table.outcome(key);
   if (row === undefined || !isExpired(transaction, row)) return row;
@@ -51,7 +51,9 @@ function remembered(transaction: Transaction, key: string): RememberedOutcome | 
   return undefined;
 }
 
-/** Makes room for one more outcome, if only outcomes older than `floorMs` have to go. */
+/**
+ * Makes room for one more outcome by evicting the oldest. Returns false if that would evict one younger than `floorMs`.
+ */
 function hasRoom(transaction: Transaction): boolean {
   while (transaction.totals.rememberedKeys >= transaction.limits.capacity) {
     const oldest = transaction.table.oldestOutcome();
@@ -94,11 +96,10 @@ function isExpired(transaction: Transaction, row: RememberedOutcome): boolean {
 }
 
 /**
- * How long idempotency keys are remembered at the moment, in ms of log time. While there is room, this is the whole
- * window. When the memory is full, it is the age of the oldest remembered outcome, and at least `floorMs`.
- *
- * This is exact, because outcomes are removed in the order of their age. If the memory has room again, some outcomes
- * have expired, and so would have all that were removed early.
+ * How long idempotency keys are currently remembered, in ms of log time. Below capacity this is the whole window. At
+ * capacity it is the age of the oldest remembered outcome, and at least `floorMs`.
+ * ¶ This is exact, because outcomes are removed oldest first. Room only returns when outcomes expire, and by then all
+ * outcomes that were evicted early would have expired too.
  */
 export function effectiveWindow(table: Table, totals: Totals, limits: Limits): number {
   if (totals.rememberedKeys < limits.capacity) return limits.windowMs;
@@ -107,11 +108,10 @@ export function effectiveWindow(table: Table, totals: Totals, limits: Limits): n
 }
 
 /**
- * The request number of a command in a client session.
- *
- * The client numbers its requests, and sends with each the first number that it still waits for. Outcomes before that
- * are forgotten, all others are kept: a number without an outcome was never executed. A late retry in an expired
- * session is refused, since session ids are never reused.
+ * Identifies a command within a client session.
+ * ¶ The client numbers its requests, and sends with each the lowest number that it is still waiting for. Outcomes below
+ * that number are forgotten and all others are kept, so a number without an outcome was never executed. A late retry in
+ * an expired session is refused, since session ids are never reused.
  */
 type SessionToken = Extract<IdempotencyToken, { readonly kind: "session" }>;
 
@@ -148,7 +148,7 @@ export function performInSession(
   const outcome = perform(transaction, operation);
   if (isRemembered(outcome)) {
     session.outcomes.set(token.seq, sessionResponse(fingerprint, encodeOutcome(outcome, operation)));
-    // Again, because `openSession` may have flushed this session meanwhile.
+    // Mark the session as changed again, because `openSession` may have flushed it while the operation ran.
     session.changed = true;
   }
   return outcome;
@@ -189,7 +189,7 @@ function use(transaction: Transaction, session: OpenSessionRow, firstUnanswered:
   for (const seq of session.outcomes.keys()) if (seq < firstUnanswered) session.outcomes.delete(seq);
 }
 
-/** Opens a session. If there are too many, it replaces one that was not used for `floorMs`. */
+/** Opens a session. At `sessionsMax`, evicts a session that has been idle for `floorMs`, or else refuses. */
 export function openSession(transaction: Transaction): Outcome {
   const { totals } = transaction;
   if (totals.sessions >= transaction.limits.sessionsMax && !evictSession(transaction)) {
@@ -212,7 +212,7 @@ export function openSession(transaction: Transaction): Outcome {
 
 /** Removes the least recently used session if it was not used for `floorMs`. */
 function evictSession(transaction: Transaction): boolean {
-  // The table only knows the oldest session once it has those that this entry has used.
+  // The table can only find the oldest session once it has the sessions that this entry has used.
   flushSessions(transaction);
   const oldest = transaction.table.oldestSession();
   if (oldest === undefined || transaction.now - oldest.usedAt <= transaction.limits.floorMs) return false;
@@ -248,7 +248,7 @@ export function flushSessions(transaction: Transaction): void {
   for (const session of transaction.sessions.values()) {
     if (!session.changed) continue;
     const { id, stored, usedAt, firstUnanswered } = session;
-    // A copy, because the entry may use the session again.
+    // Copy the outcomes, because later commands of this entry may change the session again.
     const row: SessionRow = { id, usedAt, firstUnanswered, outcomes: new Map(session.outcomes) };
     if (stored !== undefined) totals.digest = digestRemove(totals.digest, sessionRowHash(stored));
     table.putSession(row);
@@ -280,7 +280,9 @@ function replay({ totals }: Transaction, { known, fingerprint, operation }: Retr
   return refused({ code: "IDEMPOTENCY_KEY_REUSED", detail });
 }
 
-/** Whether the counter that caused a remembered refusal has ended. */
+/**
+ * Whether a remembered refusal is out of date, because the counter that caused it has expired or its period has ended.
+ */
 function mayDiffer(outcome: Outcome): boolean {
   return outcome.kind === "refused" && (outcome.limit?.expiry?.inMs ?? 1) <= 0;
 }

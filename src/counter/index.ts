@@ -20,16 +20,19 @@
  * | file | contents |
  * |---|---|
  * | types.ts | commands, outcomes, rows, the `Table` that stores them, limits |
- * | validate.ts | checks of keys, members, bounds and idempotency keys |
+ * | validate.ts | checks of keys, `once` IDs, settings and idempotency keys |
  * | admission.ts | which commands may enter the log, and the cluster version that each needs |
  * | combiner.ts | combines plain adds of one key into a run |
  * | codec.ts, wire.ts | the bytes of payloads, bundles and remembered outcomes |
- * | outcome-columns.ts | outcomes on their way between threads |
- * | apply.ts, transaction.ts | what a command does; the counters that one entry has changed |
- * | idempotency.ts | idempotency keys and client sessions |
+ * | outcome-columns.ts | packs outcomes for other threads |
+ * | apply.ts, transaction.ts | applies an entry; the state while it is applied |
+ * | add.ts, changes.ts, results.ts | what an add does; what the other changes do; their results |
+ * | series.ts | the fast path for batches of plain adds |
+ * | expiry.ts | TTLs and holds |
+ * | idempotency.ts, fingerprint.ts | idempotency keys and client sessions |
  * | periods.ts | counters of an hour, a day or a month |
- * | settings.ts | settings of the cluster |
- * | foresight.ts | predicts the outcomes of runs |
+ * | settings.ts | cluster settings |
+ * | foresight.ts, counter-cache.ts | predicts the outcomes of runs |
  * | digest.ts | row hashes, and the digest that is their sum |
  *
  * The bytes of outcomes, the texts of remembered refusals, row hashes, fingerprints and limits are part of the

@@ -1,33 +1,31 @@
 /**
- * Outcomes cross between threads in columns: ten times as fast as cloning them one by one, which takes a third of a
- * millisecond for a full batch. The few without a common form cross as they are.
+ * Packs outcomes into typed arrays to pass them between threads. That is ten times as fast as cloning the objects,
+ * which takes a third of a millisecond for a full batch. Outcomes that do not fit the columns are cloned.
  */
 
 import { assert, defined } from "../base/index.ts";
 import type { Changed, ItemOutcome } from "./types.ts";
 
-/** Fewer results than this cross sooner as they are. */
+/** With fewer results than this, cloning the objects is faster than packing them. */
 const RESULTS_MIN = 8;
 
-/* The kinds of outcomes. */
+/* The values of the `kinds` column. */
 
-/**
- * A run that was applied whole. It takes two places of each column: its first add, and `by` with the number of adds.
- */
+/** A run whose adds all succeeded. It takes two rows: the result of its first add, and `by` with the number of adds. */
 const RUN = 0;
-/** An outcome in `others`. */
+/** An outcome that is kept as an object in `others`. */
 const OTHER = 1;
-/** This plus the number of results: a command that was done. */
+/** A successful command has the kind DONE plus its number of results. */
 const DONE = 2;
 
 interface OutcomeColumns {
   /** How many items each entry has. */
   readonly entries: readonly number[];
-  /** One for each item. */
+  /** The kind of each item's outcome: RUN, OTHER, or DONE and above. */
   readonly kinds: Int32Array<ArrayBuffer>;
   /** In order, every outcome that is neither a run nor a plain success. */
   readonly others: readonly ItemOutcome[];
-  /** Of each result, in order: the keys, one after the other, and where each of them ends. */
+  /** The keys of all results, concatenated. `keyEnds` has the offset at which each key ends. */
   readonly keys: string;
   readonly keyEnds: Int32Array<ArrayBuffer>;
   readonly values: BigInt64Array<ArrayBuffer>;
@@ -37,7 +35,7 @@ interface OutcomeColumns {
 
 export type PackedOutcomes = OutcomeColumns | { readonly plain: readonly (readonly ItemOutcome[])[] };
 
-/** For each entry, what became of each of its items. */
+/** @param outcomes for each entry, the outcome of each of its items. */
 export function packOutcomes(outcomes: readonly (readonly ItemOutcome[])[]): PackedOutcomes {
   const results = outcomes.reduce(
     (sum, items) => sum + items.reduce((count, item) => count + rowsOf(item), 0),
@@ -52,7 +50,7 @@ export function packOutcomes(outcomes: readonly (readonly ItemOutcome[])[]): Pac
   );
 }
 
-/** What {@link packOutcomes} packed. */
+/** Reverses {@link packOutcomes}. */
 export function unpackOutcomes(packed: PackedOutcomes): readonly (readonly ItemOutcome[])[] {
   if ("plain" in packed) return packed.plain;
   const rows = new Rows(packed);
@@ -67,7 +65,7 @@ export function unpackOutcomes(packed: PackedOutcomes): readonly (readonly ItemO
   });
 }
 
-/** The number of places that an outcome takes in each column. */
+/** The number of rows that an outcome takes in the columns. */
 function rowsOf(item: ItemOutcome): number {
   if (item.kind === "run") return isWhole(item) ? 2 : 0;
   return item.kind === "command" && isPlain(item) ? item.outcome.results.length : 0;
@@ -82,7 +80,7 @@ function isPlain(item: Extract<ItemOutcome, { kind: "command" }>): item is typeo
   return outcome.results.every(({ applied, expiresAt }) => applied === undefined && expiresAt === undefined);
 }
 
-/** Whether a run was applied whole, to a counter without an end. */
+/** Whether all adds of a run succeeded, on a counter without an expiry. */
 function isWhole({ refusal, first }: Extract<ItemOutcome, { kind: "run" }>): boolean {
   return refusal === undefined && first.expiresAt === undefined;
 }
@@ -103,7 +101,7 @@ class Packer {
     this.#changed = new Uint8Array(results);
   }
 
-  /** Its kind. */
+  /** Appends an outcome, and returns its value for the `kinds` column. */
   add(item: ItemOutcome): number {
     if (item.kind === "run" && isWhole(item)) {
       const { first, by, applied } = item;
@@ -120,7 +118,7 @@ class Packer {
   }
 
   take(entries: readonly number[], kinds: readonly number[]): OutcomeColumns {
-    assert(this.#row === this.#values.length, "outcomes: every place of the columns is taken");
+    assert(this.#row === this.#values.length, "outcomes: every row of the columns is filled");
     return {
       entries,
       kinds: Int32Array.from(kinds),
@@ -143,7 +141,7 @@ class Packer {
   }
 }
 
-/** The columns, read from the top. */
+/** Reads the outcomes back from the columns, in order. */
 class Rows {
   readonly #columns: OutcomeColumns;
   #row = 0;
@@ -161,7 +159,10 @@ class Rows {
       return { kind: "run", first, by, applied, refusal: undefined };
     }
     if (kind === OTHER)
-      return defined(this.#columns.others[this.#other++], "outcomes: each other one is here");
+      return defined(
+        this.#columns.others[this.#other++],
+        "outcomes: each outcome of kind OTHER is in the list",
+      );
     const results: Changed[] = [];
     for (let left = kind - DONE; left > 0; left--) results.push(this.#next());
     return { kind: "command", outcome: { kind: "done", results, replayed: false } };

@@ -15,7 +15,7 @@ export function currentRevision(counter: OpenCounter): number {
   return counter.exists ? counter.revision : 0;
 }
 
-/** The result of a change. If it has given the counter an end that is over, the counter goes with it. */
+/** The result of a change. If the change set an expiry that has already passed, this also removes the counter. */
 export function changedTo({ writeSet, totals }: Transaction, counter: OpenCounter): Changed {
   const { key, value, revision, expiry } = counter;
   const result = { key, value, revision, changed: true, ...expiryField(counter) };

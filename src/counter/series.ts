@@ -8,15 +8,16 @@ import type { Add, Batch, Changed, Series, SeriesOutcome } from "./types.ts";
 import { isInt64 } from "./validate.ts";
 
 /**
- * Applies a batch of plain adds at once. If no counter can overflow, nothing can be refused, each counter changes once,
- * and the results follow from the values before. Otherwise returns undefined, and the changes must be tried one by one.
+ * Applies a batch of plain adds in one step. If no counter can overflow, no add can be refused, so each counter is
+ * written once and the results follow from the starting values. Otherwise returns undefined, and the caller must apply
+ * the adds one by one.
  */
 export function applySeries(transaction: Transaction, batch: Batch): SeriesOutcome | undefined {
   const adds = batch.changes.filter(isPlain);
   if (adds.length < batch.changes.length) return undefined;
   const counters = adds.map(({ key }) => transaction.writeSet.at(key));
   const totals = totalsOf(adds, batch.order);
-  // Results with an end have another form.
+  // A series has no place for expiries in its results, so counters with a TTL take the slow path.
   if (!isWithinRange(counters, totals) || counters.some(({ expiry }) => expiry !== undefined))
     return undefined;
   const base = transaction.totals.revision;
@@ -29,7 +30,7 @@ export function applySeries(transaction: Transaction, batch: Batch): SeriesOutco
   return { kind: "series", values, revisions, changes: batch.order?.length ?? batch.changes.length };
 }
 
-/** What each of the adds adds in total. */
+/** The total amount of each distinct add, over all its repeats. */
 function totalsOf(adds: readonly Add[], order: Batch["order"]): readonly bigint[] {
   if (order === undefined) return adds.map(({ by }) => by);
   const uses = new Uint16Array(adds.length);
@@ -51,8 +52,8 @@ function isWithinRange(counters: readonly OpenCounter[], totals: readonly bigint
 }
 
 /**
- * Goes through the results of a series in order.
- * @param common makes what all results of one change have in common: they differ in their value only.
+ * Calls `take` with the result of each add of a series, in order.
+ * @param common builds the part that all repeats of one add share. Their results differ only in the value.
  */
 export function eachResult<Common>(
   { outcome: { values, revisions }, batch: { changes, order } }: Series,
@@ -73,7 +74,9 @@ export function eachResult<Common>(
     take(common, counter.value);
   };
   if (order === undefined) steps.forEach(carryOut);
-  else for (const index of order) carryOut(defined(steps[index], "series: each place is that of a change"));
+  else
+    for (const index of order)
+      carryOut(defined(steps[index], "series: each index in the order names a change"));
 }
 
 /** The results of a series, in order. */

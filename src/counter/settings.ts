@@ -1,4 +1,4 @@
-/** What a command does to the settings of the cluster. */
+/** Applies changes to the cluster settings. */
 
 import { digestAdd, digestRemove } from "../base/index.ts";
 import { settingRowHash } from "./digest.ts";
@@ -6,7 +6,7 @@ import { refused, type Transaction } from "./transaction.ts";
 import type { Outcome, SetSetting } from "./types.ts";
 import { settingTooLong } from "./validate.ts";
 
-/** Replicated state, as those of `settingTooLong`. */
+/** The maximum number of settings. Like the limits in `settingTooLong`, this is replicated state. */
 const SETTINGS_MAX = 1_000;
 
 export function applySetting({ table, totals }: Transaction, operation: SetSetting): Outcome {

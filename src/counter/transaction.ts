@@ -49,7 +49,7 @@ export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };
 
 export interface OpenSessionRow {
   readonly id: number;
-  /** The row in the table. */
+  /** The session as the table has it; undefined for a new session. */
   stored: SessionRow | undefined;
   usedAt: number;
   firstUnanswered: number;
@@ -58,20 +58,27 @@ export interface OpenSessionRow {
   changed: boolean;
 }
 
-/** Between a key and the revision of its generation. No key has control characters. */
+/**
+ * Separates a key from the revision of its generation in the name of an ID set. Keys cannot contain control characters.
+ */
 const SEPARATOR = "\u0001";
 const REVISION_DIGITS = 16;
 
-/** The time of a generation of which no earlier members are left. While there are some, it is due at once, behind all that is. */
+/**
+ * The due time of a generation row once all IDs of earlier generations are removed: never. Until then the row is always
+ * due at the current time, so it sorts after the rows that expired earlier.
+ */
 const NOTHING_LEFT = Number.MAX_SAFE_INTEGER;
 
-/** Where the table has the members of a counter. Sets of later generations come after those of earlier ones. */
+/**
+ * The name under which the table stores a counter's `once` IDs. The names of later generations sort after earlier ones.
+ */
 export function idSetName(key: string, row: ExpiryRow | undefined): string {
   const since = row?.generation?.since;
   return since === undefined ? key : `${key}${SEPARATOR}${String(since).padStart(REVISION_DIGITS, "0")}`;
 }
 
-/** The key of the counter with this set of members. */
+/** The key of the counter that owns this set of IDs. */
 export function ownerOf(set: string): string {
   const expiry = set.indexOf(SEPARATOR);
   return expiry === -1 ? set : set.slice(0, expiry);
@@ -81,10 +88,13 @@ function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {
   return at === undefined ? undefined : { key, at };
 }
 
-/** A `once` member after the commands so far, and as the table has it. */
+/**
+ * The state of a `once` ID: after the entry's commands so far (`isPresent`, `hold`), and in the table (the other
+ * fields).
+ */
 interface IdState {
   readonly isPresent: boolean;
-  /** Set if what it added is taken back at a time. */
+  /** Set if the ID is held, so that its amount is subtracted when it expires. */
   readonly hold: ExpiryRow | undefined;
   readonly isStored: boolean;
   readonly storedHold: ExpiryRow | undefined;
@@ -93,24 +103,24 @@ interface IdState {
 /** One counter after the commands so far. Only {@link WriteSet} changes it. */
 export interface OpenCounter {
   readonly key: string;
-  /** The row in the table. */
+  /** The counter as the table has it; undefined if the table does not have it. */
   readonly stored: CounterRow | undefined;
   exists: boolean;
   /** 0 if the counter does not exist. */
   value: bigint;
   /** The revision of the latest change, deletions included; 0 if there was none. */
   revision: number;
-  /** Whether the members in the table were deleted. */
+  /** Whether the counter was deleted during this entry, which voids the IDs that the table has for it. */
   cleared: boolean;
-  /** Members that have changed since then. */
+  /** The IDs that have changed during this entry, since the counter's latest deletion. */
   ids: Map<string, IdState> | undefined;
-  /** Whether it was removed because it has ended. */
+  /** Whether the counter was removed because it expired. */
   expired: boolean;
-  /** Its end in the table. */
+  /** The counter's expiry in the table. */
   readonly storedExpiry: number | undefined;
-  /** When it ends; undefined if it does not. */
+  /** When the counter expires, ms since 1970; undefined if it has no expiry. */
   expiry: number | undefined;
-  /** The set of its members in the table, once it was looked up. */
+  /** The name of the counter's ID set in the table, cached after the first lookup. */
   set: string | undefined;
 }
 
@@ -130,15 +140,15 @@ export class WriteSet {
   readonly #table: Table;
   readonly #totals: OpenTotals;
   readonly #counters: Map<string, OpenCounter> = new Map();
-  /** Set while a batch is applied. */
+  /** The undo log of the batch that is being applied; undefined outside a batch. */
   #journal: Undo[] | undefined;
-  /** Members of deleted counters that may still be removed with this entry. */
+  /** How many more IDs of deleted counters this entry may remove. */
   #idsRemovable: number;
   #haveExpiriesChanged = false;
 
   /**
-   * @param totals of the entry: its time says which counters have ended.
-   * @param membersRemovable infinity for entries of the first format.
+   * @param totals the entry's totals, whose time decides which counters have expired.
+   * @param idsRemovable infinity for entries of payload format 1.
    */
   constructor(table: Table, totals: OpenTotals, idsRemovable: number) {
     this.#table = table;
@@ -147,8 +157,8 @@ export class WriteSet {
   }
 
   /**
-   * The counter need not exist. One that has ended is removed here, which is a change with a revision: look at all counters of a
-   * batch before it begins, because what it changes may be undone.
+   * Loads a counter, which need not exist. An expired counter is removed here, and that takes a revision. The removal
+   * must not be undone, so load all counters of a batch before the batch begins.
    */
   at(key: string): OpenCounter {
     const known = this.#counters.get(key);
@@ -170,14 +180,14 @@ export class WriteSet {
     };
     this.#counters.set(key, counter);
     if (expiry !== undefined && expiry <= this.#totals.time) {
-      assert(this.#journal === undefined, "counter: what has ended is removed before a batch");
+      assert(this.#journal === undefined, "counter: expired counters are removed before a batch begins");
       this.#totals.revision++;
       this.expire(counter, this.#totals.revision);
     }
     return counter;
   }
 
-  /** Removes a counter because it has ended. */
+  /** Removes a counter that has expired. */
   expire(counter: OpenCounter, revision: number): void {
     this.remove(counter, revision);
     counter.expired = true;
@@ -192,9 +202,9 @@ export class WriteSet {
     counter.revision = revision;
   }
 
-  /** Removes the counter and all its members. */
+  /** Removes the counter and all its `once` IDs. */
   remove(counter: OpenCounter, revision: number): void {
-    assert(counter.exists, "counter: only what exists is removed");
+    assert(counter.exists, "counter: only an existing counter is removed");
     this.#journal?.push({ kind: "row", counter, before: { ...counter } });
     counter.exists = false;
     counter.value = 0n;
@@ -202,13 +212,13 @@ export class WriteSet {
     counter.expiry = undefined;
     counter.expired = false;
     counter.cleared = true;
-    // A new map, not an emptied one: the journal holds the old.
+    // Drop the map instead of emptying it, because the journal still refers to it.
     counter.ids = undefined;
   }
 
-  /** With a change of the counter, which gives it a revision. */
+  /** The caller must also `write` the counter, so that the change gets a revision. */
   setExpiry(counter: OpenCounter, expiry: number | undefined): void {
-    assert(counter.exists, "counter: only what exists ends");
+    assert(counter.exists, "counter: only an existing counter gets an expiry");
     this.#journal?.push({ kind: "row", counter, before: { ...counter } });
     counter.expiry = expiry;
   }
@@ -223,9 +233,9 @@ export class WriteSet {
     return { isPresent: isStored, hold: storedHold, isStored, storedHold };
   }
 
-  /** With a change of the counter, unless only the end of a hold moves. */
+  /** The caller must also `write` the counter, unless only the expiry of a hold changes. */
   putId(counter: OpenCounter, name: string, { isPresent, hold }: Pick<IdState, "isPresent" | "hold">): void {
-    assert(counter.exists, "counter: a member belongs to a counter that exists");
+    assert(counter.exists, "counter: an ID belongs to a counter that exists");
     const before = counter.ids?.get(name);
     const { isStored, storedHold } = this.id(counter, name);
     this.#journal?.push({ kind: "member", counter, name, before });
@@ -245,8 +255,8 @@ export class WriteSet {
   }
 
   /**
-   * Removes some of the members that a deleted counter has left.
-   * @param row of its generation.
+   * Removes some of the IDs that an earlier generation of a counter has left behind.
+   * @param row the counter's generation row.
    */
   removeEarlierIds(row: ExpiryRow): void {
     const { key } = row;
@@ -256,16 +266,17 @@ export class WriteSet {
       return;
     }
     const counter = this.at(key);
-    // If the counter exists, its own members stay in the later set. Otherwise those to come have the first one again.
+    // If the counter exists, its IDs stay in the current set. Otherwise the generation row goes, and future IDs use the
+    // original set.
     counter.set = undefined;
     this.#replaceExpiry(row, counter.stored === undefined ? undefined : { ...row, at: NOTHING_LEFT });
   }
 
-  /** The hold in a row of the table; undefined if the counter has been deleted since. */
+  /** The current state of the hold that a table row describes; undefined if its counter has been deleted since. */
   heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
     const { id = "" } = hold ?? {};
     if (key === this.#setOf(counter)) return this.id(counter, id).hold;
-    // Unless its member was removed a moment ago.
+    // The row belongs to an earlier generation. Delete it, unless it has just been removed together with its ID.
     this.#replaceExpiry(this.#table.hold(key, id), undefined);
     return undefined;
   }
@@ -283,7 +294,10 @@ export class WriteSet {
     if (this.#haveExpiriesChanged) totals.nextEnd = this.#table.firstExpiry() ?? 0;
   }
 
-  /** Removes the members of a deleted counter. Of very many, some stay, and those that it gets later are apart from them. */
+  /**
+   * Removes the IDs of a deleted counter. If there are too many for this entry, starts a new generation and leaves the
+   * rest for later.
+   */
   #clear(counter: OpenCounter): void {
     const { key } = counter;
     const generation = this.#generationOf(key);
@@ -296,17 +310,17 @@ export class WriteSet {
     } else if (generation?.at === NOTHING_LEFT) this.#replaceExpiry(generation, undefined);
   }
 
-  /** 0 would say that nothing ends. */
+  /** The current time, but at least 1, because a `nextEnd` of 0 means that nothing expires. */
   get #dueNow(): number {
     return Math.max(1, this.#totals.time);
   }
 
-  /** How many members may be removed at once: at least one, which shows whether there are more. */
+  /** How many IDs may be removed now. At least one, so that the caller learns whether any are left. */
   #removable(): number {
     return Math.max(1, this.#idsRemovable);
   }
 
-  /** Returns their number. */
+  /** Returns the number of IDs removed. */
   #removeIds(from: string, to: string, limit: number): number {
     const totals = this.#totals;
     const { ids, holds, hash } = this.#table.deleteIds(from, to, limit);
@@ -321,7 +335,7 @@ export class WriteSet {
     return this.#totals.ends === 0 ? undefined : this.#table.generation(key);
   }
 
-  /** Where the table has the members of the counter. */
+  /** The name of the counter's ID set in the table. */
   #setOf(counter: OpenCounter): string {
     counter.set ??= idSetName(counter.key, this.#generationOf(counter.key));
     return counter.set;
@@ -340,7 +354,7 @@ export class WriteSet {
       this.#replaceExpiry(storedHold, hold === undefined ? undefined : { ...hold, key: set });
   }
 
-  /** Replaces a row of the ends. */
+  /** Inserts, replaces or deletes a row in the table of expiries, and updates the totals. */
   #replaceExpiry(before: ExpiryRow | undefined, after: ExpiryRow | undefined): void {
     const totals = this.#totals;
     this.#haveExpiriesChanged = true;
@@ -356,7 +370,7 @@ export class WriteSet {
   }
 
   #flushRow({ key, stored, exists, value, revision, expired }: OpenCounter, totals: OpenTotals): void {
-    // Every change has a new revision, so this counter did not change.
+    // Every change takes a new revision, so an equal revision means that the counter did not change.
     if ((stored?.revision ?? 0) === revision) return;
     if (stored !== undefined) {
       totals.digest = digestRemove(totals.digest, counterRowHash(stored));
@@ -381,7 +395,10 @@ function undo(step: Undo): void {
 
 export interface CommandRefusal {
   readonly code: RefusalCode;
-  /** A sentence for people. It is remembered with the outcome, and so part of the replicated state. */
+  /**
+   * A human-readable explanation. It is remembered with the outcome, so it is part of the replicated state and must not
+   * change.
+   */
   readonly detail: string;
   readonly limit?: MetLimit;
 }

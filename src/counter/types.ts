@@ -3,8 +3,8 @@
 import { assert, type ErrorCode, type Hash52 } from "../base/index.ts";
 
 /**
- * When a counter ends, by the cluster's time: at a moment (ms since 1970), or so long after the entry that says so. From then on
- * there is no such counter, and the next change begins a new one.
+ * When a counter or a hold expires, in cluster time: at a timestamp (ms since 1970), or after a TTL that starts with
+ * the log entry. An expired counter does not exist, and the next change creates a new one.
  */
 export type Expiry = { readonly at: number } | { readonly afterMs: number };
 
@@ -13,82 +13,85 @@ export interface Add {
   readonly kind: "add";
   readonly key: string;
   readonly by: bigint;
-  /** LIMIT_REACHED if the result would be lower. */
+  /** The add is refused with LIMIT_REACHED if the result would be lower than this. */
   readonly min?: bigint;
-  /** LIMIT_REACHED if the result would be higher. */
+  /** The add is refused with LIMIT_REACHED if the result would be higher than this. */
   readonly max?: bigint;
   /**
-   * Adds as much as the bounds allow, possibly nothing, instead of refusing. Needs a bound. A counter outside its
-   * bounds only changes if the add brings it back inside. COUNTER_OVERFLOW is still possible if no bound comes first.
+   * Adds as much as `min` and `max` allow, possibly nothing, instead of refusing. At least one of them must be set. A
+   * counter outside its limits changes only if the add brings it back inside. Without a limit in its direction, the add
+   * can still overflow.
    */
   readonly saturate?: true;
   /**
-   * Counts only the first time that this member is seen for the key. 1 to 512 bytes of UTF-8. A new member is a change
-   * even if `by` is 0, so that members never exist without their counter. If a saturating add adds nothing, the member
-   * is not recorded and may count later.
+   * An ID that counts only the first time it is seen for this key: 1 to 512 bytes of UTF-8. A new ID is a change even
+   * if `by` is 0, so that an ID never exists without its counter. If a saturating add adds nothing, the ID is not
+   * recorded and may count later.
    */
   readonly once?: string;
   /**
-   * The counter gets this end with the change, if it has none yet. With `renews` it gets it even then. With `holds` it is the end
-   * of the `once` member instead: then the member goes, and what it added is taken back. If the member exists, `renews` moves
-   * that end.
+   * Sets the counter's expiry if it has none, or always with `renews`. With `holds`, the expiry belongs to the `once`
+   * ID instead: when it passes, the ID is removed and its amount is subtracted again. If that ID is already held,
+   * `renews` moves its expiry.
    */
   readonly expiry?: Expiry & { readonly renews?: true; readonly holds?: true };
   /**
-   * Adds to the counter of the current hour, day or month (`perOf`), whose key is longer by the name of the period. An end
-   * after a duration then counts from the end of the period.
+   * Adds to the counter of the current hour, day or month (see `perOf`). That counter's key is `key` plus the name of
+   * the period. A TTL then starts at the end of the period.
    */
   readonly per?: string;
   /**
-   * As Redis' INCREX does it: the result lies within both bounds, wherever the counter was before, and adding 0 makes a counter
-   * that does not exist. With `saturate` the counter goes to the bound that it would pass, or has passed. Not with `once`.
+   * Follows Redis's INCREX: the result must lie within both limits, whatever the value was before, and adding 0 creates
+   * the counter. With `saturate`, the counter is set to the limit that the result would exceed. `once` is ignored.
    */
   readonly strict?: true;
 }
 
 /** An hour, day or month of a time zone. */
 export interface Period {
-  /** Such as "2026-12-24". */
+  /** The name that is appended to keys, such as "2026-12-24". */
   readonly name: string;
-  /** The first moment after it, ms since 1970. */
+  /** The start of the next period, ms since 1970. */
   readonly until: number;
 }
 
-/** Takes the end of the counter away, unless told otherwise. */
+/** Sets the value of a counter. This removes its expiry, unless `expiry` or `keepExpiry` is given. */
 export interface SetValue {
   readonly kind: "set";
   readonly key: string;
   readonly value: bigint;
-  /** The new end. */
   readonly expiry?: Expiry;
-  /** Keeps the end that there is. */
   readonly keepExpiry?: true;
-  /** REVISION_MISMATCH if the counter has another revision. */
+  /** The change is refused with REVISION_MISMATCH if the counter has a different revision. */
   readonly ifRevision?: ExpectedRevision;
 }
 
-/** Removes a counter and its `once` members. Succeeds without a change if there is none. */
+/** Removes a counter and its `once` IDs. Deleting a counter that does not exist succeeds and changes nothing. */
 export interface Delete {
   readonly kind: "delete";
   readonly key: string;
   readonly ifRevision?: ExpectedRevision;
 }
 
-/** Changes when a counter ends, and not its value. COUNTER_NOT_FOUND if there is none. */
+/** Changes the expiry of a counter, but not its value. Refused with COUNTER_NOT_FOUND if the counter does not exist. */
 export interface SetExpiry {
   readonly kind: "expire";
   readonly key: string;
-  /** Undefined: never. */
+  /** Undefined removes the expiry. */
   readonly expiry: Expiry | undefined;
   readonly ifRevision?: ExpectedRevision;
   /**
-   * REVISION_MISMATCH unless the counter has no end, or any; or unless the new end is later or earlier than the one that it has,
-   * where no end is later than all others. `sooner`: it has an end, and a later one.
+   * A condition like those of Redis's EXPIRE, refused with REVISION_MISMATCH if it fails. `none`: the counter has no
+   * expiry. `some`: it has one. `later` and `earlier` compare the new expiry with the current one, where no expiry
+   * counts as infinitely late. `sooner` is `some` and `earlier` together.
    */
   readonly ifExpiry?: "none" | "some" | "later" | "earlier" | "sooner";
 }
 
-/** Ends the hold of a member before its time: what it added stays, or is taken back. HOLD_NOT_FOUND if there is none. */
+/**
+ * Confirms a hold, which keeps its amount in the counter, or releases it, which subtracts the amount. Refused with
+ * HOLD_NOT_FOUND if there is no such hold.
+ */
 export interface ResolveHold {
   readonly kind: "resolveHold";
   readonly key: string;
@@ -104,9 +107,9 @@ export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold;
 /** 1 to 1,000 changes that are applied in order, all or none. `changesOf` lists them one by one. */
 export interface Batch {
   readonly kind: "batch";
-  /** The changes in order. With `places`, the distinct changes in the order of their first use. */
+  /** The changes in order. If `order` is set, only the distinct changes, in the order of their first use. */
   readonly changes: readonly Change[];
-  /** For each change in order, its index in `changes`. Only if a change repeats. */
+  /** Set only if a change repeats: the sequence of the batch, as indexes into `changes`. */
   readonly order?: Uint16Array<ArrayBuffer>;
 }
 
@@ -121,11 +124,14 @@ export interface Read {
   readonly key: string;
 }
 
-/** Operations that are carried out in order, each by itself: a refused one does not undo the others. */
+/** Operations that run in order and independently: a refused one does not undo the others. */
 export interface List {
   readonly kind: "list";
   readonly operations: readonly ListedOperation[];
-  /** The revisions that counters must have, or nothing is done: REVISION_MISMATCH. 0: the counter must not exist. */
+  /**
+   * The revisions that counters must have, as with Redis's WATCH; 0 means that the counter must not exist. If one
+   * differs, the whole list is refused with REVISION_MISMATCH.
+   */
   readonly watched?: readonly Watched[];
 }
 
@@ -137,23 +143,26 @@ export interface Watched {
 }
 
 /**
- * Changes a setting of the cluster: a text that other parts of the program read, and the state machine does not. It is no counter
- * and has no revision. `settingProblem` says which names and values are possible.
+ * Changes a cluster setting: a named text that the state machine stores for other parts of the program. A setting has
+ * no revision. `settingProblem` checks names and values.
  */
 export interface SetSetting {
   readonly kind: "setting";
   readonly name: string;
-  /** Undefined removes it. */
+  /** Undefined removes the setting. */
   readonly value: string | undefined;
-  /** REVISION_MISMATCH if there is one of this name. */
+  /** The change is refused with REVISION_MISMATCH if a setting with this name exists. */
   readonly ifAbsent?: true;
 }
 
 export type Operation = ListedOperation | List | OpenSession | SetSetting;
 
-/** Makes retries safe: the outcome is remembered for a window of log time, and returned again. */
+/**
+ * Makes retries safe: the outcome of the command is remembered for a window of log time, and a retry gets that outcome
+ * again.
+ */
 export type IdempotencyToken =
-  /** Chosen by the client: 1 to 255 characters. */
+  /** An idempotency key, chosen by the client: 1 to 255 characters. */
   | { readonly kind: "key"; readonly key: string }
   /**
    * A request number in a client session. The client never repeats numbers below `firstUnanswered`, so their outcomes
@@ -177,15 +186,18 @@ export interface Command {
  */
 export interface Payload {
   /**
-   * The rules by which the commands are applied, from `payloadFormat`. Format 1 is left out: there a limit also refuses adds that
-   * move towards it. Format 3 enforces `Limits.sessionBytesMax`.
+   * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which a
+   * limit also refuses adds that move towards it. Format 3 enforces `Limits.sessionBytesMax`.
    */
   readonly format?: 2 | 3 | undefined;
   /** Milliseconds on the leader's monotonic clock since its previous entry; 0 for the first of a term. */
   readonly elapsed: number;
-  /** The cluster's time, ms since 1970; from format 2 on. An earlier one than that of the entry before has no effect. */
+  /**
+   * The cluster time, ms since 1970; only from format 2 on. Cluster time never goes back, so an earlier value is
+   * ignored.
+   */
   readonly time?: number;
-  /** The period at that time, for each `per` of the items. */
+  /** The current period at `time`, for each `per` that the items use. */
   readonly periods?: ReadonlyMap<string, Period>;
   readonly items: readonly Item[];
 }
@@ -210,14 +222,14 @@ export interface Run {
   readonly count: number;
 }
 
-/** A command as the bytes of its item, for whoever passes it on without reading it. */
+/** A command that is already encoded as a log item, so that the main thread can pass it on without decoding it. */
 export interface PackedCommand {
   readonly kind: "packed";
   readonly bytes: Uint8Array;
 }
 
 /**
- * The requests that arrive within a moment, on their way to the leader's log. Groups are made of one or more bundles.
+ * Requests that arrived together and travel to the leader's log as one message. A log entry holds one or more bundles.
  */
 export interface Bundle {
   readonly items: readonly (Item | PackedCommand)[];
@@ -225,9 +237,9 @@ export interface Bundle {
   readonly commands: number;
   /** An upper bound for the bytes of the items. */
   readonly bytes: number;
-  /** Every `per` in the items; absent if there is none. */
+  /** Every `per` that the items use; absent if they use none. */
   readonly periods?: readonly string[];
-  /** Whether it is refused while no leader is known, in place of being held. */
+  /** While no leader is known, the bundle is refused at once instead of waiting for one. */
   readonly failFast?: true;
 }
 
@@ -235,13 +247,15 @@ export interface Changed {
   readonly key: string;
   /** The value after the change; 0 for a deleted counter. */
   readonly value: bigint;
-  /** The revision after the change. For a deleted counter that of the deletion; 0 if it never existed. */
+  /**
+   * The revision after the change. A deleted counter reports the revision of the deletion, or 0 if it did not exist.
+   */
   readonly revision: number;
-  /** False if nothing changed, as for a known `once` member or a set to the current value. */
+  /** False if nothing changed, for example because the `once` ID was already counted or the value was already set. */
   readonly changed: boolean;
   /** For saturating adds: how much was added. */
   readonly applied?: bigint;
-  /** When the counter ends, ms since 1970; absent if it does not. */
+  /** When the counter expires, ms since 1970; absent if it has no expiry. */
   readonly expiresAt?: number;
 }
 
@@ -263,16 +277,17 @@ export type RefusalCode = Extract<
   | "INVALID_BODY"
 >;
 
-/** The counter that would have passed its bound. */
+/** The state of a counter whose limit refused an add. */
 export interface MetLimit {
   readonly value: bigint;
   /**
-   * When it ends, or its period does. The refusal is remembered only until then, so that a retry may succeed.
+   * When the counter expires or its period ends. The refusal is remembered only until then, so that a later retry can
+   * succeed.
    */
   readonly expiry?: CounterExpiry;
 }
 
-/** A moment, ms since 1970, and how long that is after the entry with this outcome. */
+/** A timestamp (ms since 1970), and the time left until then as of the entry that produced this outcome. */
 export interface CounterExpiry {
   readonly at: number;
   readonly inMs: number;
@@ -287,9 +302,9 @@ export type Outcome =
       readonly series?: Series;
       /** The id of a new session. */
       readonly session?: number;
-      /** What became of each operation of a list, which has no results of its own. */
+      /** For a list, the outcome of each of its operations. `results` is then empty. */
       readonly parts?: readonly Outcome[];
-      /** Of a list: the cluster's time when it was carried out, ms since 1970. */
+      /** For a list, the cluster time at which it ran, ms since 1970. */
       readonly time?: number;
       /** Whether this is the remembered outcome of an earlier attempt. */
       readonly replayed: boolean;
@@ -297,11 +312,11 @@ export type Outcome =
   | {
       readonly kind: "refused";
       readonly code: RefusalCode;
-      /** A sentence for people. */
+      /** A human-readable explanation. */
       readonly detail: string;
-      /** Which change of a batch was refused, from 0. */
+      /** The index of the refused change within its batch. */
       readonly position: number;
-      /** With LIMIT_REACHED, from payload format 2 on. */
+      /** Set for LIMIT_REACHED, from payload format 2 on. */
       readonly limit?: MetLimit;
       readonly replayed: boolean;
     };
@@ -323,16 +338,16 @@ export type ItemOutcome =
 export interface SeriesOutcome {
   readonly kind: "series";
   /**
-   * For each of the batch's `changes`: the counter's value before the batch, and its revision after it. In columns,
-   * because a thousand objects take threads longer to exchange than the batch takes to apply.
+   * For each of the batch's `changes`: the counter's value before the batch, and its revision after it. These are typed
+   * arrays because passing a thousand objects between threads takes longer than applying the batch.
    */
   readonly values: BigInt64Array<ArrayBuffer>;
   readonly revisions: Float64Array<ArrayBuffer>;
-  /** How many changes the batch has. One that repeats counts each time. */
+  /** The number of changes in the batch, repeats included. */
   readonly changes: number;
 }
 
-/** From which `eachResult` computes the result of each change. */
+/** A batch of plain adds with its outcome. `eachResult` computes the result of each add from these. */
 export interface Series {
   readonly outcome: SeriesOutcome;
   readonly batch: Batch;
@@ -341,15 +356,20 @@ export interface Series {
 export interface CounterRow {
   readonly key: string;
   readonly value: bigint;
-  /** The revision of its latest change. */
+  /** The revision of the counter's latest change. */
   readonly revision: number;
-  /** When it ends, ms since 1970. Only in answers to readers: a table has ends apart. */
+  /**
+   * When the counter expires, ms since 1970. Set only in the results of reads: a table stores expiries in rows of their
+   * own.
+   */
   readonly expiresAt?: number;
 }
 
-/** When a counter ends, or one of its members; or a {@link Generation}. */
+/**
+ * A row in the table of expiries: the expiry of a counter, the expiry of a hold, or a {@link Generation} to clean up.
+ */
 export interface ExpiryRow {
-  /** For a hold, the set of members that it is in: see {@link Generation}. */
+  /** The counter's key. For a hold, the name of the set that contains its ID (see `idSetName`). */
   readonly key: string;
   /** Cluster time, ms since 1970. */
   readonly at: number;
@@ -358,18 +378,18 @@ export interface ExpiryRow {
 }
 
 /**
- * The members of a counter that was deleted while it had very many, and may exist again. They are in a set of their own
- * (`setOfMembers`), and each entry removes some of the earlier ones.
+ * A counter can be deleted with more `once` IDs than one entry may remove. It then starts a new generation: IDs added
+ * later go into a new set (see `idSetName`), and each entry removes some IDs of the earlier sets.
  */
 export interface Generation {
-  /** The revision at which this set of members began. */
+  /** The revision at which the current set of IDs began. */
   readonly since: number;
 }
 
-/** A member that ends. */
+/** A `once` ID whose amount is subtracted again when the ID expires. */
 export interface Hold {
   readonly id: string;
-  /** What it added, which is taken back. */
+  /** The amount that the ID added. */
   readonly by: bigint;
 }
 
@@ -380,11 +400,11 @@ export interface SettingRow {
 
 export interface RememberedOutcome {
   readonly key: string;
-  /** Hash of the first operation with this key. */
+  /** The hash of the first operation that used this idempotency key. */
   readonly fingerprint: Hash52;
-  /** Log time when it was applied, ms. */
+  /** The log time at which the operation was applied, ms. */
   readonly at: number;
-  /** Rises with each remembered outcome. */
+  /** A sequence number that increases with each remembered outcome. */
   readonly serial: number;
   /** The encoded outcome. */
   readonly outcome: Uint8Array;
@@ -423,21 +443,23 @@ export interface Totals {
   readonly idempotencyWindowMs: number;
   /** The cluster's time as of the last entry, ms since 1970; 0 before it is known. */
   readonly time: number;
-  /** Counters and members that have an end. */
+  /**
+   * The number of rows in the table of expiries. The names of all fields of `Totals` are stored, and must not change.
+   */
   readonly ends: number;
-  /** Members whose additions were taken back. Their counters have changed without a command. */
+  /** The number of holds released so far. A rise means that a counter may have changed without a command. */
   readonly holdsEnded: number;
-  /** When the next of them ends; 0 if there is none. */
+  /** The earliest time in the table of expiries, ms since 1970; 0 if the table is empty. */
   readonly nextEnd: number;
   readonly settings: number;
-  /** How often a setting has changed, so that readers know whether to read them again. */
+  /** The number of changes to settings so far. Readers reload the settings when it rises. */
   readonly settingsChanged: number;
 }
 
 export interface DeletedIds {
   readonly ids: number;
   readonly holds: number;
-  /** The sum of the hashes of all these rows, for the digest. */
+  /** The sum of the hashes of the deleted rows, to subtract from the digest. */
   readonly hash: Hash52;
 }
 
@@ -450,44 +472,44 @@ export interface Table {
   counter(key: string): CounterRow | undefined;
   putCounter(row: CounterRow): void;
   /**
-   * For watchers, `revision` is that of the deletion, and `expired` says whether the counter has ended. One entry may create and
-   * delete a counter.
+   * Watchers are told the `revision` of the deletion, and whether the counter `expired`. The counter may be missing
+   * from the table, because one entry can create and delete it.
    */
   deleteCounter(key: string, revision: number, expired: boolean): void;
-  /** @param set of members: see `setOfMembers`. */
+  /** @param set the name of a counter's set of `once` IDs (see `idSetName`). */
   hasId(set: string, id: string): boolean;
-  /** Only called for a new member. */
+  /** The ID must not be in the set yet. */
   addId(set: string, id: string): void;
-  /** Only called for a member that exists. */
+  /** The ID must be in the set. */
   deleteId(set: string, id: string): void;
   /**
-   * Removes the members in the sets from `from` on and before `to`, and their holds: at most `limit`, the lowest first, in the
-   * order of their bytes. There may be millions of them.
+   * Removes at most `limit` IDs, and their holds, from the sets whose names are in [`from`, `to`). The lowest IDs in
+   * byte order go first. The sets may hold millions of IDs.
    */
   deleteIds(from: string, to: string, limit: number): DeletedIds;
-  /** When a counter ends; undefined if it does not. */
+  /** When a counter expires, ms since 1970; undefined if it has no expiry. */
   expiry(key: string): number | undefined;
-  /** The end of a member; undefined if it has none. */
+  /** The expiry row of a held ID; undefined if the ID is not held. */
   hold(set: string, id: string): ExpiryRow | undefined;
-  /** Undefined if the counter was never deleted with very many members. */
+  /** Undefined unless the counter was deleted with more IDs than one entry may remove. */
   generation(key: string): ExpiryRow | undefined;
-  /** Replaces the row of the same kind. */
+  /** Replaces an existing row for the same counter, hold or generation. */
   putExpiry(row: ExpiryRow): void;
   deleteExpiry(row: ExpiryRow): void;
-  /** The ends up to `time`, at most `limit`, in the order of their moments and then of their hashes ({@link endRowHash}). */
+  /** At most `limit` rows that are due by `time`, sorted by their time and then by `expiryRowHash`. */
   expiriesUpTo(time: number, limit: number): readonly ExpiryRow[];
-  /** The first end; undefined if there is none. */
+  /** The earliest time of any expiry row; undefined if there are no such rows. */
   firstExpiry(): number | undefined;
   outcome(key: string): RememberedOutcome | undefined;
   putOutcome(row: RememberedOutcome): void;
   /** The remembered outcome with the lowest serial. */
   oldestOutcome(): RememberedOutcome | undefined;
-  /** @param row as the table returned it. */
+  /** @param row must be a row that this table returned. */
   deleteOutcome(row: RememberedOutcome): void;
   session(id: number): SessionRow | undefined;
   putSession(row: SessionRow): void;
   deleteSession(id: number): void;
-  /** The least recently used session. Of several the one with the lowest id, so that all replicas agree. */
+  /** The least recently used session. Ties go to the lowest id, so that all replicas agree. */
   oldestSession(): SessionRow | undefined;
   /**
    * A lower bound for `usedAt` of all sessions, ms of log time. It need not be exact, so that it is cheaper than
@@ -497,16 +519,16 @@ export interface Table {
   setting(name: string): SettingRow | undefined;
   putSetting(row: SettingRow): void;
   deleteSetting(name: string): void;
-  /** EMPTY_TOTALS before the first put. */
+  /** Returns EMPTY_TOTALS until totals have been put. */
   totals(): Totals;
   putTotals(totals: Totals): void;
 }
 
-/** How much is remembered for retries. Times are in ms of log time. */
+/** Limits of the state machine, mostly on what it remembers for retries. Times are in ms of log time. */
 export interface Limits {
   /** How long an outcome is remembered by its key, and a session after its last use. */
   readonly windowMs: number;
-  /** Younger outcomes and sessions are kept even if the memory is full. */
+  /** Outcomes and sessions younger than this are never evicted, even at full capacity. */
   readonly floorMs: number;
   /** Maximum number of outcomes remembered by key. */
   readonly capacity: number;
@@ -518,11 +540,12 @@ export interface Limits {
    * request runs, so a response of any size fits. The largest, for a forwarded Redis transaction, has less than 2 MiB.
    */
   readonly sessionBytesMax: number;
-  /** Members of deleted counters that one entry removes. Those that are left have no effect. */
+  /** The maximum number of `once` IDs of deleted counters that one entry removes. The remaining IDs have no effect. */
   readonly idsRemoved: number;
   /**
-   * Expired rows of each kind that one entry removes, so that the first entry after a long pause does not remove a million rows
-   * while everyone waits. Larger entries remove twice their number of items, so that removal keeps up.
+   * The maximum number of expired rows of each kind that one entry removes, so that the first entry after a long pause
+   * does not block clients while it removes a million rows. An entry may always remove twice as many rows as it has
+   * items, so that removal keeps up.
    */
   readonly expiredRemoved: number;
 }

@@ -7,7 +7,7 @@ export const INT64_MIN: bigint = -(2n ** 63n);
 export const INT64_MAX: bigint = 2n ** 63n - 1n;
 /** Maximum number of changes in a batch. */
 export const BATCH_MAX = 1_000;
-/** Maximum bytes of UTF-8 in a key or a `once` member. */
+/** Maximum bytes of UTF-8 in a key or a `once` ID. */
 export const KEY_BYTES_MAX = 512;
 /** Maximum number of characters in an idempotency key. */
 const IDEMPOTENCY_KEY_MAX = 255;
@@ -16,23 +16,23 @@ const SETTING_NAME_MAX = 255;
 const SETTING_VALUE_MAX = 4_096;
 const PRINTABLE_ASCII = /^[\x20-\x7e]+$/;
 
-/** Returns the end of a sentence that begins with "The key", or undefined if the key is valid. */
+/** Returns why the key is invalid, phrased to follow "The key", or undefined if it is valid. */
 export function keyProblem(key: string): string | undefined {
   if (key === "." || key === "..") return 'must not be "." or "..": a URL cannot carry these as a segment';
   return textProblem(key);
 }
 
 /**
- * Returns the end of a sentence that begins with "The member", or undefined if the member is valid. Unlike a key it is
- * never part of a URL, so "." and ".." are allowed.
+ * Returns why a `once` ID is invalid, phrased like {@link keyProblem}, or undefined if it is valid. Unlike a key, an ID
+ * is never part of a URL, so "." and ".." are allowed.
  */
 export function idProblem(id: string): string | undefined {
   return textProblem(id);
 }
 
 /**
- * Refuses control characters (C0, DEL, C1): names are printed to terminals and logs, one per line. They are always a
- * mistake, like the line break at the end of a name that was read from a file.
+ * Checks a key or an ID. Control characters (C0, DEL, C1) are refused, because names are printed to terminals and logs,
+ * one per line. They are almost always a mistake, such as the line break after a name that was read from a file.
  */
 function textProblem(text: string): string | undefined {
   if (text.length <= KEY_BYTES_MAX && PRINTABLE_ASCII.test(text)) return undefined;
@@ -46,8 +46,8 @@ function textProblem(text: string): string | undefined {
 }
 
 /**
- * Returns the end of a sentence, or undefined if the key is valid. The key is sent in an HTTP header, which only keeps
- * printable ASCII, and no spaces at the ends.
+ * Returns why the idempotency key is invalid, or undefined if it is valid. The key is sent in an HTTP header, which
+ * preserves only printable ASCII without leading or trailing spaces.
  */
 export function idempotencyKeyProblem(key: string): string | undefined {
   if (key.length === 0) return "must not be empty";
@@ -59,7 +59,7 @@ export function idempotencyKeyProblem(key: string): string | undefined {
   return undefined;
 }
 
-/** Returns a sentence, or undefined if a setting may have this name and value. */
+/** Returns why a setting cannot have this name or value, or undefined if it can. */
 export function settingProblem(name: string, value: string): string | undefined {
   if (hasLoneSurrogate(name) || hasLoneSurrogate(value)) {
     return "A setting must be valid Unicode, but has a surrogate without its other half.";
@@ -67,7 +67,7 @@ export function settingProblem(name: string, value: string): string | undefined 
   return settingTooLong(name, value);
 }
 
-/** The part of {@link settingProblem} that the state machine checks too. Replicated state. */
+/** The part of {@link settingProblem} that the state machine checks too. Its limits and texts are replicated state. */
 export function settingTooLong(name: string, value: string): string | undefined {
   if (name.length > SETTING_NAME_MAX) {
     return `The name of a setting has at most ${SETTING_NAME_MAX} characters, not ${name.length}.`;
@@ -90,7 +90,7 @@ export function utf8Bytes(text: string): number {
     if (unit < 0x80) continue;
     if (unit < 0x800) bytes += 1;
     else if (isHigh(unit) && isLow(text.charCodeAt(at + 1))) {
-      // Two units, four bytes.
+      // A surrogate pair is two UTF-16 code units and four bytes.
       bytes += 2;
       at++;
     } else bytes += 2;
@@ -112,7 +112,7 @@ function isHigh(unit: number): boolean {
   return unit >= 0xd800 && unit <= 0xdbff;
 }
 
-/** False for NaN, the unit after the end of a text. */
+/** Whether a code unit is a low surrogate. False for NaN, which `charCodeAt` returns past the end of a string. */
 function isLow(unit: number): boolean {
   return unit >= 0xdc00 && unit <= 0xdfff;
 }

@@ -11,14 +11,14 @@
 import { Packr } from "msgpackr";
 import { INT64_MAX, INT64_MIN } from "./validate.ts";
 
-/** Thrown for bytes that no encoder of this folder has written. */
+/** Thrown for bytes that are not a valid payload, operation or outcome. */
 export class MalformedBytes extends Error {
   override readonly name: string = "MalformedBytes";
 }
 
 export type Wire = number | bigint | string | boolean | null | undefined | Uint8Array | readonly Wire[];
 
-// With records, the bytes of a value would depend on earlier ones.
+// Records are off, because with them the bytes of a value would depend on the values packed before it.
 const packr: Packr = new Packr({ useRecords: false, structuredClone: false });
 
 const BYTE_ORDER_MARK = 0xfeff;
@@ -27,7 +27,7 @@ export function pack(value: Wire): Uint8Array {
   return new Uint8Array(packr.pack(value) as Uint8Array);
 }
 
-/** Packs `[...head, items, ...tail]`. The items are packed already. */
+/** Packs `[...head, items, ...tail]`, where each of the items is already packed. */
 export function packWithItems(
   head: readonly Wire[],
   items: readonly Uint8Array[],
@@ -35,7 +35,7 @@ export function packWithItems(
 ): Uint8Array {
   const rest = tail.map(pack);
   const start = pack([...head, [], ...tail]);
-  // Up to the byte of the empty array, which those of the items replace.
+  // Keep everything before the empty placeholder array, which the items replace.
   const before = start.subarray(0, -1 - rest.reduce((sum, { length }) => sum + length, 0));
   const length = arrayHead(items.length);
   const bytes = new Uint8Array(
@@ -57,7 +57,7 @@ function arrayHead(length: number): Uint8Array {
 }
 
 /**
- * Returns the array with unchecked elements.
+ * Returns the array without checking its elements.
  * @throws {MalformedBytes} unless the bytes are exactly one array.
  */
 export function unpackArray(bytes: Uint8Array): readonly unknown[] {
@@ -70,7 +70,7 @@ export function unpackArray(bytes: Uint8Array): readonly unknown[] {
   return decodeArray(value);
 }
 
-/** Small values take fewer bytes as numbers. */
+/** Encodes safe integers as numbers, which take fewer bytes than bigints. */
 export function wireInt64(value: bigint): number | bigint {
   const small = Number(value);
   return Number.isSafeInteger(small) ? small : value;
@@ -114,7 +114,7 @@ export function decodeBytes(value: unknown): Uint8Array {
   return value;
 }
 
-/** A whole number in [0, 2^53). */
+/** Decodes a whole number in [0, 2^53). */
 export function decodeCount(value: unknown): number {
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
     throw new MalformedBytes("a whole number was expected");
@@ -123,7 +123,7 @@ export function decodeCount(value: unknown): number {
   return value === 0 ? 0 : value;
 }
 
-/** Returns undefined where a tuple has null or has ended. */
+/** Decodes an optional field of a tuple. Returns undefined if the field is null or missing. */
 export function decodeOptional<T>(value: unknown, read: (value: unknown) => T): T | undefined {
   return value === undefined || value === null ? undefined : read(value);
 }
