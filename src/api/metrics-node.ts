@@ -11,7 +11,7 @@ import {
 } from "../service/index.ts";
 
 /** Everything that one collection reads, taken at one moment. */
-export interface Moment extends NodeMeasures {
+export interface Scrape extends NodeMeasures {
   readonly droppedLogLines: number;
   /** When the next backup is due, ms since 1970; undefined if nobody has said. */
   readonly backupDueMs: number | undefined;
@@ -44,7 +44,7 @@ export interface NodeMetric {
   readonly type: "gauge" | "counter";
   readonly help: string;
   readonly labels?: readonly string[];
-  readonly read: (moment: Moment) => GaugeReading;
+  readonly read: (scrape: Scrape) => GaugeReading;
 }
 
 function gauge(name: string, help: string, read: NodeMetric["read"], labels?: readonly string[]): NodeMetric {
@@ -119,7 +119,7 @@ const RAFT: readonly NodeMetric[] = [
     followerLag,
     ["peer"],
   ),
-  gauge("voters", "Voters of the configuration that is in force.", ({ status }) => votersOf(status).length),
+  gauge("voters", "Voters of the configuration that is in force.", ({ status }) => allVoters(status).length),
   gauge(
     "voters_reachable",
     "Voters that this node has a link to, itself included if it is one.",
@@ -300,7 +300,7 @@ export interface HistogramMetric {
   readonly name: string;
   readonly help: string;
   readonly labels: readonly string[];
-  readonly read: (moment: Moment) => Iterable<HistogramSeries>;
+  readonly read: (scrape: Scrape) => Iterable<HistogramSeries>;
 }
 
 export interface HistogramSeries {
@@ -317,11 +317,11 @@ export const HTTP_REQUESTS: HistogramMetric = {
   name: "http_request_duration_seconds",
   help: "From a request's handler to its answer, by route; of a stream, to its beginning.",
   labels: ["route", "method", "status"],
-  read: ({ http }) => together(http.flatMap(({ requests }) => requests)),
+  read: ({ http }) => mergeSeries(http.flatMap(({ requests }) => requests)),
 };
 
 /** One series for equal labels. */
-function together(all: readonly HistogramSeries[]): Iterable<HistogramSeries> {
+function mergeSeries(all: readonly HistogramSeries[]): Iterable<HistogramSeries> {
   const sums = new Map<string, HistogramSeries>();
   for (const one of all) {
     const name = JSON.stringify(one.labels);
@@ -348,27 +348,27 @@ export const NODE_DURATIONS: readonly HistogramMetric[] = [
   ),
 ];
 
-function followerLag({ status }: Moment): GaugeReading {
+function followerLag({ status }: Scrape): GaugeReading {
   return status.peers.flatMap(({ id, match }) =>
     match === undefined ? [] : [{ labels: { peer: id }, value: Math.max(0, status.last - match) }],
   );
 }
 
-function votersOf({ configuration }: NodeStatus): readonly string[] {
+function allVoters({ configuration }: NodeStatus): readonly string[] {
   return [...new Set([...configuration.voters, ...configuration.outgoing])];
 }
 
-function votersReachable({ status }: Moment): number {
+function votersReachable({ status }: Scrape): number {
   const reachable = new Set<string>(status.peers.filter((peer) => peer.reachable).map(({ id }) => id));
   reachable.add(status.id);
-  return votersOf(status).filter((id) => reachable.has(id)).length;
+  return allVoters(status).filter((id) => reachable.has(id)).length;
 }
 
-function peerReachable({ status }: Moment): GaugeReading {
+function peerReachable({ status }: Scrape): GaugeReading {
   return status.peers.map(({ id, reachable }) => ({ labels: { peer: id }, value: bit(reachable) }));
 }
 
-function peerRoundTrip({ status }: Moment): GaugeReading {
+function peerRoundTrip({ status }: Scrape): GaugeReading {
   return status.peers.flatMap(({ id, roundTripMs }) =>
     roundTripMs === undefined ? [] : [{ labels: { peer: id }, value: roundTripMs / 1_000 }],
   );

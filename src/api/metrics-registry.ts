@@ -5,9 +5,9 @@ import { defined } from "../base/index.ts";
 import {
   type HistogramMetric,
   type HistogramSeries,
-  type Moment,
   NODE_METRICS,
   type NodeMetric,
+  type Scrape,
 } from "./metrics-node.ts";
 
 /**
@@ -20,7 +20,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 export class MetricsRegistry {
   readonly #registry = new Registry();
   readonly #prefix: string;
-  #moment: Moment | undefined;
+  #scrape: Scrape | undefined;
 
   /** @param prefix begins every name but those of the process. */
   constructor(prefix: string, histograms: readonly HistogramMetric[]) {
@@ -36,13 +36,13 @@ export class MetricsRegistry {
   }
 
   /** Prometheus' text format 0.0.4. */
-  async text(moment: Moment): Promise<string> {
-    this.#moment = moment;
+  async text(scrape: Scrape): Promise<string> {
+    this.#scrape = scrape;
     return await this.#registry.metrics();
   }
 
-  #read(): Moment {
-    return defined(this.#moment, "metrics: they are read at some moment");
+  #read(): Scrape {
+    return defined(this.#scrape, "metrics: they are read at some moment");
   }
 
   #register({ name, type, help, labels = [], read }: NodeMetric): void {
@@ -91,16 +91,16 @@ interface Exported extends Pick<HistogramMetric, "name" | "help"> {
   }[];
 }
 
-interface CountedElsewhere extends Pick<HistogramMetric, "name" | "help" | "labels"> {
+interface ExternalHistogram extends Pick<HistogramMetric, "name" | "help" | "labels"> {
   /** Asked at each collection; those that counted nothing are left out. */
   readonly series: () => Iterable<HistogramSeries>;
 }
 
 /** A histogram that is counted outside of prom-client. */
 class SummedHistogram extends Histogram<string> {
-  readonly #metric: CountedElsewhere;
+  readonly #metric: ExternalHistogram;
 
-  constructor(metric: CountedElsewhere, registry: Registry) {
+  constructor(metric: ExternalHistogram, registry: Registry) {
     const { name, help, labels } = metric;
     super({ name, help, labelNames: [...labels], registers: [registry] });
     this.#metric = metric;

@@ -123,7 +123,7 @@ export class Metrics {
     if (result.kind === "answer") {
       assert(result.answer.kind === "list", "metrics: a list is answered by a list");
       const { rows, more } = result.answer;
-      for (const { key, value } of rows) lines.push(`${name}{key="${escaped(key)}"} ${value}`);
+      for (const { key, value } of rows) lines.push(`${name}{key="${escapeLabel(key)}"} ${value}`);
       // Counted at another moment than they were listed.
       const { counters } = await this.#service.status();
       const leftOut = more ? Math.max(1, counters - rows.length) : 0;
@@ -142,7 +142,7 @@ async function newRegistry(): Promise<MetricsRegistry> {
 }
 
 /** As the text format wants the values of labels. */
-function escaped(text: string): string {
+function escapeLabel(text: string): string {
   return text.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
 }
 
@@ -188,12 +188,12 @@ class HttpTimes {
     return function timed(context: ApiContext): Response | Promise<Response> {
       const beganMs = performance.now();
       try {
-        const answer = handler(context);
-        if (!(answer instanceof Promise)) {
-          times.observe(answer.status, beganMs);
-          return answer;
+        const result = handler(context);
+        if (!(result instanceof Promise)) {
+          times.observe(result.status, beganMs);
+          return result;
         }
-        return answer.then(
+        return result.then(
           (response) => {
             times.observe(response.status, beganMs);
             return response;

@@ -62,7 +62,7 @@ export class CatchUp {
   }
 
   /** Undefined for a node that has caught up or is not known here. */
-  of(id: NodeId): CatchUpProgress | undefined {
+  progress(id: NodeId): CatchUpProgress | undefined {
     const track = this.#tracks.get(id);
     const newest = track?.points.at(-1);
     const oldest = track?.points[0];

@@ -29,7 +29,7 @@ import { CatchUp, type CatchUpProgress, learnersBehind } from "./catch-up.ts";
 import type { Effects, NodeEvent, NodeTrace, Response } from "./decide/events.ts";
 import type { NodeReducer } from "./decide/reducer.ts";
 import { diverged, NOTHING_YET, noRoom, STOPPED } from "./decide/refusals.ts";
-import { asError, RemovedFromCluster, removedSentence } from "./errors.ts";
+import { asError, RemovedFromCluster, removedMessage } from "./errors.ts";
 import { LagTrend } from "./lag-trend.ts";
 import { Peers } from "./peers.ts";
 import { SnapshotKeeper, SnapshotTransfers } from "./snapshots.ts";
@@ -70,11 +70,11 @@ const SEEK_MS = 2_000;
 /** How often the progress of learners and this node's own lag are measured, ms. */
 const SAMPLE_MS = 250;
 /** How often it is looked for a write to the log that hangs, ms. */
-const LOOK_MS = 100;
+const STALL_CHECK_MS = 100;
 /** How long a removed node still answers the requests that wait, ms. */
 const LEAVE_MS_MAX = 2_000;
 /** A node is at rest when only heartbeats have come for so long, ms. What work leaves to later ticks is done by then. */
-const REST_AFTER_MS = 100;
+const IDLE_AFTER_MS = 100;
 /** After a rest this much later than planned, a node does not take itself for paused, ticks. */
 const LATE_TICKS = 2;
 /** A timer counts whole ms from a clock that is rounded down. */
@@ -85,7 +85,7 @@ export class NodeDriver {
   readonly #reducer: NodeReducer;
   readonly #store: NodeStore;
   readonly #transport: Transport;
-  readonly #live: Telemetry;
+  readonly #telemetry: Telemetry;
   readonly #transfers: SnapshotTransfers;
   readonly #keeper: SnapshotKeeper;
   readonly #peers: Peers;
@@ -95,7 +95,7 @@ export class NodeDriver {
   /** The version that is spoken with each peer whose link is up. */
   readonly #reachable: Map<NodeId, number> = new Map();
   /** Peers that have told their clock since their link is up. */
-  readonly #greeted: Set<NodeId> = new Set();
+  readonly #clockReplied: Set<NodeId> = new Set();
   /** What the store was last told to retain. */
   #retention: LogRetention | undefined;
   #totals: Totals;
@@ -106,7 +106,7 @@ export class NodeDriver {
   /** When something other than a heartbeat happened last. */
   #workedMs = performance.now();
   /** Whether several ticks are counted at once. */
-  #isAtRest = false;
+  #isIdle = false;
   /** When the next ticks are to be counted. */
   #untilMs = 0;
   #firesMs = 0;
@@ -123,10 +123,10 @@ export class NodeDriver {
     this.#reducer = reducer;
     this.#store = store;
     this.#transport = transport;
-    this.#live = options.telemetry;
+    this.#telemetry = options.telemetry;
     this.#totals = options.totals;
     const taken = (manifest: SnapshotManifest): void => {
-      this.#live.report({ kind: "snapshotTaken", index: manifest.meta.index, bytes: manifest.bytes });
+      this.#telemetry.report({ kind: "snapshotTaken", index: manifest.meta.index, bytes: manifest.bytes });
       this.feed({ kind: "snapshotTaken", snapshot: manifest.meta, bytes: manifest.bytes });
     };
     this.#keeper = new SnapshotKeeper({
@@ -150,16 +150,16 @@ export class NodeDriver {
       onReceived: (snapshot) => this.feed({ kind: "snapshotReceived", snapshot }),
       onSent: (to, ok) => this.feed({ kind: "snapshotSent", to, ok }),
       onProgress: (to) => this.feed({ kind: "snapshotProgress", to }),
-      onDoubt: (snapshot, peer) => this.#retake(snapshot, peer),
+      onSuspect: (snapshot, peer) => this.#retake(snapshot, peer),
       onFatal: (error) => this.fail(error),
     });
     const sendingTo = (id: NodeId): ReturnType<SnapshotTransfers["sendingTo"]> =>
       this.#transfers.sendingTo(id);
     this.#periodic = [
-      every(LOOK_MS, () => this.#live.lookAtWrites()),
+      every(STALL_CHECK_MS, () => this.#telemetry.checkForStalledWrite()),
       every(ANNOUNCE_MS, () => this.#peers.announce(reducer.status().leader)),
-      every(CLOCK_MS, () => this.#tellClock()),
-      every(SEEK_MS, () => this.#peers.seek(this.#reachable)),
+      every(CLOCK_MS, () => this.#broadcastClock()),
+      every(SEEK_MS, () => this.#peers.alternateAddresses(this.#reachable)),
       every(SAMPLE_MS, (nowMs) => this.#catchUp.sample(learnersBehind(reducer.status(), sendingTo), nowMs)),
       every(SAMPLE_MS, (nowMs) => this.#sampleLag(nowMs)),
     ];
@@ -172,7 +172,7 @@ export class NodeDriver {
     for (const digest of digests) this.feed({ kind: "digest", from: this.#reducer.self, digest });
     this.#latestDigest = digests.at(-1);
     this.#peers.follow(this.#reducer);
-    this.#tellClock();
+    this.#broadcastClock();
     this.#tickedMs = performance.now();
     this.#wait(this.#tickedMs);
     this.#schedule();
@@ -181,10 +181,8 @@ export class NodeDriver {
   /** Waits for the next tick, or at rest for the next one that matters: each time costs an idle node most of its CPU. */
   #wait(nowMs: number): void {
     const { tickMs } = this.#options;
-    this.#isAtRest = nowMs - this.#workedMs >= REST_AFTER_MS;
-    const most = this.#isAtRest
-      ? Math.min(this.#reducer.nextTick, this.#reducer.catchUpTicks - LATE_TICKS)
-      : 1;
+    this.#isIdle = nowMs - this.#workedMs >= IDLE_AFTER_MS;
+    const most = this.#isIdle ? Math.min(this.#reducer.nextTick, this.#reducer.catchUpTicks - LATE_TICKS) : 1;
     this.#untilMs = this.#tickedMs + Math.max(1, most) * tickMs;
     // One that fires earlier waits on. Clearing it would not: Node wakes for cleared timers too.
     if (this.#timer !== undefined && this.#firesMs <= this.#untilMs) return;
@@ -219,7 +217,7 @@ export class NodeDriver {
     this.#reducer.step(event, nowMs);
     if (!isRoutine(event)) {
       this.#workedMs = nowMs;
-      if (this.#isAtRest) this.#wait(nowMs);
+      if (this.#isIdle) this.#wait(nowMs);
     }
     this.#schedule();
   }
@@ -236,7 +234,7 @@ export class NodeDriver {
   #drainNow(): void {
     if (this.#closed) return;
     try {
-      this.#carryOut(this.#reducer.drain(performance.now()));
+      this.#runEffects(this.#reducer.drain(performance.now()));
       this.#peers.follow(this.#reducer);
     } catch (error) {
       const entry = this.#reducer.failedPrediction;
@@ -245,20 +243,20 @@ export class NodeDriver {
     if (this.#endDrain !== undefined && this.#reducer.isDrained) this.#endDrain();
   }
 
-  #carryOut(effects: Effects): void {
+  #runEffects(effects: Effects): void {
     const { write, restore, apply } = effects;
     this.#retain();
     if (write !== undefined) {
       const { seq, install } = write;
       if (install !== undefined) this.#keeper.holdUntilRestored(install);
-      const durable = this.#live.writing(write);
+      const durable = this.#telemetry.writing(write);
       this.#await(this.#store.write(write), () => {
         durable();
         this.feed({ kind: "persisted", seq });
       });
     }
     for (const message of effects.send) {
-      this.#live.sent(message);
+      this.#telemetry.sent(message);
       this.#transport.send(message.to, { kind: "raft", message });
     }
     // Before what the worker gets: callers are waiting.
@@ -268,7 +266,7 @@ export class NodeDriver {
     for (const { ticket, queries } of effects.queries) {
       this.#await(this.#store.query(queries), (answers) => this.feed({ kind: "queried", ticket, answers }));
     }
-    for (const digest of effects.digests) this.#tellDigest(digest);
+    for (const digest of effects.digests) this.#broadcastDigest(digest);
     if (effects.takeSnapshot) this.#await(this.#keeper.takeWithRoom(), () => undefined);
     for (const { to, snapshot } of effects.sendSnapshot) this.#transfers.send(to, snapshot);
     for (const load of effects.loadEntries) this.#load(load);
@@ -281,7 +279,7 @@ export class NodeDriver {
   /** Tells the store which compacted entries to keep. They never take more space than is still free on the disk. */
   #retain(): void {
     const wanted = this.#reducer.retention;
-    const freeBytes = this.#live.diskSpace?.freeBytes ?? Number.POSITIVE_INFINITY;
+    const freeBytes = this.#telemetry.diskSpace?.freeBytes ?? Number.POSITIVE_INFINITY;
     const retention = wanted && { from: wanted.from, bytesMax: Math.min(wanted.bytesMax, freeBytes) };
     if (retention?.from === this.#retention?.from && retention?.bytesMax === this.#retention?.bytesMax)
       return;
@@ -305,7 +303,7 @@ export class NodeDriver {
     const beganMs = performance.now();
     this.#await(this.#store.apply(entries, wantOutcomes), (applied) => {
       withEntries(entries, () => {
-        this.#live.applied(applied, performance.now() - beganMs);
+        this.#telemetry.applied(applied, performance.now() - beganMs);
         this.#applied(applied);
       });
     });
@@ -315,7 +313,7 @@ export class NodeDriver {
     this.#await(this.#store.restore(meta), (applied) => {
       this.#keeper.restored(meta);
       this.#lagTrend.restored();
-      this.#live.restored(meta, applied);
+      this.#telemetry.restored(meta, applied);
       this.#applied(applied);
     });
   }
@@ -326,7 +324,7 @@ export class NodeDriver {
   }
 
   /** Tells this node's clock to the core, and to all peers that understand it. */
-  #tellClock(): void {
+  #broadcastClock(): void {
     const clockMs = Date.now();
     this.feed({ kind: "clock", from: this.#reducer.self, clockMs });
     for (const [peer, version] of this.#reachable)
@@ -337,13 +335,13 @@ export class NodeDriver {
    * Answers the first clock that a peer tells over a link with this node's own: the one of the beginning is lost if the peer was
    * still starting, and writes wait for a majority of the clocks.
    */
-  #greet(peer: NodeId): void {
-    if (this.#greeted.has(peer)) return;
-    this.#greeted.add(peer);
+  #replyWithClock(peer: NodeId): void {
+    if (this.#clockReplied.has(peer)) return;
+    this.#clockReplied.add(peer);
     this.#transport.send(peer, { kind: "clock", clockMs: Date.now() });
   }
 
-  #tellDigest(digest: StateDigest): void {
+  #broadcastDigest(digest: StateDigest): void {
     // An older one is an answer to a peer that lags.
     if (digest.index >= (this.#latestDigest?.index ?? 0)) this.#latestDigest = digest;
     const packet: Packet = { kind: "digest", ...digest };
@@ -388,8 +386,8 @@ export class NodeDriver {
   }
 
   /** At rest, the time before an event counts before it, unless the loop is late: then more may wait to be read. */
-  #countRest(): void {
-    if (this.#isAtRest && performance.now() < this.#untilMs) this.#tick();
+  #tickIfIdle(): void {
+    if (this.#isIdle && performance.now() < this.#untilMs) this.#tick();
   }
 
   /** A removed node ends once it has answered the requests that wait. */
@@ -397,13 +395,13 @@ export class NodeDriver {
     this.#removedMs ??= nowMs;
     const waits = !this.#reducer.isIdle || this.#reducer.status().role === "leader";
     if (waits && nowMs - this.#removedMs < LEAVE_MS_MAX) return;
-    this.fail(new RemovedFromCluster(removedSentence(this.#options.own.id)));
+    this.fail(new RemovedFromCluster(removedMessage(this.#options.own.id)));
   }
 
   /** A packet from an authenticated peer. */
   receive(from: NodeId, packet: Packet): void {
-    this.#live.received(from, packet);
-    this.#countRest();
+    this.#telemetry.received(from, packet);
+    this.#tickIfIdle();
     switch (packet.kind) {
       case "raft":
         return this.feed({ kind: "receive", message: packet.message });
@@ -413,7 +411,7 @@ export class NodeDriver {
       }
       case "clock":
         this.feed({ kind: "clock", from, clockMs: packet.clockMs });
-        return this.#greet(from);
+        return this.#replyWithClock(from);
       case "snapshotOffer":
         return this.#offered(from, packet.offer);
       case "snapshotProgress":
@@ -421,7 +419,7 @@ export class NodeDriver {
       case "snapshotResult":
         if (this.#transfers.result(from, packet.meta, packet.ok)) {
           const kind = packet.ok ? "snapshotSent" : "snapshotFailed";
-          this.#live.report({ kind, peer: from, index: packet.meta.index });
+          this.#telemetry.report({ kind, peer: from, index: packet.meta.index });
         }
         return;
       case "announce": {
@@ -439,13 +437,13 @@ export class NodeDriver {
   }
 
   /** A peer failed repeatedly to use this snapshot. Its file may be damaged, so another is taken. */
-  #retake(doubtful: SnapshotMeta, peer: NodeId): void {
-    this.#await(this.#keeper.retake(doubtful, peer), () => undefined);
+  #retake(suspect: SnapshotMeta, peer: NodeId): void {
+    this.#await(this.#keeper.retake(suspect, peer), () => undefined);
   }
 
   /** @param version of the protocol on the link. */
   linked(peer: NodeId, version: number): void {
-    this.#countRest();
+    this.#tickIfIdle();
     this.#reachable.set(peer, version);
     this.feed({ kind: "linked", peer, version });
     if (version > FIRST_VERSION) this.#transport.send(peer, { kind: "clock", clockMs: Date.now() });
@@ -456,9 +454,9 @@ export class NodeDriver {
   }
 
   unlinked(peer: NodeId): void {
-    this.#countRest();
+    this.#tickIfIdle();
     this.#reachable.delete(peer);
-    this.#greeted.delete(peer);
+    this.#clockReplied.delete(peer);
     this.#transfers.unreachable(peer);
     this.feed({ kind: "unreachable", peer });
   }
@@ -485,7 +483,7 @@ export class NodeDriver {
 
   /** The progress of a learner that has not caught up; known on the leader only. */
   catchUp(learner: NodeId): CatchUpProgress | undefined {
-    return this.#catchUp.of(learner);
+    return this.#catchUp.progress(learner);
   }
 
   /**

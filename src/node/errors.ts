@@ -14,12 +14,12 @@ export class RemovedFromCluster extends Error {
   override readonly name: string = "RemovedFromCluster";
 }
 
-export function removedSentence(id: NodeId): string {
+export function removedMessage(id: NodeId): string {
   return `${id} was removed from its cluster and cannot come back: its data directory can be deleted. To let this machine take part again, start it on an empty data directory under a new id, with --join.`;
 }
 
 /** `peer` knows this node's id with another data directory. */
-export function disownedSentence(directory: string, self: NodeId, peer: NodeId): string {
+export function disownedMessage(directory: string, self: NodeId, peer: NodeId): string {
   return `${directory} was wiped or replaced since ${peer} came to know ${self} (it holds another incarnation): ${LOST_ADVICE}.`;
 }
 
@@ -37,7 +37,7 @@ interface PeerRefusal {
 export function refusalError({ peer, refusal, detail, directory, self }: PeerRefusal): Error | undefined {
   switch (refusal) {
     case "removed":
-      return new RemovedFromCluster(removedSentence(self));
+      return new RemovedFromCluster(removedMessage(self));
     case "cluster":
       return new RefusedByPeer(`${peer} refuses the node in ${directory}: ${detail}`);
     case "unknownNode": {
@@ -48,7 +48,7 @@ export function refusalError({ peer, refusal, detail, directory, self }: PeerRef
       );
     }
     case "incarnation":
-      return new RefusedByPeer(disownedSentence(directory, self, peer));
+      return new RefusedByPeer(disownedMessage(directory, self, peer));
     default:
       return undefined;
   }

@@ -11,7 +11,7 @@ import {
   type JoinRequest,
   type Secret,
 } from "../transport/index.ts";
-import { RefusedByPeer, RemovedFromCluster, removedSentence } from "./errors.ts";
+import { RefusedByPeer, RemovedFromCluster, removedMessage } from "./errors.ts";
 import type { NodeNotice } from "./notices.ts";
 import type { JoinSettings, MemberAddress } from "./options.ts";
 
@@ -39,16 +39,16 @@ const PAUSE_MS_MAX = 5_000;
  * @throws {Error} (rejects) `signal` was aborted.
  */
 export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
-  let told = "";
+  let loggedDetail = "";
   let pauseMs = PAUSE_MS_MIN;
   for (;;) {
-    const outcome = await askRound(parts);
+    const outcome = await requestRound(parts);
     if (parts.signal.aborted) throw new Error("stopped before it had joined");
     if (outcome.kind === "member") return await parts.directory.joined(outcome.clusterId, outcome.members);
     if (outcome.kind === "refused") throw refusal(parts.self, outcome);
-    if (outcome.detail !== told) {
-      told = outcome.detail;
-      parts.onNotice({ level: "info", event: "joining", detail: told });
+    if (outcome.detail !== loggedDetail) {
+      loggedDetail = outcome.detail;
+      parts.onNotice({ level: "info", event: "joining", detail: loggedDetail });
     }
     const answered = outcome.kind === "later";
     await pause(answered ? Math.max(PAUSE_MS_MIN, outcome.retryMs) : pauseMs, parts.signal);
@@ -57,7 +57,7 @@ export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
 }
 
 /** Asks all known addresses once. */
-async function askRound({ directory, self, own, ...parts }: JoinParts): Promise<JoinOutcome> {
+async function requestRound({ directory, self, own, ...parts }: JoinParts): Promise<JoinOutcome> {
   const { join, secret, detours, clusterId, signal } = parts;
   const unreachable = (detail: string): JoinOutcome => ({ kind: "unreachable", detail });
   let addresses: readonly string[];
@@ -120,9 +120,9 @@ export class JoinHandler {
     this.#options = options;
   }
 
-  async answer(request: JoinRequest): Promise<JoinReply> {
-    const settled = this.#settled(request);
-    if (settled !== undefined) return settled;
+  async handle(request: JoinRequest): Promise<JoinReply> {
+    const committedReply = this.#replyFromCommitted(request);
+    if (committedReply !== undefined) return committedReply;
     const { self, known } = this.#options;
     const { leader, configuration } = known();
     if (leader === undefined) return later("no leader is known in the cluster now");
@@ -135,7 +135,7 @@ export class JoinHandler {
   }
 
   /** An answer from the committed configuration, which any member may give because it cannot be undone. */
-  #settled({ id, incarnation, clusterId }: JoinRequest): JoinReply | undefined {
+  #replyFromCommitted({ id, incarnation, clusterId }: JoinRequest): JoinReply | undefined {
     const { clusterId: own } = this.#options;
     if (clusterId !== undefined && clusterId !== own) {
       const detail = `This is cluster ${own}, and ${id} wants to join ${clusterId}.`;
@@ -146,7 +146,7 @@ export class JoinHandler {
     if (member?.incarnation === incarnation) return { kind: "member", clusterId: own, members };
     const gone = removed.find((one) => one.id === id);
     if (gone?.incarnation === incarnation) {
-      return { kind: "refused", code: "removed", detail: removedSentence(id) };
+      return { kind: "refused", code: "removed", detail: removedMessage(id) };
     }
     if (member === undefined && gone === undefined) return undefined;
     const detail =

@@ -10,7 +10,7 @@ export interface NodeNotice {
 }
 
 /** A notice is written this often within {@link WINDOW_MS}; further ones are only counted. */
-const TIMES = 5;
+const REPEATS_MAX = 5;
 const WINDOW_MS = 600_000;
 /** Notices that are remembered; beyond this the oldest are forgotten. */
 const REMEMBERED_MAX = 1_000;
@@ -23,20 +23,22 @@ export class NoticeFilter {
    * The notice to write; undefined if it is only counted. Changes of role pass: `TraceFilter` has judged them.
    * @param nowMs of a monotonic clock.
    */
-  sift(notice: NodeNotice, nowMs: number): NodeNotice | undefined {
+  filter(notice: NodeNotice, nowMs: number): NodeNotice | undefined {
     if (notice.term !== undefined) return notice;
     // The same client connects from another port each time.
     const line = `${notice.event} ${notice.detail.replace(/^(\S+):\d+: /, "$1: ")}`;
-    const said = this.#written.get(line);
-    if (said !== undefined && nowMs - said.sinceMs < WINDOW_MS) {
-      said.times++;
-      if (said.times > TIMES) return undefined;
-      return said.times < TIMES ? notice : { ...notice, detail: `${notice.detail} ${LAST}` };
+    const seen = this.#written.get(line);
+    if (seen !== undefined && nowMs - seen.sinceMs < WINDOW_MS) {
+      seen.times++;
+      if (seen.times > REPEATS_MAX) return undefined;
+      return seen.times < REPEATS_MAX
+        ? notice
+        : { ...notice, detail: `${notice.detail} ${SUPPRESSION_NOTE}` };
     }
-    const more = Math.max(0, (said?.times ?? 0) - TIMES);
+    const more = Math.max(0, (seen?.times ?? 0) - REPEATS_MAX);
     this.#written.delete(line);
     // A notice that went on for a whole window is written once in each further one.
-    this.#written.set(line, { sinceMs: nowMs, times: more > 0 ? TIMES : 1 });
+    this.#written.set(line, { sinceMs: nowMs, times: more > 0 ? REPEATS_MAX : 1 });
     for (const oldest of this.#written.keys()) {
       if (this.#written.size <= REMEMBERED_MAX) break;
       this.#written.delete(oldest);
@@ -47,4 +49,4 @@ export class NoticeFilter {
   }
 }
 
-const LAST = `(this comes again and again: for ${WINDOW_MS / 60_000} min it is only counted)`;
+const SUPPRESSION_NOTE = `(this comes again and again: for ${WINDOW_MS / 60_000} min it is only counted)`;

@@ -43,7 +43,7 @@ export class Peers {
   readonly #options: PeersOptions;
   #followed: Configurations | undefined;
   /** Peers that are tried at their hint. */
-  readonly #elsewhere: Set<NodeId> = new Set();
+  readonly #usingHint: Set<NodeId> = new Set();
   #removed = false;
 
   constructor(options: PeersOptions) {
@@ -66,32 +66,32 @@ export class Peers {
     this.#removed = committedConfiguration.removed.some((gone) => isSameNode(gone, own));
     const version = versionOf(committedConfiguration);
     if (version > FIRST_VERSION) this.#options.onLaterVersion(version);
-    this.#tell(this.#followed);
+    this.#updateTransport(this.#followed);
   }
 
   /** Tries each unreachable peer at its hint and at its configured address in turn. */
-  seek(reachable: { has(peer: NodeId): boolean }): void {
+  alternateAddresses(reachable: { has(peer: NodeId): boolean }): void {
     if (this.#followed === undefined) return;
     const { own, hints } = this.#options;
     const lost = (wantedPeers(this.#followed, own.id) ?? []).filter(({ id, address }) => {
       const hint = hints.get(id);
       return hint !== undefined && hint !== address && !reachable.has(id);
     });
-    for (const { id } of lost) if (!this.#elsewhere.delete(id)) this.#elsewhere.add(id);
-    if (lost.length > 0) this.#tell(this.#followed);
+    for (const { id } of lost) if (!this.#usingHint.delete(id)) this.#usingHint.add(id);
+    if (lost.length > 0) this.#updateTransport(this.#followed);
   }
 
-  #tell(configurations: Configurations): void {
+  #updateTransport(configurations: Configurations): void {
     const { own, hints, transport } = this.#options;
     const peers = wantedPeers(configurations, own.id);
     // A node that has only begun to join keeps the peers that it was told of.
     if (peers === undefined) return;
-    const placed = peers.map((peer) => {
-      const hint = this.#elsewhere.has(peer.id) ? hints.get(peer.id) : undefined;
+    const resolved = peers.map((peer) => {
+      const hint = this.#usingHint.has(peer.id) ? hints.get(peer.id) : undefined;
       return hint === undefined ? peer : { ...peer, address: hint };
     });
     const { committedConfiguration } = configurations;
-    transport.setPeers(placed, committedConfiguration.removed, versionOf(committedConfiguration));
+    transport.setPeers(resolved, committedConfiguration.removed, versionOf(committedConfiguration));
   }
 
   /** Tells the leader what the configuration should say of this node, if it says something else. */
@@ -133,7 +133,7 @@ export function wantedPeers(
  * Whether this node is the only voter of both configurations, so that no other voter could keep it from answering. That
  * is also the state of a node that was wiped and then founded its cluster a second time.
  */
-export function decidesAlone(
+export function isOnlyVoter(
   { configuration, committedConfiguration }: Configurations,
   self: NodeId,
 ): boolean {

@@ -32,11 +32,11 @@ import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
 import type { NodeOptions } from "./options.ts";
-import { sizeText } from "./telemetry/events.ts";
+import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
 /** What is known of a node that does not take part yet. */
-interface Beginning {
+interface StartingState {
   readonly state: "joining" | "forming";
   readonly incarnation: string;
   /** Undefined while a node that joins has not learnt it. */
@@ -60,16 +60,16 @@ export class LocalService implements NodeService, NodeView {
   readonly id: NodeId;
   readonly version: string;
   readonly telemetry: Telemetry;
-  readonly #bundler = new Bundler((bundle, answer) => this.writeBundle(bundle, answer));
-  readonly #failFast = new Bundler((bundle, answer) =>
-    this.writeBundle({ ...bundle, failFast: true }, answer),
+  readonly #bundler = new Bundler((bundle, callback) => this.writeBundle(bundle, callback));
+  readonly #failFast = new Bundler((bundle, callback) =>
+    this.writeBundle({ ...bundle, failFast: true }, callback),
   );
   readonly #options: Pick<NodeOptions, "id" | "clusterId" | "members" | "version">;
   readonly #startedMs: number = performance.now();
   /** Who waits for the response to each request. */
   readonly #callers: Map<RequestId, (result: never) => void> = new Map();
   #requests = 0;
-  #beginning: Beginning | undefined;
+  #starting: StartingState | undefined;
   #running: Running | undefined;
   /** Whether it began without a state, and has not caught up with the cluster since. */
   #isNew = false;
@@ -90,15 +90,15 @@ export class LocalService implements NodeService, NodeView {
   }
 
   /** For writes that were gathered elsewhere. Calls `answer` once. */
-  writeBundle(bundle: Bundle, answer: (result: BundleResult) => void): void {
-    this.#ask<BundleResult>((id) => ({ kind: "write", id, bundle }), answer);
+  writeBundle(bundle: Bundle, callback: (result: BundleResult) => void): void {
+    this.#submit<BundleResult>((id) => ({ kind: "write", id, bundle }), callback);
   }
 
   read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {
     // Without settings everybody may do everything, so nobody may take those of an incomplete state for true.
     if (query.kind === "settings" && consistency === "stale" && this.#lacksSettings()) {
       // A new cluster has its first leader in a moment, and its first request waits for that.
-      if (this.#beginning?.state === "forming") return this.read(query, "linearizable", minIndex);
+      if (this.#starting?.state === "forming") return this.read(query, "linearizable", minIndex);
       return Promise.resolve(CATCHING_UP);
     }
     return this.#request((id) => ({ kind: "read", id, query, consistency, minIndex }));
@@ -113,7 +113,7 @@ export class LocalService implements NodeService, NodeView {
   }
 
   async planMembership(request: MembershipRequest): Promise<PlanResult> {
-    return this.#running?.reducer.plan(request) ?? this.#notYet();
+    return this.#running?.reducer.plan(request) ?? this.#notRunningRefusal();
   }
 
   async backup(): Promise<BackupResult> {
@@ -123,7 +123,7 @@ export class LocalService implements NodeService, NodeView {
       if (reached.kind !== "failed") break;
       if (reached.code !== "READ_TIMEOUT" || reads === BACKUP_READS) return reached;
     }
-    return (await this.#running?.driver.backup()) ?? this.#notYet();
+    return (await this.#running?.driver.backup()) ?? this.#notRunningRefusal();
   }
 
   #lacksSettings(): boolean {
@@ -131,31 +131,31 @@ export class LocalService implements NodeService, NodeView {
     return this.#isNew;
   }
 
-  #request<R>(eventOf: (id: RequestId) => NodeEvent): Promise<R | NodeRefusal> {
-    return new Promise((resolve) => this.#ask<R>(eventOf, resolve));
+  #request<R>(createEvent: (id: RequestId) => NodeEvent): Promise<R | NodeRefusal> {
+    return new Promise((resolve) => this.#submit<R>(createEvent, resolve));
   }
 
   /** Calls `answer` as soon as there is one, and a promise only once this turn has done all of its work. */
-  #ask<R>(eventOf: (id: RequestId) => NodeEvent, answer: (result: R | NodeRefusal) => void): void {
+  #submit<R>(createEvent: (id: RequestId) => NodeEvent, callback: (result: R | NodeRefusal) => void): void {
     const driver = this.#running?.driver;
-    if (driver === undefined) return answer(this.#notYet());
-    if (driver.isClosed) return answer(STOPPED);
+    if (driver === undefined) return callback(this.#notRunningRefusal());
+    if (driver.isClosed) return callback(STOPPED);
     const id = ++this.#requests;
-    this.#callers.set(id, answer);
-    driver.feed(eventOf(id));
+    this.#callers.set(id, callback);
+    driver.feed(createEvent(id));
   }
 
   /** Ends a request. */
   respond(response: Response): void {
-    this.telemetry.answered(response);
+    this.telemetry.recordResponse(response);
     const resolve = this.#callers.get(response.id);
     this.#callers.delete(response.id);
     resolve?.(response.result as never);
   }
 
   /** The data directory has said who this node is, and it does not take part yet. */
-  begin(beginning: Beginning): void {
-    this.#beginning = beginning;
+  begin(starting: StartingState): void {
+    this.#starting = starting;
   }
 
   /** The node takes part from now on. */
@@ -165,8 +165,8 @@ export class LocalService implements NodeService, NodeView {
     this.telemetry.attach(running);
   }
 
-  #notYet(): NodeRefusal {
-    return this.#beginning?.state === "joining" ? JOINING : STARTING;
+  #notRunningRefusal(): NodeRefusal {
+    return this.#starting?.state === "joining" ? JOINING : STARTING;
   }
 
   status(): NodeStatus {
@@ -218,11 +218,11 @@ export class LocalService implements NodeService, NodeView {
     const others = members.filter((member) => member.id !== id);
     return {
       id: nodeId(id),
-      incarnation: this.#beginning?.incarnation ?? "",
-      clusterId: this.#beginning?.clusterId ?? clusterId ?? "",
+      incarnation: this.#starting?.incarnation ?? "",
+      clusterId: this.#starting?.clusterId ?? clusterId ?? "",
       peerAddress: own?.peer ?? "",
       apiUrl: own?.api ?? "",
-      state: this.#beginning?.state ?? "forming",
+      state: this.#starting?.state ?? "forming",
       role: "follower",
       term: 0,
       leader: undefined,
@@ -265,7 +265,7 @@ export class LocalService implements NodeService, NodeView {
       const own = role === "leader" ? last : undefined;
       return {
         ...member,
-        role: roleOf(configuration, id),
+        role: memberRole(configuration, id),
         leads: id === leader,
         reachable: id === self || driver.reachable.has(id),
         match: id === self ? own : progress.get(id)?.match,
@@ -275,7 +275,8 @@ export class LocalService implements NodeService, NodeView {
   }
 
   checks(): readonly Check[] {
-    if (this.#running === undefined) return [{ name: "started", ok: false, detail: this.#notYet().detail }];
+    if (this.#running === undefined)
+      return [{ name: "started", ok: false, detail: this.#notRunningRefusal().detail }];
     const { reducer, driver } = this.#running;
     const { leader, term } = reducer.status();
     return [
@@ -334,7 +335,7 @@ function peerStatuses({ driver, reducer, transport }: Running): readonly PeerSta
         api,
         peer,
         reachable: driver.reachable.has(id),
-        roundTripMs: microseconds(roundTrips.get(id)),
+        roundTripMs: roundToMicroseconds(roundTrips.get(id)),
         match: progress?.match,
         state: progress?.state,
       };
@@ -342,7 +343,7 @@ function peerStatuses({ driver, reducer, transport }: Running): readonly PeerSta
 }
 
 /** A member's role in the configuration, which may be joint. */
-function roleOf({ voters, outgoing, learners }: Configuration, id: NodeId): MemberStatus["role"] {
+function memberRole({ voters, outgoing, learners }: Configuration, id: NodeId): MemberStatus["role"] {
   if (learners.includes(id)) return "learner";
   if (outgoing.length === 0) return "voter";
   if (!outgoing.includes(id)) return "joining";
@@ -350,7 +351,7 @@ function roleOf({ voters, outgoing, learners }: Configuration, id: NodeId): Memb
 }
 
 /** Milliseconds, rounded to whole microseconds. */
-function microseconds(ms: number | undefined): number | undefined {
+function roundToMicroseconds(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.round(ms * 1_000) / 1_000;
 }
 
@@ -393,7 +394,7 @@ export function diskCheck({ writeAgeMs, diskSpace }: Disk): Check {
   }
   if (diskSpace === undefined) return { name, ok: true, detail: "how much room is left is not known" };
   const { freeBytes, totalBytes } = diskSpace;
-  const left = `${sizeText(freeBytes)} of ${sizeText(totalBytes)} are free`;
+  const left = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free`;
   if (freeBytes < FREE_BYTES_MIN) return { name, ok: false, detail: `full: ${left}` };
   return { name, ok: true, detail: freeBytes < totalBytes / 10 ? `nearly full: ${left}` : left };
 }

@@ -19,7 +19,7 @@ interface SnapshotTransfersOptions {
   /** A peer is receiving the file. */
   readonly onProgress: (to: NodeId) => void;
   /** A peer failed repeatedly to use this snapshot: its file may be damaged. */
-  readonly onDoubt: (snapshot: SnapshotMeta, peer: NodeId) => void;
+  readonly onSuspect: (snapshot: SnapshotMeta, peer: NodeId) => void;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -35,18 +35,18 @@ interface Failures {
   readonly meta: SnapshotMeta;
   readonly sentBytes: number;
   /** The last transfers of it that came as far as the one before, or sent all of it. */
-  readonly inVain: number;
+  readonly fruitless: number;
 }
 
 /** Time until a snapshot is tried again for which the disk had no room, ms. */
-const ROOM_MS = 60_000;
+const NO_SPACE_RETRY_MS = 60_000;
 /** How often a receiver reports progress, ms. */
 const PROGRESS_MS = 1_000;
 /** The pause after a failed transfer, doubled by each further one, ms. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
 /** After this many failures the sender checks its file. */
-const FAILURES_BEFORE_DOUBT = 3;
+const FAILURES_BEFORE_VERIFY = 3;
 
 /**
  * Moves snapshot files beside the peer links: the leader offers one, and the follower fetches it at its own pace and
@@ -62,7 +62,7 @@ export class SnapshotTransfers {
     | { readonly from: NodeId; readonly offer: SnapshotOffer; readonly stop: AbortController }
     | undefined;
   /** The latest snapshot that was received, and its sender. */
-  #arrived: { readonly from: NodeId; readonly meta: SnapshotMeta } | undefined;
+  #received: { readonly from: NodeId; readonly meta: SnapshotMeta } | undefined;
 
   constructor(options: SnapshotTransfersOptions) {
     this.#options = options;
@@ -71,7 +71,7 @@ export class SnapshotTransfers {
   /** Offers this node's latest snapshot to a peer, which needs one at least as new as `snapshot`. */
   send(to: NodeId, snapshot: SnapshotMeta): void {
     const { store, transport, onSent } = this.#options;
-    this.#end(to);
+    this.#endTransfer(to);
     const manifest = store.latestSnapshot();
     const path = manifest === undefined ? undefined : store.holdSnapshot(manifest.meta);
     if (manifest === undefined || path === undefined || manifest.meta.index < snapshot.index) {
@@ -89,8 +89,8 @@ export class SnapshotTransfers {
     const { transport } = this.#options;
     const sending = this.#sending.get(peer);
     if (sending !== undefined) transport.send(peer, { kind: "snapshotOffer", offer: sending.offer });
-    if (this.#arrived?.from !== peer) return;
-    transport.send(peer, { kind: "snapshotResult", meta: this.#arrived.meta, ok: true });
+    if (this.#received?.from !== peer) return;
+    transport.send(peer, { kind: "snapshotResult", meta: this.#received.meta, ok: true });
   }
 
   /** The peer reports the end of a transfer. @returns false if there is none: peers repeat what may have been lost. */
@@ -98,7 +98,7 @@ export class SnapshotTransfers {
     const sending = this.#sending.get(from);
     if (sending?.meta.index !== meta.index) return false;
     const sentBytes = this.#options.transport.sentBytes(sending.offer.token);
-    this.#end(from);
+    this.#endTransfer(from);
     if (ok) {
       this.#failures.delete(from);
       this.#options.onSent(from, true);
@@ -114,13 +114,13 @@ export class SnapshotTransfers {
     const last = this.#failures.get(to);
     const times = last?.times ?? 0;
     const before = last?.meta.index === meta.index ? last : undefined;
-    const isInVain = sentBytes >= bytes || sentBytes === before?.sentBytes;
-    const inVain = isInVain ? (before?.inVain ?? 0) + 1 : 0;
-    this.#failures.set(to, { meta, times: times + 1, inVain, sentBytes });
+    const isFruitless = sentBytes >= bytes || sentBytes === before?.sentBytes;
+    const fruitless = isFruitless ? (before?.fruitless ?? 0) + 1 : 0;
+    this.#failures.set(to, { meta, times: times + 1, fruitless, sentBytes });
     const pauseMs = Math.min(PAUSE_MS_MIN * 2 ** times, PAUSE_MS_MAX);
     const pause = setTimeout(() => {
       this.#pauses.delete(pause);
-      if (inVain >= FAILURES_BEFORE_DOUBT) this.#options.onDoubt(meta, to);
+      if (fruitless >= FAILURES_BEFORE_VERIFY) this.#options.onSuspect(meta, to);
       this.#options.onSent(to, false);
     }, pauseMs);
     this.#pauses.add(pause);
@@ -146,14 +146,14 @@ export class SnapshotTransfers {
 
   /** This node lost its leadership: the next leader sends its own snapshot. */
   endSending(): void {
-    for (const to of [...this.#sending.keys()]) this.#end(to);
+    for (const to of [...this.#sending.keys()]) this.#endTransfer(to);
     this.#failures.clear();
   }
 
   /** The link to a peer broke. The core probes it again, and asks for a new offer if needed. */
   unreachable(peer: NodeId): void {
     if (!this.#sending.has(peer)) return;
-    this.#end(peer);
+    this.#endTransfer(peer);
     this.#options.onSent(peer, false);
   }
 
@@ -175,7 +175,7 @@ export class SnapshotTransfers {
       .then((ok) => {
         if (this.#fetching === fetching) this.#fetching = undefined;
         if (ok) {
-          this.#arrived = { from, meta: offer.meta };
+          this.#received = { from, meta: offer.meta };
           this.#options.onReceived(offer.meta);
         }
         this.#options.transport.send(from, { kind: "snapshotResult", meta: offer.meta, ok });
@@ -233,7 +233,7 @@ export class SnapshotTransfers {
     }
   }
 
-  #end(to: NodeId): void {
+  #endTransfer(to: NodeId): void {
     const sending = this.#sending.get(to);
     if (sending === undefined) return;
     this.#sending.delete(to);
@@ -301,7 +301,7 @@ export class SnapshotKeeper {
         const text = `A snapshot is due, but ${error.message}. The log grows until there is room: free some space.`;
         this.#options.onAlarm(text);
       }
-      await new Promise((resolve) => void setTimeout(resolve, ROOM_MS).unref());
+      await new Promise((resolve) => void setTimeout(resolve, NO_SPACE_RETRY_MS).unref());
       if (!this.#options.mayTake()) return;
     }
   }
@@ -322,11 +322,11 @@ export class SnapshotKeeper {
   }
 
   /** Checks a snapshot that a peer could not use, and takes another. */
-  async retake(doubtful: SnapshotMeta, peer: string): Promise<void> {
-    const sound = await this.#options.store.verifySnapshot(doubtful);
-    const what = `The snapshot at index ${doubtful.index}`;
+  async retake(suspect: SnapshotMeta, peer: string): Promise<void> {
+    const isIntact = await this.#options.store.verifySnapshot(suspect);
+    const what = `The snapshot at index ${suspect.index}`;
     this.#options.onAlarm(
-      sound
+      isIntact
         ? `${what} was sent to ${peer} several times in vain, although its file is sound here. Check the disk of ${peer} and the network to it.`
         : `${what} was damaged on this node's disk and is taken again. Check the disk.`,
     );

@@ -18,16 +18,16 @@ import { NODE_SETTINGS } from "./decide/events.ts";
 import { NodeReducer } from "./decide/reducer.ts";
 import { type DriverOptions, NodeDriver } from "./driver.ts";
 import {
-  disownedSentence,
+  disownedMessage,
   RefusedByPeer,
   RemovedFromCluster,
   refusalError,
-  removedSentence,
+  removedMessage,
 } from "./errors.ts";
 import { JoinHandler, joinCluster } from "./join.ts";
 import { type NodeNotice, NoticeFilter } from "./notices.ts";
 import { type MemberAddress, type NodeOptions, type NodeParts, REAL_PARTS } from "./options.ts";
-import { decidesAlone, wantedPeers } from "./peers.ts";
+import { isOnlyVoter, wantedPeers } from "./peers.ts";
 import { LocalService } from "./service.ts";
 import type { Telemetry } from "./telemetry.ts";
 
@@ -71,12 +71,12 @@ export async function startNode(given: NodeOptions): Promise<RunningNode> {
   const self = nodeId(given.id);
   const filter = new NoticeFilter();
   const onNotice = (notice: NodeNotice): void => {
-    const line = filter.sift(notice, performance.now());
+    const line = filter.filter(notice, performance.now());
     if (line !== undefined) given.onNotice(line);
   };
   const service = given.service ?? new LocalService(given);
   const options = { ...given, onNotice, service };
-  const directory = await enter(options, self);
+  const directory = await openOrJoinDirectory(options, self);
   const start = new Start(options, directory, self);
   try {
     return await start.run();
@@ -90,9 +90,9 @@ export async function startNode(given: NodeOptions): Promise<RunningNode> {
 type StartOptions = NodeOptions & { readonly service: LocalService };
 
 /** The data directory of a member: opened, founded, or joined to a running cluster. */
-async function enter(options: StartOptions, self: NodeId): Promise<DataDirectory> {
+async function openOrJoinDirectory(options: StartOptions, self: NodeId): Promise<DataDirectory> {
   const { clusterId, join, members, service } = options;
-  if (join !== undefined) return await enterJoining(options, join, self);
+  if (join !== undefined) return await joinWithDirectory(options, join, self);
   if (clusterId === undefined) throw new RangeError("clusterId may be left out only by a node that joins");
   const directory = await openDirectory({
     directory: options.directory,
@@ -105,13 +105,13 @@ async function enter(options: StartOptions, self: NodeId): Promise<DataDirectory
   return directory;
 }
 
-async function enterJoining(
+async function joinWithDirectory(
   options: StartOptions,
   join: NonNullable<NodeOptions["join"]>,
   self: NodeId,
 ): Promise<DataDirectory> {
   const { clusterId, secret, detours, signal, onNotice } = options;
-  const own = rowOf(options);
+  const own = findOwnAddress(options);
   if (own === undefined) throw new RangeError("members must include the node itself");
   const directory = await joinDirectory({
     directory: options.directory,
@@ -139,7 +139,7 @@ async function enterJoining(
   }
 }
 
-function rowOf({ id, members }: NodeOptions): MemberAddress | undefined {
+function findOwnAddress({ id, members }: NodeOptions): MemberAddress | undefined {
   return members.find((member) => member.id === id);
 }
 
@@ -148,13 +148,13 @@ class Start {
   readonly #directory: DataDirectory;
   readonly #self: NodeId;
   readonly #parts: NodeParts;
-  readonly #live: Telemetry;
+  readonly #telemetry: Telemetry;
   readonly #formation: Formation;
   #transport: Transport | undefined;
   #store: NodeStore | undefined;
   #reducer: NodeReducer | undefined;
   #driver: NodeDriver | undefined;
-  #desk: JoinHandler | undefined;
+  #joinHandler: JoinHandler | undefined;
   /** The version that is spoken with each peer whose link stands. */
   readonly #linked = new Map<NodeId, number>();
   /** The latest digest of each peer from before the driver was started. */
@@ -165,8 +165,8 @@ class Start {
     this.#directory = directory;
     this.#self = self;
     this.#parts = options.parts ?? REAL_PARTS;
-    this.#live = options.service.telemetry;
-    this.#live.logTo(options.onNotice);
+    this.#telemetry = options.service.telemetry;
+    this.#telemetry.logTo(options.onNotice);
     const others = directory.identity.members.map(({ id }) => id).filter((id) => id !== self);
     this.#formation = directory.identity.formed
       ? new Formation([])
@@ -185,7 +185,7 @@ class Start {
     this.#reducer = reducer;
     const { incarnation } = identity;
     if (reducer.committedConfiguration.removed.some((gone) => gone.incarnation === incarnation)) {
-      throw new RemovedFromCluster(removedSentence(this.#self));
+      throw new RemovedFromCluster(removedMessage(this.#self));
     }
     const [totals, digests] = await Promise.all([store.totals(), store.digests()]);
     this.#transport ??= await this.#listen(this.#peersAtStart(reducer));
@@ -194,7 +194,7 @@ class Start {
 
   /** Closes everything after a failed start. */
   async abort(): Promise<void> {
-    this.#live.close();
+    this.#telemetry.close();
     this.#driver?.close();
     await this.#transport?.close();
     await this.#store?.close();
@@ -221,7 +221,11 @@ class Start {
     const { listenPeer, secret, detours } = this.#options;
     return this.#parts.openTransport({
       clusterId: identity.clusterId,
-      self: { id: this.#self, incarnation: identity.incarnation, address: rowOf(this.#options)?.peer },
+      self: {
+        id: this.#self,
+        incarnation: identity.incarnation,
+        address: findOwnAddress(this.#options)?.peer,
+      },
       // The cluster may have changed while this node was down.
       unknownPeers: identity.formed,
       listen: listenPeer,
@@ -236,7 +240,7 @@ class Start {
         onRefused: (peer, refusal, detail) => this.#refused(peer, refusal, detail),
         onDisowned: (peer) => this.#disowned(peer),
         onJoin: (request) =>
-          this.#desk?.answer(request) ??
+          this.#joinHandler?.handle(request) ??
           Promise.resolve({ kind: "later", detail: "this member is still starting", retryMs: 500 }),
         onNotice: ({ event, remote, detail }) =>
           this.#options.onNotice({ level: "warn", event, detail: `${remote}: ${detail}` }),
@@ -261,20 +265,20 @@ class Start {
   }
 
   #reachable(peer: NodeId, version: number): void {
-    this.#live.report({ kind: "linked", peer });
+    this.#telemetry.report({ kind: "linked", peer });
     this.#linked.set(peer, version);
     this.#formation.met(peer);
     this.#driver?.linked(peer, version);
   }
 
   #unreachable(peer: NodeId): void {
-    this.#live.report({ kind: "unlinked", peer });
+    this.#telemetry.report({ kind: "unlinked", peer });
     this.#linked.delete(peer);
     this.#driver?.unlinked(peer);
   }
 
   #refused(peer: NodeId, refusal: string, detail: string): void {
-    this.#live.report({ kind: "linkRefused", peer, detail });
+    this.#telemetry.report({ kind: "linkRefused", peer, detail });
     const { directory } = this.#options;
     const error = refusalError({ peer, refusal, detail, directory, self: this.#self });
     if (error === undefined) return;
@@ -289,9 +293,9 @@ class Start {
    * incarnation, so the peer is wrong.
    */
   #disowned(peer: NodeId): void {
-    const error = new RefusedByPeer(disownedSentence(this.#options.directory, this.#self, peer));
+    const error = new RefusedByPeer(disownedMessage(this.#options.directory, this.#self, peer));
     this.#formation.fail(error);
-    if (this.#reducer !== undefined && decidesAlone(this.#reducer, this.#self)) this.#driver?.fail(error);
+    if (this.#reducer !== undefined && isOnlyVoter(this.#reducer, this.#self)) this.#driver?.fail(error);
   }
 
   async #form(): Promise<void> {
@@ -325,7 +329,7 @@ class Start {
   #ownMember(reducer: NodeReducer): Member {
     const { incarnation, members } = this.#directory.identity;
     const id = this.#self;
-    const { peer, api } = rowOf(this.#options) ??
+    const { peer, api } = findOwnAddress(this.#options) ??
       memberOf(reducer.configuration, id) ??
       members.find((member) => member.id === id) ?? { peer: "", api: "" };
     return { id, incarnation, peer, api };
@@ -337,7 +341,7 @@ class Start {
   ): RunningNode {
     const { join, members, onTrace, onFatal, service, directory } = this.#options;
     const { clusterId, incarnation } = this.#directory.identity;
-    const telemetry = this.#live;
+    const telemetry = this.#telemetry;
     const own = this.#ownMember(reducer);
     const driver = new NodeDriver({
       ...parts,
@@ -358,7 +362,7 @@ class Start {
     });
     this.#driver = driver;
     service.run({ ...parts, driver, reducer, clusterId, own, directory, tickMs: TICK_MS });
-    this.#desk = new JoinHandler({
+    this.#joinHandler = new JoinHandler({
       clusterId,
       self: this.#self,
       known: () => ({
@@ -403,20 +407,20 @@ export const LATE_MS = 30_000;
  */
 export class Formation {
   readonly #awaited: Set<NodeId>;
-  readonly #lookMs: number;
-  #looked: boolean;
+  readonly #listenMs: number;
+  #hasListened: boolean;
   readonly #formed: Promise<void>;
   #resolve: () => void = () => undefined;
   #reject: (refused: Error) => void = () => undefined;
 
   /**
    * @param members all initial members except this node.
-   * @param lookMs minimum time to listen for members that know this node with another data directory, ms.
+   * @param listenMs minimum time to listen for members that know this node with another data directory, ms.
    */
-  constructor(members: Iterable<NodeId>, lookMs = 0) {
+  constructor(members: Iterable<NodeId>, listenMs = 0) {
     this.#awaited = new Set(members);
-    this.#lookMs = lookMs;
-    this.#looked = lookMs === 0;
+    this.#listenMs = listenMs;
+    this.#hasListened = listenMs === 0;
     this.#formed = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -427,7 +431,7 @@ export class Formation {
   }
 
   #check(): void {
-    if (this.#looked && this.#awaited.size === 0) this.#resolve();
+    if (this.#hasListened && this.#awaited.size === 0) this.#resolve();
   }
 
   /** Members that have not answered yet. */
@@ -452,11 +456,11 @@ export class Formation {
    * @param onLate hears what to do, every {@link LATE_MS}.
    */
   async complete(signal: AbortSignal, onLate: (advice: string) => void = () => undefined): Promise<void> {
-    const late = setInterval(() => onLate(adviceFor(this.awaited)), LATE_MS);
-    const look = setTimeout(() => {
-      this.#looked = true;
+    const late = setInterval(() => onLate(formatAdvice(this.awaited)), LATE_MS);
+    const listening = setTimeout(() => {
+      this.#hasListened = true;
       this.#check();
-    }, this.#lookMs);
+    }, this.#listenMs);
     const stop = (): void => this.#reject(new Error("stopped before all members had met"));
     signal.addEventListener("abort", stop, { once: true });
     if (signal.aborted) stop();
@@ -465,12 +469,12 @@ export class Formation {
     } finally {
       signal.removeEventListener("abort", stop);
       clearInterval(late);
-      clearTimeout(look);
+      clearTimeout(listening);
     }
   }
 }
 
-function adviceFor(awaited: readonly NodeId[]): string {
+function formatAdvice(awaited: readonly NodeId[]): string {
   const names = awaited.join(", ");
   return (
     `still waiting for ${names}: all initial members have to meet once. If ${names} is gone for good and the others ` +

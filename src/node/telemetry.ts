@@ -84,9 +84,9 @@ export interface NodeView {
 }
 
 /** A write to the log that is not durable yet. */
-interface OpenWrite {
+interface PendingLogWrite {
   readonly beganMs: number;
-  told: boolean;
+  isReported: boolean;
 }
 
 export class Telemetry implements TelemetrySource {
@@ -112,7 +112,7 @@ export class Telemetry implements TelemetrySource {
   readonly #observers: Set<TelemetryObserver> = new Set();
   readonly #viewers: Set<Viewer> = new Set();
   /** Peers that this node has reached before. */
-  readonly #met: Set<NodeId> = new Set();
+  readonly #everLinked: Set<NodeId> = new Set();
   #tail = new LogTail();
   readonly #commits = new CommitClock();
   #digests: readonly StateDigest[] = [];
@@ -120,12 +120,12 @@ export class Telemetry implements TelemetrySource {
   #term = 0;
   /** The last leader that this node knew, and its term. */
   #leadership = "";
-  #isLed = false;
+  #hasLeader = false;
   /** When this node lost its leader; undefined while it knows one. */
-  #lostMs: number | undefined;
+  #leaderLostMs: number | undefined;
   /** Votes that this node was given, its own included. */
   #ballot: { readonly term: number; readonly from: Set<NodeId> } = { term: 0, from: new Set() };
-  #writing: OpenWrite[] = [];
+  #writing: PendingLogWrite[] = [];
   readonly #space = new DiskSpaceWatch();
 
   constructor(self: NodeId, view: NodeView) {
@@ -185,8 +185,8 @@ export class Telemetry implements TelemetrySource {
     };
   }
 
-  follow(options: FollowOptions, hear: (news: TelemetryUpdate) => void): () => void {
-    const feed = new TelemetryFeed(this, options, hear);
+  follow(options: FollowOptions, listener: (update: TelemetryUpdate) => void): () => void {
+    const feed = new TelemetryFeed(this, options, listener);
     return () => feed.close();
   }
 
@@ -236,7 +236,7 @@ export class Telemetry implements TelemetrySource {
   }
 
   /** Takes a status snapshot. Percentiles and message counts cover the time since the last call with the same `viewer`. */
-  picture(viewer: Viewer): StatusSnapshot {
+  statusSnapshot(viewer: Viewer): StatusSnapshot {
     const raft = this.#parts?.reducer.status();
     const election = raft?.election;
     const tickMs = this.#parts?.tickMs ?? 0;
@@ -263,14 +263,14 @@ export class Telemetry implements TelemetrySource {
 
   // What the driver reports.
 
-  #tell(news: StreamEvent): void {
+  #emit(update: StreamEvent): void {
     this.#seq += 1;
     const event: ClusterEvent = {
       seq: this.#seq,
       atMs: Date.now(),
       node: this.#self,
       term: this.#term,
-      ...news,
+      ...update,
     };
     this.#events.push(event);
     if (this.#events.length > EVENTS_KEPT) this.#events.shift();
@@ -280,18 +280,19 @@ export class Telemetry implements TelemetrySource {
   /** Logs, streams and counts an event, as its row in the table of events says. */
   report(event: TelemetryEvent): void {
     if (event.kind === "commit") {
-      for (const ms of this.#commits.committed(event.index, performance.now())) this.#measured("commit", ms);
+      for (const ms of this.#commits.committed(event.index, performance.now()))
+        this.#recordDuration("commit", ms);
       return;
     }
     const reporting = findReporting(event);
     if (reporting === undefined) return;
-    const isNews = this.#filter.isNews(event, performance.now());
-    const streamed = isNews ? reporting.stream?.(event, this.#context(event)) : undefined;
-    this.#follow(event);
+    const isReportable = this.#filter.accepts(event, performance.now());
+    const streamed = isReportable ? reporting.stream?.(event, this.#context(event)) : undefined;
+    this.#updateState(event);
     if (reporting.count !== undefined) this.#counts[reporting.count] += 1;
-    if (streamed !== undefined) this.#tell(streamed);
-    if (STATUS_CHANGES.has(event.kind)) this.#changed();
-    const notice = isNews ? reporting.log?.(event) : undefined;
+    if (streamed !== undefined) this.#emit(streamed);
+    if (STATUS_CHANGES.has(event.kind)) this.#notifyChanged();
+    const notice = isReportable ? reporting.log?.(event) : undefined;
     if (notice !== undefined) this.#log?.(notice);
   }
 
@@ -303,7 +304,7 @@ export class Telemetry implements TelemetrySource {
       term: this.#term,
       votes: event.kind === "role" && event.term === this.#ballot.term ? this.#ballot.from.size : 1,
       voters: new Set([...voters, ...outgoing]).size,
-      everLinked: this.#met,
+      everLinked: this.#everLinked,
     };
   }
 
@@ -325,7 +326,7 @@ export class Telemetry implements TelemetrySource {
     kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
   }
 
-  answered(response: Response): void {
+  recordResponse(response: Response): void {
     countResponse(this.#counts, response);
   }
 
@@ -334,18 +335,18 @@ export class Telemetry implements TelemetrySource {
     const beganMs = performance.now();
     this.#tail.write(write);
     if (this.#role === "leader") this.#commits.proposed(write.append, beganMs);
-    const open: OpenWrite = { beganMs, told: false };
+    const open: PendingLogWrite = { beganMs, isReported: false };
     this.#writing.push(open);
     return () => {
       this.#writing.splice(this.#writing.indexOf(open), 1);
       const ms = performance.now() - beganMs;
-      this.#measured("fsync", ms);
+      this.#recordDuration("fsync", ms);
       if (ms > SLOW_WRITE_MS) this.report({ kind: "slowWrite", ms });
     };
   }
 
   applied({ digests }: Applied, ms: number): void {
-    this.#measured("apply", ms);
+    this.#recordDuration("apply", ms);
     if (digests.length > 0) this.#digests = [...this.#digests, ...digests].slice(-DIGESTS_SHOWN);
   }
 
@@ -355,55 +356,55 @@ export class Telemetry implements TelemetrySource {
     this.report({ kind: "snapshotRestored", index });
   }
 
-  #follow(trace: TelemetryEvent): void {
-    if (trace.kind === "linked") {
-      this.#met.add(trace.peer);
-    } else if (trace.kind === "role") {
-      this.#role = trace.role;
-      this.#term = trace.term;
-      if (trace.role === "candidate") this.#counts.elections += 1;
-      if (trace.role !== "leader") this.#commits.forget();
-    } else if (trace.kind === "leader") {
-      this.#term = trace.term;
-      this.#led(trace.leader);
-    } else if (trace.kind === "configuration") {
-      // A promoted learner becomes a follower without a trace of its own.
+  #updateState(event: TelemetryEvent): void {
+    if (event.kind === "linked") {
+      this.#everLinked.add(event.peer);
+    } else if (event.kind === "role") {
+      this.#role = event.role;
+      this.#term = event.term;
+      if (event.role === "candidate") this.#counts.elections += 1;
+      if (event.role !== "leader") this.#commits.forget();
+    } else if (event.kind === "leader") {
+      this.#term = event.term;
+      this.#trackLeader(event.leader);
+    } else if (event.kind === "configuration") {
+      // A promoted learner becomes a follower without a event of its own.
       this.#role = this.#parts?.reducer.status().role ?? this.#role;
     }
   }
 
   /** Measures how long this node knew no leader. The search for its first leader does not count. */
-  #led(leader: NodeId | undefined): void {
+  #trackLeader(leader: NodeId | undefined): void {
     const now = performance.now();
     if (leader === undefined) {
-      if (this.#isLed) this.#lostMs = now;
-      this.#isLed = false;
+      if (this.#hasLeader) this.#leaderLostMs = now;
+      this.#hasLeader = false;
       return;
     }
     const leadership = `${leader} ${this.#term}`;
     if (leadership !== this.#leadership) this.#counts.leaderChanges += 1;
     this.#leadership = leadership;
-    this.#isLed = true;
-    if (this.#lostMs === undefined) return;
-    this.#durations.election.observe((now - this.#lostMs) / 1_000);
-    this.#lostMs = undefined;
+    this.#hasLeader = true;
+    if (this.#leaderLostMs === undefined) return;
+    this.#durations.election.observe((now - this.#leaderLostMs) / 1_000);
+    this.#leaderLostMs = undefined;
   }
 
   /** Reports a write that hangs while it still does. The driver calls it. */
-  lookAtWrites(): void {
+  checkForStalledWrite(): void {
     const [oldest] = this.#writing;
     const ms = this.writeAgeMs;
-    if (oldest === undefined || oldest.told || ms <= SLOW_WRITE_MS) return;
-    oldest.told = true;
+    if (oldest === undefined || oldest.isReported || ms <= SLOW_WRITE_MS) return;
+    oldest.isReported = true;
     this.report({ kind: "writeStalled", ms });
   }
 
-  #measured(measure: Exclude<Measure, "loop">, ms: number): void {
+  #recordDuration(measure: Exclude<Measure, "loop">, ms: number): void {
     for (const viewer of this.#viewers) viewer.record(measure, ms);
     this.#durations[measure].observe(ms / 1_000);
   }
 
-  #changed(): void {
+  #notifyChanged(): void {
     for (const observer of this.#observers) observer.changed();
   }
 }

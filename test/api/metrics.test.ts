@@ -114,7 +114,7 @@ it("shows each peer's lag and round trip, and forgets a peer that is gone", asyn
 
 it("counts how writes and reads ended", async () => {
   const answered = (commands: number, result: BundleResult): void =>
-    bench.service.telemetry.answered({ kind: "write", id: 1, commands, result });
+    bench.service.telemetry.recordResponse({ kind: "write", id: 1, commands, result });
   const done = {
     kind: "done",
     results: [{ key: "a", value: 1n, revision: 1, changed: true }],

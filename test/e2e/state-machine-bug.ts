@@ -43,8 +43,8 @@ if (part === "apply") {
     applied.call(this, result, ms);
   };
 } else if (part === "response telemetry") {
-  const { answered } = Telemetry.prototype;
-  Telemetry.prototype.answered = function withBug(response) {
+  const { recordResponse: answered } = Telemetry.prototype;
+  Telemetry.prototype.recordResponse = function withBug(response) {
     if (response.kind === "write" && response.result.kind === "applied") checkRuns(response.result.outcomes);
     answered.call(this, response);
   };

@@ -34,7 +34,7 @@ describe.each([
     (_who, set) => {
       const decided = hasQuorum(configuration, ({ id }) => id === SELF || set.includes(id));
       const contact = new Contact();
-      for (const id of set) contact.heard(id, 10);
+      for (const id of set) contact.recordContact(id, 10);
       const age = contact.ageMs(15, { leads: true, self: SELF, configuration });
       expect(age).toBe(decided ? 5 : undefined);
 

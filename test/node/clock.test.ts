@@ -18,7 +18,7 @@ const DAY = 86_400_000;
 function tell(clock: ClusterClock, nowMs: number, aheadMs: readonly (number | undefined)[]): void {
   for (const [at, ahead] of aheadMs.entries()) {
     const id = VOTERS[at];
-    if (id !== undefined && ahead !== undefined) clock.heard(id, START + nowMs + ahead, nowMs);
+    if (id !== undefined && ahead !== undefined) clock.record(id, START + nowMs + ahead, nowMs);
   }
 }
 
@@ -44,9 +44,9 @@ describe("the cluster's time", () => {
   it("is unknown until a majority of all voters has told its clock", () => {
     const clock = new ClusterClock();
     expect(clock.next(VOTERS, 0)).toBe(0);
-    clock.heard(N1, START, 0);
+    clock.record(N1, START, 0);
     expect(clock.next(VOTERS, 5)).toBe(0);
-    clock.heard(N3, START + 7, 5);
+    clock.record(N3, START + 7, 5);
     expect(clock.next(VOTERS, 5)).toBe(START + 5);
   });
 
@@ -99,7 +99,7 @@ describe("the cluster's time", () => {
     expect(clock.at(350)).toBe(START + 250);
     clock.reached(START + 100, 350);
     expect(clock.at(350)).toBe(START + 250);
-    clock.heard(N2, START + 250 + 5_000, 350);
+    clock.record(N2, START + 250 + 5_000, 350);
     expect(clock.aheadOf(N2, VOTERS, 350)).toBe(5_000);
     expect(clock.aheadOf(N3, VOTERS, 350)).toBeUndefined();
     expect(clock.aheadOf(N2, VOTERS, 350 + 10_001)).toBeUndefined();

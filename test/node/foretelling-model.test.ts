@@ -93,7 +93,7 @@ class Life {
   /** All that was asked for is done, and nobody waits any more. */
   expiry(): void {
     this.#machine.tick();
-    this.#machine.lookedAt();
+    this.#machine.prepareBackup();
     this.#handOut();
     while (this.#jobs.length > 0) this.#work();
     expect(this.#committed).toEqual([]);
@@ -152,7 +152,7 @@ class Life {
 
   #propose(items: readonly Item[]): void {
     this.#machine.proposed(items);
-    for (const { queries } of this.#machine.takeLooks()) {
+    for (const { queries } of this.#machine.takeLookups()) {
       const [query] = queries;
       if (query?.kind !== "getMany") throw new Error("test: it asks for values alone");
       this.#jobs.push({ keys: query.keys });
@@ -174,7 +174,7 @@ class Life {
   #handOut(): void {
     const entries = this.#committed;
     this.#committed = [];
-    const apply = this.#machine.handOut(entries, { nowMs: 0, isSound: true, mayKeep: this.#leads });
+    const apply = this.#machine.handOut(entries, { nowMs: 0, isStateValid: true, mayDefer: this.#leads });
     if (apply !== undefined) this.#jobs.push({ last: this.#machine.handedOut, ...apply });
   }
 
@@ -186,7 +186,7 @@ class Life {
     this.#committed = [];
     // The writes in entries that the snapshot covers end with an unknown outcome.
     this.#open.clear();
-    this.#machine.askedToRestore(last, 0);
+    this.#machine.beginRestore(last, 0);
     this.#jobs.push({ last, entries: undefined, wantOutcomes: false });
   }
 
@@ -203,7 +203,7 @@ class Life {
       ? (job.entries ?? []).map((entry) => this.#truth(entry.index).outcomes)
       : [];
     const { totals } = this.#truth(job.last);
-    const indexes = this.#machine.answered({ index: index(job.last), outcomes, digests: [], totals });
+    const indexes = this.#machine.applyDone({ index: index(job.last), outcomes, digests: [], totals });
     for (const [at, entry] of indexes.entries())
       if (job.wantOutcomes) this.#answer(entry, outcomes[at] ?? []);
   }
@@ -217,7 +217,7 @@ class Life {
       revisions: rows.map((row) => row?.revision ?? 0),
       ends: rows.map((row) => row?.expiresAt),
     };
-    this.#machine.looked({ answers: [answer], index: index(this.#applied), term: term(1) });
+    this.#machine.lookupDone({ answers: [answer], index: index(this.#applied), term: term(1) });
   }
 }
 

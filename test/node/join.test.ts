@@ -49,7 +49,7 @@ async function answer(
       return result === undefined ? Promise.reject(new Error("nothing is changed")) : Promise.resolve(result);
     },
   });
-  return { answer: await authenticator.answer(asked), changes };
+  return { answer: await authenticator.handle(asked), changes };
 }
 
 it("adds a node that nobody knows as a learner, and tells it whom to know", async () => {

@@ -30,17 +30,17 @@ describe("how late the event loop is", () => {
   it("is looked at no more when nobody has asked for long, and again when somebody does", () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
     const delay = new LoopDelay();
-    expect(delay.measures).toBe(false);
+    expect(delay.isRunning).toBe(false);
     delay.read();
     vi.advanceTimersByTime(LOOP_WATCHED_MS / 2);
     delay.read();
     vi.advanceTimersByTime(LOOP_WATCHED_MS - 10);
-    expect(delay.measures).toBe(true);
+    expect(delay.isRunning).toBe(true);
     vi.advanceTimersByTime(20);
-    expect(delay.measures).toBe(false);
+    expect(delay.isRunning).toBe(false);
     vi.advanceTimersByTime(10_000);
     const { count } = delay.read();
-    expect(delay.measures).toBe(true);
+    expect(delay.isRunning).toBe(true);
     vi.advanceTimersByTime(10);
     // The time in between is no stall.
     expect(delay.read().count).toBe(count + 5);

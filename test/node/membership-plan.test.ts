@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type ClusterView, judgeAsked, planOf } from "../../src/node/decide/membership-plan.ts";
+import { judgeOperatorRequest, type LeaderView, planChange } from "../../src/node/decide/membership-plan.ts";
 import { type Configuration, type Member, nodeId } from "../../src/raft/index.ts";
 import type { MembershipPlan, MembershipRequest } from "../../src/service/index.ts";
 
@@ -23,7 +23,7 @@ interface Cluster {
   readonly silent?: readonly string[];
 }
 
-function standing(cluster: Cluster): ClusterView {
+function standing(cluster: Cluster): LeaderView {
   const { voters, learners = [], removed = [], outgoing = [], down = [], behind = [] } = cluster;
   const configuration: Configuration = {
     voters: voters.map(id),
@@ -37,21 +37,21 @@ function standing(cluster: Cluster): ClusterView {
     settled: cluster.unsettled !== true,
     caughtUp: configuration.learners.filter((learner) => !behind.includes(learner)),
     reachable: (member) => !down.includes(member),
-    answering: (member) => !down.includes(member) && cluster.silent?.includes(member) !== true,
+    responsive: (member) => !down.includes(member) && cluster.silent?.includes(member) !== true,
     held: () => ({ match: 1_200, last: 5_000 }),
   };
 }
 
 /** The code and the sentence of a refusal, or what kind of judgement it is. */
 function verdict(cluster: Cluster, request: MembershipRequest): string {
-  const judgement = judgeAsked(standing(cluster), request);
+  const judgement = judgeOperatorRequest(standing(cluster), request);
   return judgement.kind === "refused"
     ? `${judgement.refusal.code}: ${judgement.refusal.detail}`
     : judgement.kind;
 }
 
 function plan(cluster: Cluster, request: MembershipRequest): MembershipPlan {
-  return planOf(standing(cluster), request);
+  return planChange(standing(cluster), request);
 }
 
 const THREE: Cluster = { voters: ["n1", "n2", "n3"] };
@@ -150,7 +150,7 @@ describe("a judgement", () => {
   });
 
   it("lets a voter take the place of another one by removing that", () => {
-    const judgement = judgeAsked(standing(THREE), replace("n3", "n2"));
+    const judgement = judgeOperatorRequest(standing(THREE), replace("n3", "n2"));
     expect(judgement).toMatchObject({ kind: "change", change: { promote: [], remove: ["n3"] } });
   });
 });

@@ -44,7 +44,7 @@ const MINUTE_MS = 60_000;
 function written(notice: (at: number) => NodeNotice, forMs: number): readonly string[] {
   const filter = new NoticeFilter();
   const times = Array.from({ length: forMs / 5_000 }, (_, at) => at * 5_000);
-  return times.flatMap((ms) => filter.sift(notice(ms), ms)?.detail ?? []);
+  return times.flatMap((ms) => filter.filter(notice(ms), ms)?.detail ?? []);
 }
 
 describe("a line that comes again and again", () => {
@@ -75,8 +75,8 @@ describe("a line that comes again and again", () => {
   it("does not fill the memory", () => {
     const filter = new NoticeFilter();
     const of = (at: number): NodeNotice => ({ ...linked, detail: `n${at} is reachable` });
-    for (let at = 0; at < 1_001; at++) for (let time = 0; time < 5; time++) filter.sift(of(at), 0);
-    expect(filter.sift(of(1_000), 0)).toBeUndefined();
-    expect(filter.sift(of(0), 0)).toEqual(of(0));
+    for (let at = 0; at < 1_001; at++) for (let time = 0; time < 5; time++) filter.filter(of(at), 0);
+    expect(filter.filter(of(1_000), 0)).toBeUndefined();
+    expect(filter.filter(of(0), 0)).toEqual(of(0));
   });
 });

@@ -71,12 +71,12 @@ describe("the peers of a node", () => {
   it("are looked for at the other address that is known of them, by turns, until they are reached", () => {
     const world = new World();
     const three = configuration(["n1", "n2", "n3"]);
-    world.subject.seek(new Set());
+    world.subject.alternateAddresses(new Set());
     world.subject.follow({ configuration: three, committedConfiguration: three });
-    world.subject.seek(new Set([nodeId("n3")]));
+    world.subject.alternateAddresses(new Set([nodeId("n3")]));
     expect(world.peers).toHaveLength(1);
-    for (let turn = 0; turn < 3; turn++) world.subject.seek(new Set());
-    world.subject.seek(new Set([nodeId("n3")]));
+    for (let turn = 0; turn < 3; turn++) world.subject.alternateAddresses(new Set());
+    world.subject.alternateAddresses(new Set([nodeId("n3")]));
     const four = configuration(["n1", "n2", "n3"], ["n4"]);
     world.subject.follow({ configuration: four, committedConfiguration: three });
     expect(world.peers.map((peers) => peers.map(({ address }) => address))).toEqual([

@@ -20,7 +20,7 @@ describe("the age of what a node knows", () => {
 
   it("counts on a follower from the latest moment whose commits it has all applied", () => {
     const contact = new Contact();
-    contact.heard(THREE, 5);
+    contact.recordContact(THREE, 5);
     expect(contact.ageMs(8, follows)).toBeUndefined();
     contact.leaderCommitted(7, 10, 7);
     expect(contact.ageMs(100, follows)).toBe(90);
@@ -46,11 +46,11 @@ describe("the age of what a node knows", () => {
 
   it("counts on a leader from when it last heard from a majority, itself included", () => {
     const contact = new Contact();
-    contact.heard(TWO, 10);
+    contact.recordContact(TWO, 10);
     expect(contact.ageMs(100, leads)).toBe(90);
-    contact.heard(THREE, 60);
+    contact.recordContact(THREE, 60);
     expect(contact.ageMs(100, leads)).toBe(40);
-    contact.heard(TWO, 80);
+    contact.recordContact(TWO, 80);
     expect(contact.ageMs(100, leads)).toBe(20);
   });
 

@@ -81,7 +81,7 @@ class World {
       onReceived: ({ index: at }) => this.received.push(at),
       onSent: (to, ok) => this.ended.push([to, ok]),
       onProgress: (to) => this.alive.push(to),
-      onDoubt: ({ index: at }, peer) => this.doubted.push([peer, at]),
+      onSuspect: ({ index: at }, peer) => this.doubted.push([peer, at]),
       onFatal: (error) => {
         throw error;
       },

@@ -58,7 +58,7 @@ describe("pictures", { timeout: PATIENT_MS }, () => {
     await cluster.write({ kind: "batch", changes: [hits, hits, { ...hits, key: "other" }, hits] });
     await cluster.write({ kind: "batch", changes: [set, hits, hits] });
     const { telemetry: live } = leader.service;
-    const { tally, status } = live.picture(live.viewer());
+    const { tally, status } = live.statusSnapshot(live.viewer());
     expect([tally.acknowledgedChanges, status.revision]).toEqual([3, 3]);
     expect(await metric(leader, "changes_acknowledged_total")).toBe(7);
   });
@@ -74,7 +74,7 @@ describe("pictures", { timeout: PATIENT_MS }, () => {
     await increment(12);
     await leader.service.read({ kind: "get", key: "hits" }, "linearizable");
     await cluster.digests();
-    const [leading, following] = views.map(({ live, viewer }) => live.picture(viewer)) as [
+    const [leading, following] = views.map(({ live, viewer }) => live.statusSnapshot(viewer)) as [
       StatusSnapshot,
       StatusSnapshot,
     ];
@@ -107,7 +107,7 @@ describe("pictures", { timeout: PATIENT_MS }, () => {
     expect(kinds).toContain(`${follower.id} append`);
     expect(new Set(following.messages.map(({ kind }) => kind))).toContain("appendResponse");
     // A second look tells only what is new.
-    const [again] = views.map(({ live, viewer }) => live.picture(viewer)) as [StatusSnapshot];
+    const [again] = views.map(({ live, viewer }) => live.statusSnapshot(viewer)) as [StatusSnapshot];
     expect(again.commitLatency).toBeUndefined();
     for (const { viewer } of views) viewer.close();
   });

@@ -141,7 +141,7 @@ describe("a disk that hangs", () => {
     const passMs = (ms: number): void => {
       for (let passed = 0; passed < ms; passed += 50) {
         vi.advanceTimersByTime(50);
-        live.lookAtWrites();
+        live.checkForStalledWrite();
       }
     };
     passMs(450);
@@ -182,7 +182,7 @@ describe("a node that is still starting", () => {
   it("already has a picture, and tells the same watchers of what follows", () => {
     const service = startingService();
     const viewer = service.telemetry.viewer();
-    const before = service.telemetry.picture(viewer);
+    const before = service.telemetry.statusSnapshot(viewer);
     expect(before).toMatchObject({
       status: { id: "n1", state: "forming", role: "follower" },
       checks: [{ name: "started", ok: false }],

@@ -13,25 +13,25 @@ import type { Effects } from "./events.ts";
 import { Foretelling, type WaitingWrites } from "./foretelling.ts";
 
 /** Applies that may be under way: one at work, and one so that the worker need not wait for the event loop. */
-const ASKED_MAX = 2;
+const IN_FLIGHT_MAX = 2;
 
 interface HandOut {
   readonly nowMs: number;
   /** False if the state is known to be wrong. */
-  readonly isSound: boolean;
+  readonly isStateValid: boolean;
   /** Whether entries with known outcomes may wait for the next ones, because no request waits for the state. */
-  readonly mayKeep: boolean;
+  readonly mayDefer: boolean;
 }
 
 export class ApplyQueue {
   /** Open applies, oldest first, with the indexes of their commands. */
-  readonly #asked: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
+  readonly #inFlight: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
   #handedOut: number;
   /** Whether a tick has passed since something was handed out. */
   #due = true;
   /** Entries with known outcomes, which are applied with the next ones. */
-  #kept: readonly Entry[] = [];
-  #isLookedAt = false;
+  #deferred: readonly Entry[] = [];
+  #isBackupPending = false;
   readonly #writes: WaitingWrites;
   readonly #foretelling: Foretelling;
 
@@ -55,8 +55,8 @@ export class ApplyQueue {
   }
 
   /** A backup is about to read the state: it must have everything that was acknowledged. */
-  lookedAt(): void {
-    this.#isLookedAt = true;
+  prepareBackup(): void {
+    this.#isBackupPending = true;
   }
 
   /** An entry with these items will be committed. */
@@ -80,35 +80,35 @@ export class ApplyQueue {
     return this.#foretelling.predicting;
   }
 
-  /** What has to be asked of the state for the next predictions. Answer with {@link looked}. */
-  takeLooks(): Effects["queries"] {
+  /** What has to be asked of the state for the next predictions. Answer with {@link lookupDone}. */
+  takeLookups(): Effects["queries"] {
     return this.#foretelling.takeLooks();
   }
 
-  looked(answers: QueryAnswers): void {
+  lookupDone(answers: QueryAnswers): void {
     this.#foretelling.looked(answers);
   }
 
   /** Whether more may be handed out now. @param awaited whether any request waits for the state. */
   hasRoom(awaited: boolean): boolean {
-    return this.#asked.length < ASKED_MAX && (awaited || this.#due);
+    return this.#inFlight.length < IN_FLIGHT_MAX && (awaited || this.#due);
   }
 
   /**
    * Takes committed entries, and answers the writes whose outcomes can be predicted.
    * @returns what the state machine has to apply now, if anything.
    */
-  handOut(entries: readonly Entry[], { nowMs, isSound, mayKeep }: HandOut): Effects["apply"] {
-    if (isSound) this.#foretelling.foretell(entries);
+  handOut(entries: readonly Entry[], { nowMs, isStateValid, mayDefer }: HandOut): Effects["apply"] {
+    if (isStateValid) this.#foretelling.foretell(entries);
     else this.#foretelling.forget();
-    const all = this.#kept.length === 0 ? entries : [...this.#kept, ...entries];
+    const all = this.#deferred.length === 0 ? entries : [...this.#deferred, ...entries];
     const last = all.at(-1)?.index;
     if (last === undefined) return undefined;
-    if (mayKeep && this.#foretelling.isKnownUpTo(last) && !this.#isLookedAt && !this.#due) {
-      this.#kept = all;
+    if (mayDefer && this.#foretelling.isKnownUpTo(last) && !this.#isBackupPending && !this.#due) {
+      this.#deferred = all;
       return undefined;
     }
-    this.#kept = [];
+    this.#deferred = [];
     const commands = all.filter(({ kind }) => kind === "command").map(({ index }) => index);
     const wantOutcomes =
       this.#foretelling.asked(all.length) || commands.some((index) => this.#writes.awaits(index));
@@ -117,15 +117,15 @@ export class ApplyQueue {
   }
 
   /** The state machine has to load a snapshot up to `last`, which covers all entries that are kept here. */
-  askedToRestore(last: number, nowMs: number): void {
-    this.#kept = [];
+  beginRestore(last: number, nowMs: number): void {
+    this.#deferred = [];
     this.#push(last, [], nowMs);
     this.#foretelling.askedToRestore();
   }
 
   /** The oldest apply is done. @returns the indexes of its commands. */
-  answered(applied: Applied): readonly number[] {
-    const commands = this.#asked.shift()?.commands ?? [];
+  applyDone(applied: Applied): readonly number[] {
+    const commands = this.#inFlight.shift()?.commands ?? [];
     this.#foretelling.answered(applied, commands);
     return commands;
   }
@@ -133,13 +133,13 @@ export class ApplyQueue {
   #push(last: number, commands: readonly number[], nowMs: number): void {
     this.#handedOut = last;
     this.#due = false;
-    this.#isLookedAt = false;
-    this.#asked.push({ commands, atMs: nowMs });
+    this.#isBackupPending = false;
+    this.#inFlight.push({ commands, atMs: nowMs });
   }
 
   /** How long the oldest apply has been waiting, ms. */
   waitingMs(nowMs: number): number {
-    const oldest = this.#asked[0];
+    const oldest = this.#inFlight[0];
     return oldest === undefined ? 0 : nowMs - oldest.atMs;
   }
 }

@@ -10,22 +10,22 @@
 import { majority, type NodeId } from "../../raft/index.ts";
 
 /** A clock that was not heard of for this long is unknown, ms. */
-const HEARD_MS = 10_000;
+const READING_MS_MAX = 10_000;
 
-interface Heard {
+interface ClockReading {
   /** The peer's clock minus this node's monotonic one, ms. */
   readonly aheadMs: number;
   readonly atMs: number;
 }
 
 export class ClusterClock {
-  readonly #clocks: Map<NodeId, Heard> = new Map();
+  readonly #clocks: Map<NodeId, ClockReading> = new Map();
   /** The time at `#atMs` of the monotonic clock; 0 as long as it is unknown. */
   #time = 0;
   #atMs = 0;
 
   /** What the clock of a node, this one included, shows now. */
-  heard(id: NodeId, clockMs: number, nowMs: number): void {
+  record(id: NodeId, clockMs: number, nowMs: number): void {
     this.#clocks.set(id, { aheadMs: clockMs - nowMs, atMs: nowMs });
   }
 
@@ -58,9 +58,9 @@ export class ClusterClock {
    * after they were written, so the time may be later than they say: at least what a majority of `voters` shows.
    */
   aheadOf(id: NodeId, voters: readonly NodeId[], nowMs: number): number | undefined {
-    const heard = this.#fresh(id, nowMs);
-    if (heard === undefined || this.#time === 0) return undefined;
-    return heard.aheadMs + nowMs - Math.max(this.at(nowMs), this.#agreed(voters, nowMs)?.least ?? 0);
+    const record = this.#fresh(id, nowMs);
+    if (record === undefined || this.#time === 0) return undefined;
+    return record.aheadMs + nowMs - Math.max(this.at(nowMs), this.#agreed(voters, nowMs)?.least ?? 0);
   }
 
   /** A majority of the voters has at least reached `least`, and a majority is not past `most`. */
@@ -75,8 +75,8 @@ export class ClusterClock {
     return least === undefined || most === undefined ? undefined : { least, most };
   }
 
-  #fresh(id: NodeId, nowMs: number): Heard | undefined {
-    const heard = this.#clocks.get(id);
-    return heard === undefined || nowMs - heard.atMs > HEARD_MS ? undefined : heard;
+  #fresh(id: NodeId, nowMs: number): ClockReading | undefined {
+    const record = this.#clocks.get(id);
+    return record === undefined || nowMs - record.atMs > READING_MS_MAX ? undefined : record;
   }
 }

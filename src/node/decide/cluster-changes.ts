@@ -29,12 +29,12 @@ import type { NodeSettings, NodeTrace, RequestId, Response } from "./events.ts";
 import { type Fitness, Handover } from "./handover.ts";
 import {
   type Change,
-  type ClusterView,
   isSameMember,
-  isSo,
+  isSatisfied,
   judge,
-  judgeAsked,
-  planOf,
+  judgeOperatorRequest,
+  type LeaderView,
+  planChange,
   refusedByCore,
 } from "./membership-plan.ts";
 import { noLeader, stopping } from "./refusals.ts";
@@ -60,7 +60,7 @@ export class ClusterChanges {
   readonly #changes = new MembershipQueue();
   readonly #transfers: TransferQueue;
   readonly #handover: Handover;
-  readonly #heard: Heard;
+  readonly #lastContact: LastContact;
   readonly #autoremove: Autoremove;
   readonly #reachableTicks: number;
   readonly #heartbeatTicks: number;
@@ -79,9 +79,13 @@ export class ClusterChanges {
     this.#settings = settings;
     this.#reachableTicks = reachableTicks;
     this.#heartbeatTicks = heartbeatTicks;
-    this.#heard = new Heard(reachableTicks);
-    this.#autoremove = new Autoremove(settings, this.#heard);
-    this.#handover = new Handover({ raft, applyStallMs: settings.applyStallMs, isReachable: this.#isAtHand });
+    this.#lastContact = new LastContact(reachableTicks);
+    this.#autoremove = new Autoremove(settings, this.#lastContact);
+    this.#handover = new Handover({
+      raft,
+      applyStallMs: settings.applyStallMs,
+      isReachable: this.#isConnected,
+    });
     this.#transfers = new TransferQueue({
       self,
       raft,
@@ -109,13 +113,13 @@ export class ClusterChanges {
   }
 
   /** Whether a member was heard from within an election timeout; true for this node. */
-  readonly isReachable = (id: NodeId): boolean => id === this.#self || this.#heard.isReachable(id);
+  readonly isReachable = (id: NodeId): boolean => id === this.#self || this.#lastContact.isReachable(id);
 
   /** The same, and its link has not broken since: a process that just died was heard from a moment ago. */
-  readonly #isAtHand = (id: NodeId): boolean => this.isReachable(id) && !this.#unlinked.has(id);
+  readonly #isConnected = (id: NodeId): boolean => this.isReachable(id) && !this.#unlinked.has(id);
 
-  heard(peer: NodeId): void {
-    this.#heard.heard(peer);
+  recordContact(peer: NodeId): void {
+    this.#lastContact.record(peer);
     this.#unlinked.delete(peer);
   }
 
@@ -132,7 +136,7 @@ export class ClusterChanges {
   }
 
   tick(nowMs: number): void {
-    this.#heard.tick(nowMs);
+    this.#lastContact.tick(nowMs);
     this.#leaderTicks = this.#raft.isLeader ? this.#leaderTicks + 1 : 0;
     this.#changes.expire(nowMs, this.#settings, this.#raft.isLeader);
     this.#transfers.expire(nowMs, this.#settings);
@@ -177,10 +181,10 @@ export class ClusterChanges {
   #begin(change: PendingChange): void {
     const status = this.#raft.status();
     if (this.#isUncertain(change.request)) return;
-    const judgement = judgeAsked(this.#view(status), change.request);
+    const judgement = judgeOperatorRequest(this.#view(status), change.request);
     switch (judgement.kind) {
       case "done":
-        return this.#changes.standsAt(change, status.configurationIndex);
+        return this.#changes.awaitCommit(change, status.configurationIndex);
       case "refused":
         if (judgement.refusal.code === "WOULD_LOSE_QUORUM" && !this.#isInformed) return;
         return this.#changes.refuse(change, judgement.refusal);
@@ -197,17 +201,17 @@ export class ClusterChanges {
       case "move":
         return !this.#isInformed && !this.isReachable(request.member.id);
       case "promote":
-        return this.isReachable(request.id) && !this.#isAnswering(request.id);
+        return this.isReachable(request.id) && !this.#isResponsive(request.id);
       case "replace":
-        return this.isReachable(request.by) && !this.#isAnswering(request.by);
+        return this.isReachable(request.by) && !this.#isResponsive(request.by);
       default:
         return false;
     }
   }
 
   /** Whether a peer was heard from within two heartbeats, plus a tick for the network. */
-  readonly #isAnswering = (id: NodeId): boolean =>
-    id === this.#self || this.#heard.isReachable(id, 2 * this.#heartbeatTicks + 1);
+  readonly #isResponsive = (id: NodeId): boolean =>
+    id === this.#self || this.#lastContact.isReachable(id, 2 * this.#heartbeatTicks + 1);
 
   /** Whether this node has led for long enough to have heard from every reachable peer. */
   get #isInformed(): boolean {
@@ -264,20 +268,20 @@ export class ClusterChanges {
     const { leader, configuration } = status;
     if (leader === undefined) return NO_LEADER_NOW;
     // The request itself would wait until it is certain whether the member runs. The plan assumes that it does.
-    const view = { ...this.#view(status), answering: this.isReachable };
-    if (leader === this.#self) return { kind: "planned", plan: planOf(view, request) };
+    const view = { ...this.#view(status), responsive: this.isReachable };
+    if (leader === this.#self) return { kind: "planned", plan: planChange(view, request) };
     const url = memberOf(configuration, leader)?.api;
     return url === undefined ? NO_LEADER_NOW : { kind: "redirect", leader, url };
   }
 
-  #view(status: RaftStatus): ClusterView {
+  #view(status: RaftStatus): LeaderView {
     const { configuration, configurationIndex, committed, caughtUp, progress, last } = status;
     return {
       configuration,
       settled: configuration.outgoing.length === 0 && configurationIndex <= committed,
       caughtUp,
-      reachable: this.#isAtHand,
-      answering: this.#isAnswering,
+      reachable: this.#isConnected,
+      responsive: this.#isResponsive,
       held: (id) => ({ match: progress.get(id)?.match ?? indexOf(0), last }),
     };
   }
@@ -353,9 +357,9 @@ class MembershipQueue {
   #waiting: PendingChange[] = [];
   readonly #proposed: Map<ProposalId, PendingChange> = new Map();
   /** `isOwn`: the entry at `at` was proposed for this request, and not for an earlier one. */
-  #taking: { readonly change: PendingChange; readonly at: number; readonly isOwn: boolean }[] = [];
+  #completing: { readonly change: PendingChange; readonly at: number; readonly isOwn: boolean }[] = [];
   /** Timed out while proposed. The core still reports their fate. */
-  readonly #late: Set<PendingChange> = new Set();
+  readonly #timedOut: Set<PendingChange> = new Set();
   /** Ended by {@link abandon}. The core goes on for a moment and still reports their fate. */
   readonly #abandoned: Set<ProposalId> = new Set();
   #responses: Response[] = [];
@@ -367,7 +371,7 @@ class MembershipQueue {
   }
 
   get isEmpty(): boolean {
-    return this.#waiting.length === 0 && this.#proposed.size === 0 && this.#taking.length === 0;
+    return this.#waiting.length === 0 && this.#proposed.size === 0 && this.#completing.length === 0;
   }
 
   /** Whether a proposal of this queue is on its way through the log. */
@@ -393,7 +397,7 @@ class MembershipQueue {
   /** Ends a request that waits. */
   refuse(change: PendingChange, result: MembershipResult): void {
     this.#stopWaiting(change);
-    this.#answer(change, result);
+    this.#respond(change, result);
   }
 
   /** @returns the id under which the change is to be proposed. */
@@ -405,9 +409,9 @@ class MembershipQueue {
   }
 
   /** The log has this change already, at `at`. The response comes when that is committed. */
-  standsAt(change: PendingChange, at: number): void {
+  awaitCommit(change: PendingChange, at: number): void {
     this.#stopWaiting(change);
-    this.#taking.push({ change, at, isOwn: false });
+    this.#completing.push({ change, at, isOwn: false });
   }
 
   owns(id: ProposalId): boolean {
@@ -419,19 +423,19 @@ class MembershipQueue {
     if (this.#abandoned.delete(outcome.id)) return;
     const change = defined(this.#proposed.get(outcome.id), "membership: each proposal ends exactly once");
     this.#proposed.delete(outcome.id);
-    if (this.#late.delete(change)) return;
+    if (this.#timedOut.delete(change)) return;
     switch (outcome.kind) {
       case "committed":
         return this.#committed(change, outcome.at);
       case "unknown":
-        return this.#answer(change, unknown("its entry is hidden behind a snapshot"));
+        return this.#respond(change, unknown("its entry is hidden behind a snapshot"));
       case "rejected":
         return this.#rejected(change, outcome.reason);
     }
   }
 
   #committed(change: PendingChange, at: EntryId): void {
-    this.#taking.push({ change, at: at.index, isOwn: true });
+    this.#completing.push({ change, at: at.index, isOwn: true });
   }
 
   #rejected(change: PendingChange, reason: (ProposalOutcome & { kind: "rejected" })["reason"]): void {
@@ -439,7 +443,7 @@ class MembershipQueue {
       case "changing":
       case "behind":
       case "invalid":
-        return this.#answer(change, refusedByCore(reason));
+        return this.#respond(change, refusedByCore(reason));
       case "notLeader":
       case "transferring":
       case "notOpened":
@@ -454,22 +458,22 @@ class MembershipQueue {
 
   /** Ends the requests that are now in force. */
   resolve({ committedIndex, committed, configurationIndex }: CommittedConfiguration): void {
-    if (this.#taking.length === 0 || committed.outgoing.length > 0) return;
+    if (this.#completing.length === 0 || committed.outgoing.length > 0) return;
     const open = [];
-    for (const one of this.#taking) {
+    for (const one of this.#completing) {
       const { change, at, isOwn } = one;
       if (at > committedIndex) open.push(one);
-      else if (isSo(committed, change.request)) {
+      else if (isSatisfied(committed, change.request)) {
         const index = configurationIndex <= committedIndex ? configurationIndex : at;
-        this.#answer(change, { kind: "changed", configuration: committed, index });
+        this.#respond(change, { kind: "changed", configuration: committed, index });
       } else if (isOwn) {
-        this.#answer(change, unknown("it was committed, but a later change has undone it"));
+        this.#respond(change, unknown("it was committed, but a later change has undone it"));
       } else if (change.id !== undefined) {
         // The earlier request's entry was replaced by another leader's, or has been undone: this request is judged again.
         this.#waiting.push(change);
       }
     }
-    this.#taking = open;
+    this.#completing = open;
   }
 
   /** Ends the requests that have waited too long: as refused if they are in no log, else as unknown. */
@@ -481,32 +485,32 @@ class MembershipQueue {
     const isLate = ({ arrivedMs }: PendingChange): boolean => nowMs - arrivedMs >= limits.writeMs;
     const why = "no majority has confirmed it in time";
     for (const change of this.#proposed.values()) {
-      if (!isLate(change) || this.#late.has(change)) continue;
-      this.#late.add(change);
-      this.#answer(change, unknown(why));
+      if (!isLate(change) || this.#timedOut.has(change)) continue;
+      this.#timedOut.add(change);
+      this.#respond(change, unknown(why));
     }
-    for (const { change } of this.#taking) if (isLate(change)) this.#answer(change, unknown(why));
-    this.#taking = this.#taking.filter(({ change }) => !isLate(change));
+    for (const { change } of this.#completing) if (isLate(change)) this.#respond(change, unknown(why));
+    this.#completing = this.#completing.filter(({ change }) => !isLate(change));
   }
 
   /** Ends all requests: the node stops. */
   abandon(): void {
     for (const change of [...this.#waiting]) this.refuse(change, stopping());
-    const open = [...this.#proposed.values(), ...this.#taking.map(({ change }) => change)];
+    const open = [...this.#proposed.values(), ...this.#completing.map(({ change }) => change)];
     for (const change of open) {
-      if (!this.#late.has(change)) this.#answer(change, unknown("the node stopped"));
+      if (!this.#timedOut.has(change)) this.#respond(change, unknown("the node stopped"));
     }
     for (const id of this.#proposed.keys()) this.#abandoned.add(id);
     this.#proposed.clear();
-    this.#taking = [];
-    this.#late.clear();
+    this.#completing = [];
+    this.#timedOut.clear();
   }
 
   #stopWaiting(change: PendingChange): void {
     this.#waiting = this.#waiting.filter((one) => one !== change);
   }
 
-  #answer({ id }: PendingChange, result: MembershipResult): void {
+  #respond({ id }: PendingChange, result: MembershipResult): void {
     if (id !== undefined) this.#responses.push({ kind: "membership", id, result });
   }
 }
@@ -535,18 +539,18 @@ function notYet(heldMs: number): MembershipRefusal {
  */
 class Autoremove {
   readonly #limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">;
-  readonly #heard: Heard;
+  readonly #lastContact: LastContact;
   /** Since when this leader has waited for each member, in the time of `heard`. Empty on other nodes. */
   #since: Map<NodeId, number> = new Map();
 
-  constructor(limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">, heard: Heard) {
+  constructor(limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">, lastContact: LastContact) {
     this.#limits = limits;
-    this.#heard = heard;
+    this.#lastContact = lastContact;
   }
 
   /** Called at each tick, after that of `heard`. @param configuration undefined on a node that does not lead. */
   tick(configuration: Configuration | undefined): void {
-    const now = this.#heard.nowMs;
+    const now = this.#lastContact.nowMs;
     const members = configuration?.members ?? [];
     if (members.length === 0 && this.#since.size === 0) return;
     this.#since = new Map(members.map(({ id }) => [id, this.#since.get(id) ?? now]));
@@ -568,9 +572,9 @@ class Autoremove {
   }
 
   #silentMs(id: NodeId): number {
-    const now = this.#heard.nowMs;
+    const now = this.#lastContact.nowMs;
     const since = this.#since.get(id) ?? now;
-    return now - Math.max(since, this.#heard.of(id) ?? since);
+    return now - Math.max(since, this.#lastContact.lastContactMs(id) ?? since);
   }
 }
 
@@ -578,7 +582,7 @@ class Autoremove {
 const GAP_MS_MAX = 100;
 
 /** When this node last heard from each peer, by a clock that stands still while this process is paused. */
-class Heard {
+class LastContact {
   readonly #reachableTicks: number;
   readonly #at: Map<NodeId, { readonly tick: number; readonly ms: number }> = new Map();
   #ticks = 0;
@@ -596,7 +600,7 @@ class Heard {
     this.#tickedMs = nowMs;
   }
 
-  heard(peer: NodeId): void {
+  record(peer: NodeId): void {
     this.#at.set(peer, { tick: this.#ticks, ms: this.#ms });
   }
 
@@ -612,7 +616,7 @@ class Heard {
   }
 
   /** When `peer` was last heard from, by this clock; undefined if never. */
-  of(peer: NodeId): number | undefined {
+  lastContactMs(peer: NodeId): number | undefined {
     return this.#at.get(peer)?.ms;
   }
 }

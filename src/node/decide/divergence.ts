@@ -10,7 +10,7 @@ export class DivergenceCheck {
   readonly #watch: DigestWatch;
   #alarm: string | undefined;
   /** Who differed when the alarm was raised. */
-  #strays: readonly NodeId[] = [];
+  #differing: readonly NodeId[] = [];
   #diverged = false;
   #digests: StateDigest[] = [];
 
@@ -29,7 +29,7 @@ export class DivergenceCheck {
   }
 
   /** Sends a digest of this node's own state to all peers. */
-  tell(digest: StateDigest): void {
+  broadcast(digest: StateDigest): void {
     this.#digests.push(digest);
   }
 
@@ -50,15 +50,15 @@ export class DivergenceCheck {
     // Whoever differed has been replaced.
     if (
       !this.#diverged &&
-      !this.#strays.some((id) => configuration.members.some((member) => member.id === id))
+      !this.#differing.some((id) => configuration.members.some((member) => member.id === id))
     )
       this.#alarm = undefined;
     if (verdict.kind === "equal") return nothing;
-    if (verdict.answer !== undefined) this.#digests.push(verdict.answer);
+    if (verdict.reply !== undefined) this.#digests.push(verdict.reply);
     if (this.#diverged) return nothing;
     const alarm = this.#alarm === verdict.text ? undefined : verdict.text;
     this.#alarm = verdict.text;
-    this.#strays = verdict.others;
+    this.#differing = verdict.others;
     this.#diverged = verdict.ownIsWrong;
     return { alarm, wrong: verdict.ownIsWrong };
   }
@@ -80,7 +80,7 @@ type DigestVerdict =
        * This node's digest, if it has to be sent again: a peer that was down the first time would never learn that its
        * state differs.
        */
-      readonly answer: StateDigest | undefined;
+      readonly reply: StateDigest | undefined;
     };
 
 export class DigestWatch {
@@ -101,11 +101,11 @@ export class DigestWatch {
     }
     const own = at.get(this.#self);
     // Once for each peer and index, or two nodes that differ would answer each other for ever.
-    const isNews = own !== undefined && own !== digest && !at.has(from);
+    const isNewDifference = own !== undefined && own !== digest && !at.has(from);
     at.set(from, digest);
     const verdict = this.#compare(index, at, configuration);
     if (verdict === undefined) return { kind: "equal" };
-    return { kind: "differ", ...verdict, answer: isNews ? { index, digest: own } : undefined };
+    return { kind: "differ", ...verdict, reply: isNewDifference ? { index, digest: own } : undefined };
   }
 
   /** Undefined if no difference is known. */

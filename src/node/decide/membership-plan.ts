@@ -27,7 +27,7 @@ import type {
 export type Change = MembershipRequest | { readonly kind: "raise"; readonly version: number };
 
 /** The cluster as its leader sees it. */
-export interface ClusterView {
+export interface LeaderView {
   /** The configuration in force. */
   readonly configuration: Configuration;
   /** Whether it is committed and not joint, so that another may follow. */
@@ -37,7 +37,7 @@ export interface ClusterView {
   /** Whether a member was heard from lately; true for the leader itself. */
   readonly reachable: (id: NodeId) => boolean;
   /** Whether a member was heard from within about two heartbeats; true for the leader itself. */
-  readonly answering: (id: NodeId) => boolean;
+  readonly responsive: (id: NodeId) => boolean;
   /** The last entry that a member is known to hold, and the last one of the leader. */
   readonly held: (id: NodeId) => { readonly match: number; readonly last: number };
 }
@@ -49,7 +49,7 @@ type Judgement =
   | { readonly kind: "refused"; readonly refusal: MembershipRefusal };
 
 /** {@link judge} for requests by an operator: a running node announces its addresses itself. */
-export function judgeAsked(view: ClusterView, request: Change): Judgement {
+export function judgeOperatorRequest(view: LeaderView, request: Change): Judgement {
   const judgement = judge(view, request);
   if (judgement.kind !== "change" || request.kind !== "move") return judgement;
   const { id } = request.member;
@@ -63,36 +63,37 @@ export function judgeAsked(view: ClusterView, request: Change): Judgement {
 }
 
 /** Whether a request can be proposed now, and as which change. */
-export function judge(view: ClusterView, request: Change): Judgement {
+export function judge(view: LeaderView, request: Change): Judgement {
   const { configuration } = view;
-  if (isSo(configuration, request)) return { kind: "done" };
-  const change = changeOf(configuration, request);
+  if (isSatisfied(configuration, request)) return { kind: "done" };
+  const change = toConfigurationChange(configuration, request);
   const refusal =
     contradiction(configuration, request) ??
     (view.settled ? undefined : alreadyChanging()) ??
     notCaughtUp(view, change) ??
     lostQuorum(view, change) ??
-    notAnswering(view, change);
+    notResponsive(view, change);
   return refusal === undefined ? { kind: "change", change } : { kind: "refused", refusal };
 }
 
 /** What a request would mean, even if it is refused now. */
-export function planOf(view: ClusterView, request: MembershipRequest): MembershipPlan {
+export function planChange(view: LeaderView, request: MembershipRequest): MembershipPlan {
   const { configuration } = view;
-  const judgement = judgeAsked(view, request);
+  const judgement = judgeOperatorRequest(view, request);
   const before = tolerance(view, configuration.voters);
   const refusal = judgement.kind === "refused" ? judgement.refusal : undefined;
-  const impossible = isSo(configuration, request) || contradiction(configuration, request) !== undefined;
+  const impossible =
+    isSatisfied(configuration, request) || contradiction(configuration, request) !== undefined;
   if (impossible || configuration.outgoing.length > 0) return { before, after: before, refusal };
   return { before, after: tolerance(view, votersAfter(configuration, request)), refusal };
 }
 
 function votersAfter(configuration: Configuration, request: MembershipRequest): readonly NodeId[] {
-  return leaveJoint(configurationAfter(configuration, changeOf(configuration, request))).voters;
+  return leaveJoint(configurationAfter(configuration, toConfigurationChange(configuration, request))).voters;
 }
 
 /** Whether the configuration already agrees with the request, so that a retry does no harm. */
-export function isSo(configuration: Configuration, request: Change): boolean {
+export function isSatisfied(configuration: Configuration, request: Change): boolean {
   const isGone = (id: NodeId): boolean => configuration.removed.some((gone) => gone.id === id);
   switch (request.kind) {
     case "add":
@@ -117,7 +118,7 @@ export function isSameMember(a: Member, b: Member): boolean {
   return a.id === b.id && a.incarnation === b.incarnation && a.peer === b.peer && a.api === b.api;
 }
 
-function changeOf(configuration: Configuration, request: Change): ConfigurationChange {
+function toConfigurationChange(configuration: Configuration, request: Change): ConfigurationChange {
   const none: ConfigurationChange = { add: [], promote: [], remove: [], move: [] };
   switch (request.kind) {
     case "add":
@@ -138,7 +139,7 @@ function changeOf(configuration: Configuration, request: Change): ConfigurationC
   }
 }
 
-function tolerance({ reachable }: ClusterView, voters: readonly NodeId[]): FaultTolerance {
+function tolerance({ reachable }: LeaderView, voters: readonly NodeId[]): FaultTolerance {
   return {
     voters: voters.length,
     mayFail: voters.length - majority(voters.length),
@@ -225,7 +226,7 @@ function alreadyChanging(): MembershipRefusal {
 }
 
 function notCaughtUp(
-  { caughtUp, held }: ClusterView,
+  { caughtUp, held }: LeaderView,
   { promote }: ConfigurationChange,
 ): MembershipRefusal | undefined {
   const id = promote.find((learner) => !caughtUp.includes(learner));
@@ -236,18 +237,18 @@ function notCaughtUp(
 }
 
 /** A learner that has just stopped would be needed to commit the joint configuration. */
-function notAnswering(
-  { answering }: ClusterView,
+function notResponsive(
+  { responsive }: LeaderView,
   { promote }: ConfigurationChange,
 ): MembershipRefusal | undefined {
-  const id = promote.find((learner) => !answering(learner));
+  const id = promote.find((learner) => !responsive(learner));
   if (id === undefined) return undefined;
   const detail = `${id} does not answer now, and the others would wait for its vote. Nothing was changed: see that ${id} runs and can be reached, and try again.`;
   return { kind: "failed", code: "NOT_CAUGHT_UP", detail, retryAfterMs: 1_000 };
 }
 
 /** Both halves of the joint configuration need a majority, and afterwards the new one alone. */
-function lostQuorum(view: ClusterView, change: ConfigurationChange): MembershipRefusal | undefined {
+function lostQuorum(view: LeaderView, change: ConfigurationChange): MembershipRefusal | undefined {
   const { configuration, reachable } = view;
   if (!changesVoters(configuration, change)) return undefined;
   const after = configurationAfter(configuration, change).voters;

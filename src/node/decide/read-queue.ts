@@ -31,7 +31,7 @@ interface WaitingRead {
   /** Age of the state that answers; 0 for a linearizable read. */
   ageMs: number | undefined;
   readonly isStale: boolean;
-  answered: boolean;
+  hasResponse: boolean;
 }
 
 interface NewRead {
@@ -49,7 +49,7 @@ interface QueryTicket {
 }
 
 /** What reads need to know of the node when they are answered. */
-interface NodeNow {
+interface NodeState {
   /** Maximum age of its state. */
   readonly ageMs: () => number | undefined;
   /** The cluster's time as it knows it. */
@@ -70,7 +70,7 @@ export class ReadQueue {
   /** Waiting for an attempt to get a read index. */
   #waiting: WaitingRead[] = [];
   /** Waiting for their read index, by attempt. */
-  readonly #asked: Map<ReadId, readonly WaitingRead[]> = new Map();
+  readonly #awaitingIndex: Map<ReadId, readonly WaitingRead[]> = new Map();
   /** Waiting until `index` is applied: the read index or the read's own `minIndex`, whichever is later. */
   #confirmed: { readonly index: number; readonly reads: readonly WaitingRead[] }[] = [];
   /** May be answered from the current state. */
@@ -95,7 +95,7 @@ export class ReadQueue {
   get isEmpty(): boolean {
     return (
       this.#waiting.length === 0 &&
-      this.#asked.size === 0 &&
+      this.#awaitingIndex.size === 0 &&
       this.#confirmed.length === 0 &&
       this.#ready.length === 0 &&
       this.#querying.size === 0
@@ -109,39 +109,47 @@ export class ReadQueue {
   }
 
   addLinearizable({ id, query, nowMs, minIndex }: NewRead): void {
-    this.#size += countersIn(query);
-    this.#waiting.push({ id, query, arrivedMs: nowMs, minIndex, ageMs: 0, isStale: false, answered: false });
+    this.#size += requestCount(query);
+    this.#waiting.push({
+      id,
+      query,
+      arrivedMs: nowMs,
+      minIndex,
+      ageMs: 0,
+      isStale: false,
+      hasResponse: false,
+    });
   }
 
   /** Needs no read index. Its age is that of the state when the query is handed out. */
   addStale({ id, query, nowMs, minIndex }: NewRead): void {
-    this.#size += countersIn(query);
+    this.#size += requestCount(query);
     const ageMs = undefined;
-    const read = { id, query, arrivedMs: nowMs, minIndex, ageMs, isStale: true, answered: false };
+    const read = { id, query, arrivedMs: nowMs, minIndex, ageMs, isStale: true, hasResponse: false };
     if (minIndex === 0) this.#ready.push(read);
     else this.#confirmed.push({ index: minIndex, reads: [read] });
   }
 
   /** Ends a read that was never added. */
   refuse(id: RequestId, query: Query, result: ReadResult): void {
-    this.#responses.push({ kind: "read", id, reads: countersIn(query), result });
+    this.#responses.push({ kind: "read", id, reads: requestCount(query), result });
   }
 
   /** Begins one attempt for all reads that wait for a read index; undefined if none does. */
-  ask(): ReadId | undefined {
+  beginAttempt(): ReadId | undefined {
     const open = this.#stillOpen(this.#waiting);
     this.#waiting = [];
     if (open.length === 0) return undefined;
     const id = ++this.#attempts;
-    this.#asked.set(id, open);
+    this.#awaitingIndex.set(id, open);
     return id;
   }
 
   /** An attempt got its read index. @param time the leader's; undefined if this node leads. */
   confirm({ id, index, time }: Ready["reads"][number]): void {
-    const reads = this.#asked.get(id);
+    const reads = this.#awaitingIndex.get(id);
     assert(reads !== undefined, "reads: each attempt ends exactly once");
-    this.#asked.delete(id);
+    this.#awaitingIndex.delete(id);
     for (const read of reads) read.time = time;
     const later = reads.filter(({ minIndex }) => minIndex > index);
     const now = later.length === 0 ? reads : reads.filter(({ minIndex }) => minIndex <= index);
@@ -151,9 +159,9 @@ export class ReadQueue {
 
   /** An attempt failed: its reads wait for the next one. */
   fail(id: ReadId): void {
-    const reads = this.#asked.get(id);
+    const reads = this.#awaitingIndex.get(id);
     assert(reads !== undefined, "reads: each attempt ends exactly once");
-    this.#asked.delete(id);
+    this.#awaitingIndex.delete(id);
     this.#waiting.push(...reads);
   }
 
@@ -161,7 +169,7 @@ export class ReadQueue {
    * Takes the queries that may run once everything up to `handedOut` is applied. They share one ticket, except for scans,
    * which take long and get one each.
    */
-  takeQueries(handedOut: number, node: NodeNow): readonly QueryTicket[] {
+  takeQueries(handedOut: number, node: NodeState): readonly QueryTicket[] {
     if (this.#confirmed.length > 0) {
       for (const { index, reads } of this.#confirmed) if (index <= handedOut) this.#ready.push(...reads);
       this.#confirmed = this.#confirmed.filter(({ index }) => index > handedOut);
@@ -178,11 +186,11 @@ export class ReadQueue {
   }
 
   /** Finds the counter of the current period, if the read is for that, or refuses the read. */
-  #findPeriod(read: WaitingRead, node: NodeNow): void {
+  #findPeriod(read: WaitingRead, node: NodeState): void {
     const { query } = read;
     if (query.kind !== "get" || query.per === undefined) return;
     const time = read.time ?? node.time();
-    if (time === undefined) return this.#answer(read, TIME_UNKNOWN);
+    if (time === undefined) return this.#respond(read, TIME_UNKNOWN);
     read.counter = keyInPeriod(query.key, this.#periodAt(query.per, time));
     read.query = { kind: "get", key: read.counter };
   }
@@ -199,12 +207,12 @@ export class ReadQueue {
     assert(reads !== undefined, "reads: each ticket is answered once");
     assert(reads.length === answers.length, "reads: each query has one answer");
     this.#querying.delete(ticket);
-    this.#size -= sizeOf(reads);
+    this.#size -= totalRequestCount(reads);
     for (const [at, read] of reads.entries()) {
       const given = answers[at] as QueryAnswers["answers"][number];
       const { counter, ageMs } = read;
       const answer = given.kind === "get" && counter !== undefined ? { ...given, key: counter } : given;
-      this.#answer(read, { kind: "answer", answer, index, term, ageMs });
+      this.#respond(read, { kind: "answer", answer, index, term, ageMs });
     }
   }
 
@@ -214,7 +222,7 @@ export class ReadQueue {
       for (const read of reads) {
         if (nowMs - read.arrivedMs < readMs) continue;
         const isBehind = read.minIndex > position.applied;
-        this.#answer(read, isBehind ? behind(read.minIndex, readMs, position) : timedOut(readMs));
+        this.#respond(read, isBehind ? behind(read.minIndex, readMs, position) : timedOut(readMs));
       }
     }
     this.#waiting = this.#stillOpen(this.#waiting);
@@ -226,34 +234,40 @@ export class ReadQueue {
 
   /** Refuses all reads. Answers that the state machine still gives are ignored. */
   refuseAll(refusal: NodeRefusal): void {
-    for (const reads of this.#all()) for (const read of reads) this.#answer(read, refusal);
+    for (const reads of this.#all()) for (const read of reads) this.#respond(read, refusal);
   }
 
   #all(): readonly (readonly WaitingRead[])[] {
     const confirmed = this.#confirmed.map(({ reads }) => reads);
-    return [this.#waiting, ...this.#asked.values(), ...confirmed, this.#ready, ...this.#querying.values()];
+    return [
+      this.#waiting,
+      ...this.#awaitingIndex.values(),
+      ...confirmed,
+      this.#ready,
+      ...this.#querying.values(),
+    ];
   }
 
   /** The reads without a response; the others are forgotten. */
   #stillOpen(reads: readonly WaitingRead[]): WaitingRead[] {
-    const open = reads.filter((read) => !read.answered);
-    this.#size -= sizeOf(reads) - sizeOf(open);
+    const open = reads.filter((read) => !read.hasResponse);
+    this.#size -= totalRequestCount(reads) - totalRequestCount(open);
     return open;
   }
 
-  #answer(read: WaitingRead, result: ReadResult): void {
-    if (read.answered) return;
-    read.answered = true;
-    this.#responses.push({ kind: "read", id: read.id, reads: countersIn(read.query), result });
+  #respond(read: WaitingRead, result: ReadResult): void {
+    if (read.hasResponse) return;
+    read.hasResponse = true;
+    this.#responses.push({ kind: "read", id: read.id, reads: requestCount(read.query), result });
   }
 }
 
-function sizeOf(reads: readonly WaitingRead[]): number {
-  return reads.reduce((sum, { query }) => sum + countersIn(query), 0);
+function totalRequestCount(reads: readonly WaitingRead[]): number {
+  return reads.reduce((sum, { query }) => sum + requestCount(query), 0);
 }
 
 /** How many requests of clients a read stands for. */
-function countersIn(query: Query): number {
+function requestCount(query: Query): number {
   return query.kind === "getMany" ? query.keys.length : 1;
 }
 
@@ -294,7 +308,7 @@ const AWAITED_MAX = 64;
 
 /** How old this node's state may be: the age of a stale read. */
 export class Contact {
-  readonly #heardMs: Map<NodeId, number> = new Map();
+  readonly #contactMs: Map<NodeId, number> = new Map();
   /** Commit indexes that the leader reported and that are not applied here yet, oldest first. */
   #awaited: { readonly commit: number; readonly atMs: number }[] = [];
   /** Everything that was committed at this moment is applied here. */
@@ -306,8 +320,8 @@ export class Contact {
     return this.#leaderCommit;
   }
 
-  heard(peer: NodeId, nowMs: number): void {
-    this.#heardMs.set(peer, nowMs);
+  recordContact(peer: NodeId, nowMs: number): void {
+    this.#contactMs.set(peer, nowMs);
   }
 
   /** The leader has committed up to `commit`; this node has applied up to `applied`. */
@@ -338,11 +352,11 @@ export class Contact {
     state: { leads: boolean; self: NodeId; configuration: Configuration },
   ): number | undefined {
     if (!state.leads) return this.#freshMs === undefined ? undefined : nowMs - this.#freshMs;
-    const moments = [...this.#heardMs.values(), nowMs].sort((a, b) => b - a);
-    for (const moment of moments) {
-      const heardSince = (id: NodeId): boolean =>
-        id === state.self || (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) >= moment;
-      if (isQuorum(state.configuration, heardSince)) return nowMs - moment;
+    const timestamps = [...this.#contactMs.values(), nowMs].sort((a, b) => b - a);
+    for (const timestamp of timestamps) {
+      const inContactSince = (id: NodeId): boolean =>
+        id === state.self || (this.#contactMs.get(id) ?? Number.NEGATIVE_INFINITY) >= timestamp;
+      if (isQuorum(state.configuration, inContactSince)) return nowMs - timestamp;
     }
     return undefined;
   }

@@ -37,7 +37,7 @@ import { Versions } from "./versions.ts";
 import { WriteQueue } from "./write-queue.ts";
 
 /** How long a leader may rest, however rare its heartbeats are: counters end by themselves, and silent members are counted out. */
-const LEADER_REST_TICKS = 5;
+const LEADER_IDLE_TICKS = 5;
 
 /** A node that has not applied more committed entries than this is behind, however recent they are. */
 const LAG_ENTRIES_MAX = 1_000;
@@ -76,12 +76,12 @@ export class NodeReducer {
   readonly #logTime = new LogTime();
   readonly #clock = new ClusterClock();
   /** When the next counter ends, as of the last apply; undefined if none does. */
-  #nextEnd: number | undefined;
+  #nextExpiry: number | undefined;
   #proposedMs = 0;
   #leader: NodeId | undefined;
   #stopping = false;
   /** Reads that failed are asked again at the next tick, not at once. */
-  #askReads = true;
+  #mayRequestReadIndex = true;
   #trace: NodeTrace[] = [];
 
   constructor(options: ReducerOptions) {
@@ -118,7 +118,7 @@ export class NodeReducer {
         this.#writes.expire(nowMs, this.#settings);
         this.#reads.expire(nowMs, this.#settings.readMs, this.#raft);
         this.#clusterChanges.tick(nowMs);
-        this.#askReads = true;
+        this.#mayRequestReadIndex = true;
         return;
       case "write":
         return this.#write(event, nowMs);
@@ -129,15 +129,15 @@ export class NodeReducer {
       case "digest":
         return this.#compare(event.from, event.digest);
       case "clock":
-        return this.#clock.heard(event.from, event.clockMs, nowMs);
+        return this.#clock.record(event.from, event.clockMs, nowMs);
       case "persisted":
         return this.#raft.step(event);
       case "applied":
         return this.#applied(event.applied, nowMs);
       case "stateLookedAt":
-        return this.#applies.lookedAt();
+        return this.#applies.prepareBackup();
       case "queried":
-        if (event.ticket === LOOK_TICKET) return this.#applies.looked(event.answers);
+        if (event.ticket === LOOK_TICKET) return this.#applies.lookupDone(event.answers);
         return this.#reads.queried(event.ticket, event.answers);
       case "snapshotTaken":
         this.#snapshots.taken(event.snapshot, event.bytes);
@@ -172,8 +172,8 @@ export class NodeReducer {
 
   /** Everything to be done now. Events before one call share an entry, a write to the disk and a round of heartbeats. */
   drain(nowMs: number): Effects {
-    this.#steer();
-    this.#ask();
+    this.#routeWaitingWrites();
+    this.#requestReadIndex();
     this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
     const proposed = this.#propose(nowMs);
     const ready = this.#raft.ready(
@@ -195,15 +195,15 @@ export class NodeReducer {
     return {
       write: ready.write,
       send: ready.send
-        .filter((message) => this.#versions.mayHear(message, this.configuration))
+        .filter((message) => this.#versions.maySend(message, this.configuration))
         .map((message) => this.#withTime(message, nowMs)),
       restore: ready.restore,
       apply,
-      queries: [...queries, ...this.#applies.takeLooks()],
+      queries: [...queries, ...this.#applies.takeLookups()],
       responses: this.#responses(),
       digests: this.#divergence.takeDigests(),
       takeSnapshot: this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied),
-      sendSnapshot: this.#soundSnapshots(ready.sendSnapshot),
+      sendSnapshot: this.#sendableSnapshots(ready.sendSnapshot),
       loadEntries: ready.loadEntries,
       trace,
     };
@@ -221,7 +221,7 @@ export class NodeReducer {
   /** The next tick at which something has to be done, counted from now, if nothing but heartbeats arrives before. */
   get nextTick(): number {
     if (!this.isIdle) return 1;
-    return this.#raft.isLeader ? Math.min(LEADER_REST_TICKS, this.#raft.nextTick) : this.#raft.nextTick;
+    return this.#raft.isLeader ? Math.min(LEADER_IDLE_TICKS, this.#raft.nextTick) : this.#raft.nextTick;
   }
 
   status(): RaftStatus {
@@ -279,7 +279,7 @@ export class NodeReducer {
 
   /** How far this node's wall clock is ahead of the cluster's time, in whole ms; undefined if that is unknown. */
   clockAheadMs(nowMs: number): number | undefined {
-    const aheadMs = this.#clock.aheadOf(this.#self, votersOf(this.configuration), nowMs);
+    const aheadMs = this.#clock.aheadOf(this.#self, allVoters(this.configuration), nowMs);
     return aheadMs === undefined ? undefined : Math.round(aheadMs);
   }
 
@@ -334,8 +334,8 @@ export class NodeReducer {
   }
 
   #receive(message: Message, nowMs: number): void {
-    this.#contact.heard(message.from, nowMs);
-    this.#clusterChanges.heard(message.from);
+    this.#contact.recordContact(message.from, nowMs);
+    this.#clusterChanges.recordContact(message.from);
     const leads = message.kind === "append" || message.kind === "heartbeat";
     if (leads && message.term >= this.#raft.term) {
       const committed = message.kind === "append" ? message.commit : message.leaderCommit;
@@ -366,11 +366,11 @@ export class NodeReducer {
   }
 
   /** A wrong state must not spread, and a new one only to those that understand it. */
-  #soundSnapshots(wanted: Ready["sendSnapshot"]): Ready["sendSnapshot"] {
+  #sendableSnapshots(wanted: Ready["sendSnapshot"]): Ready["sendSnapshot"] {
     return wanted.filter(({ to }) => {
-      const isSound = !this.#divergence.diverged && this.#versions.understands(to, this.configuration);
-      if (!isSound) this.#raft.step({ kind: "snapshotSent", to, ok: false });
-      return isSound;
+      const isStateValid = !this.#divergence.diverged && this.#versions.understands(to, this.configuration);
+      if (!isStateValid) this.#raft.step({ kind: "snapshotSent", to, ok: false });
+      return isStateValid;
     });
   }
 
@@ -403,30 +403,30 @@ export class NodeReducer {
   }
 
   /** Redirects waiting writes if another node leads; lets reads retry when the leader changes. */
-  #steer(): void {
+  #routeWaitingWrites(): void {
     const leader = this.#raft.leader;
     if (leader !== this.#leader) {
       this.#leader = leader;
-      this.#askReads = true;
+      this.#mayRequestReadIndex = true;
     }
     if (!this.#writes.hasWaiting) return;
     if (leader === undefined) return this.#writes.refuseFailFast(noLeader(0));
     if (leader !== this.#self) return this.#redirect(leader);
     // This leader stops, and has nobody to hand over to.
-    if (this.#stopping && !this.#hasSuccessor) this.#writes.answerWaiting(stopping());
+    if (this.#stopping && !this.#hasSuccessor) this.#writes.respondToWaiting(stopping());
   }
 
   #redirect(leader: NodeId): void {
     const member = this.configuration.members.find(({ id }) => id === leader);
     // Its entries will bring a configuration that names it.
     if (member === undefined) return;
-    this.#writes.answerWaiting({ kind: "redirect", leader, url: member.api });
+    this.#writes.respondToWaiting({ kind: "redirect", leader, url: member.api });
   }
 
   /** Starts one attempt to get a read index for all waiting reads. */
-  #ask(): void {
-    if (!this.#askReads || this.#leader === undefined) return;
-    const id = this.#reads.ask();
+  #requestReadIndex(): void {
+    if (!this.#mayRequestReadIndex || this.#leader === undefined) return;
+    const id = this.#reads.beginAttempt();
     if (id !== undefined) this.#raft.step({ kind: "read", id });
   }
 
@@ -455,12 +455,12 @@ export class NodeReducer {
 
   /** Whether a counter has ended and no entry says so. */
   #isTimeDue(nowMs: number): boolean {
-    if (this.#nextEnd === undefined || !this.#isUpgraded) return false;
-    return nowMs - this.#proposedMs >= this.#settings.timeEveryMs && this.#nextEnd <= this.#timeNow(nowMs);
+    if (this.#nextExpiry === undefined || !this.#isUpgraded) return false;
+    return nowMs - this.#proposedMs >= this.#settings.timeEveryMs && this.#nextExpiry <= this.#timeNow(nowMs);
   }
 
   #timeNow(nowMs: number): number {
-    return this.#clock.next(votersOf(this.configuration), nowMs);
+    return this.#clock.next(allVoters(this.configuration), nowMs);
   }
 
   #knownTime(nowMs: number): number | undefined {
@@ -483,22 +483,22 @@ export class NodeReducer {
   #handOut(ready: Ready, nowMs: number): Effects["apply"] {
     for (const read of ready.reads) this.#reads.confirm(read);
     for (const id of ready.readsFailed) this.#reads.fail(id);
-    if (ready.readsFailed.length > 0) this.#askReads = false;
+    if (ready.readsFailed.length > 0) this.#mayRequestReadIndex = false;
     if (ready.restore !== undefined) {
       this.#writes.restored(ready.restore.index);
       this.#snapshots.restored(ready.restore.index);
-      this.#applies.askedToRestore(ready.restore.index, nowMs);
+      this.#applies.beginRestore(ready.restore.index, nowMs);
     }
     this.#snapshots.handedOut(ready.apply);
-    const [isSound, mayKeep] = [!this.#divergence.diverged, this.#reads.isEmpty && !this.#stopping];
-    return this.#applies.handOut(ready.apply, { nowMs, isSound, mayKeep });
+    const [isStateValid, mayDefer] = [!this.#divergence.diverged, this.#reads.isEmpty && !this.#stopping];
+    return this.#applies.handOut(ready.apply, { nowMs, isStateValid, mayDefer });
   }
 
   #applied(applied: Applied, nowMs: number): void {
     const { time, ends, nextEnd } = applied.totals;
     this.#clock.reached(time, nowMs);
-    this.#nextEnd = ends === 0 ? undefined : nextEnd;
-    const indexes = this.#applies.answered(applied);
+    this.#nextExpiry = ends === 0 ? undefined : nextEnd;
+    const indexes = this.#applies.applyDone(applied);
     if (this.#divergence.diverged) {
       // The outcomes of a wrong state would be wrong. The write itself counts on the other nodes.
       for (const index of indexes) this.#writes.diverged(index);
@@ -509,7 +509,7 @@ export class NodeReducer {
     this.#contact.applied(applied.index);
     this.#compact();
     for (const digest of applied.digests) {
-      this.#divergence.tell(digest);
+      this.#divergence.broadcast(digest);
       this.#compare(this.#self, digest);
     }
   }
@@ -523,7 +523,7 @@ export class NodeReducer {
     const { alarm, wrong } = this.#divergence.compare(from, digest, this.configuration);
     if (alarm !== undefined) this.#trace.push({ kind: "alarm", text: alarm });
     if (!wrong) return;
-    this.#writes.answerWaiting(diverged(this.alarm));
+    this.#writes.respondToWaiting(diverged(this.alarm));
     this.#reads.refuseAll(diverged(this.alarm));
   }
 
@@ -537,7 +537,7 @@ export class NodeReducer {
 }
 
 /** All whose votes count now. */
-function votersOf({ voters, outgoing }: Configuration): readonly NodeId[] {
+function allVoters({ voters, outgoing }: Configuration): readonly NodeId[] {
   return [...new Set([...voters, ...outgoing])];
 }
 

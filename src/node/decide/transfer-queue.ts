@@ -67,12 +67,12 @@ export class TransferQueue {
 
   /** Begins, refuses or redirects the waiting requests. */
   advance(): void {
-    this.#answer((transfer) => (transfer.begunIn === undefined ? this.#begin(transfer) : undefined));
+    this.#respond((transfer) => (transfer.begunIn === undefined ? this.#begin(transfer) : undefined));
   }
 
   /** Takes note of the messages that the core sends now, and answers the transfers that have ended. */
   sent(messages: readonly Message[]): void {
-    this.#answer((transfer) => {
+    this.#respond((transfer) => {
       if (transfer.begunIn === undefined) return undefined;
       transfer.isSent ||= messages.some(({ kind }) => kind === "timeoutNow");
       return this.#outcome(transfer);
@@ -80,7 +80,7 @@ export class TransferQueue {
   }
 
   expire(nowMs: number, { holdMs, writeMs }: { readonly holdMs: number; readonly writeMs: number }): void {
-    this.#answer(({ to, arrivedMs, begunIn }) => {
+    this.#respond(({ to, arrivedMs, begunIn }) => {
       if (nowMs - arrivedMs < (begunIn === undefined ? holdMs : writeMs)) return undefined;
       if (begunIn !== undefined)
         return unknown(`${to ?? "the successor"} has not taken over within ${writeMs} ms, but still may`);
@@ -90,11 +90,11 @@ export class TransferQueue {
 
   /** Ends all requests: the node stops. */
   abandon(): void {
-    this.#answer(({ begunIn }) => (begunIn === undefined ? stopping() : unknown("the node stopped")));
+    this.#respond(({ begunIn }) => (begunIn === undefined ? stopping() : unknown("the node stopped")));
   }
 
   /** Answers each open request for which `judge` returns a result. */
-  #answer(judge: (transfer: PendingTransfer) => TransferResult | undefined): void {
+  #respond(judge: (transfer: PendingTransfer) => TransferResult | undefined): void {
     if (this.#open.length === 0) return;
     this.#open = this.#open.filter((transfer) => {
       const result = judge(transfer);

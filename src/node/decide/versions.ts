@@ -17,7 +17,7 @@ import {
 } from "../../raft/index.ts";
 
 /** What a member sends because of its log. It answers everybody. */
-const OF_THE_LOG: ReadonlySet<MessageKind> = new Set([
+const LOG_DEPENDENT_MESSAGES: ReadonlySet<MessageKind> = new Set([
   "append",
   "heartbeat",
   "requestPreVote",
@@ -45,7 +45,7 @@ export class Versions {
   /** The version to which the cluster can be raised now; undefined if there is none. */
   next(configuration: Configuration): number | undefined {
     if (versionOf(configuration) >= NEWEST_VERSION) return undefined;
-    const spoken = configuration.members.map(({ id }) => this.#spokenBy(id) ?? 0);
+    const spoken = configuration.members.map(({ id }) => this.#versionOfMember(id) ?? 0);
     const common = Math.min(NEWEST_VERSION, ...spoken);
     return common > versionOf(configuration) ? common : undefined;
   }
@@ -55,7 +55,7 @@ export class Versions {
     if (versionOf(configuration) >= NEWEST_VERSION) return undefined;
     return configuration.members
       .map(({ id }) => id)
-      .filter((id) => (this.#spokenBy(id) ?? 0) < NEWEST_VERSION);
+      .filter((id) => (this.#versionOfMember(id) ?? 0) < NEWEST_VERSION);
   }
 
   /** Whether `to` can take what is in a log that began with this configuration or holds it. */
@@ -64,11 +64,11 @@ export class Versions {
     return spoken === undefined || spoken >= versionOf(configuration);
   }
 
-  mayHear({ kind, to }: Message, configuration: Configuration): boolean {
-    return !OF_THE_LOG.has(kind) || this.understands(to, configuration);
+  maySend({ kind, to }: Message, configuration: Configuration): boolean {
+    return !LOG_DEPENDENT_MESSAGES.has(kind) || this.understands(to, configuration);
   }
 
-  #spokenBy(id: NodeId): number | undefined {
+  #versionOfMember(id: NodeId): number | undefined {
     return id === this.#self ? NEWEST_VERSION : this.#links.get(id);
   }
 }

@@ -28,11 +28,11 @@ interface PendingWrite {
   readonly id: RequestId;
   readonly bundle: Bundle;
   readonly arrivedMs: number;
-  answered: boolean;
+  hasResponse: boolean;
 }
 
 /** What holds for the next entry. */
-interface EntryTerms {
+interface EntryParameters {
   /** Log time since the entry before, ms. */
   readonly elapsedMs: number;
   readonly bytesMax: number;
@@ -116,8 +116,8 @@ export class WriteQueue {
   }
 
   add({ id, bundle, nowMs }: NewBundle): void {
-    this.#bytes += memoryOf(bundle);
-    this.#waiting.push({ id, bundle, arrivedMs: nowMs, answered: false });
+    this.#bytes += estimateMemory(bundle);
+    this.#waiting.push({ id, bundle, arrivedMs: nowMs, hasResponse: false });
   }
 
   /** Ends a bundle that was never added. */
@@ -129,7 +129,7 @@ export class WriteQueue {
    * Makes a group of the waiting bundles, in order: at least one, and as many as fit into an entry. If none waits, the entry holds
    * only the time.
    */
-  propose({ elapsedMs, bytesMax, time, clusterVersion }: EntryTerms): ProposedEntry {
+  propose({ elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
     const combiner = new Combiner();
     const writes: Group["writes"][number][] = [];
     for (const write of this.#waiting) {
@@ -164,9 +164,9 @@ export class WriteQueue {
         this.#committed.set(outcome.at.index, { group, at: outcome.at });
         return;
       case "unknown":
-        return this.#answerGroup(group, unknown("the entry is hidden behind a snapshot"));
+        return this.#respondToGroup(group, unknown("the entry is hidden behind a snapshot"));
       case "rejected":
-        if (outcome.reason === "overloaded") return this.#answerGroup(group, overloaded("writes"));
+        if (outcome.reason === "overloaded") return this.#respondToGroup(group, overloaded("writes"));
         // Nothing was applied, nor will be: these writes wait for a leader again, ahead of later ones.
         this.#waiting = [...group.writes.map(({ write }) => write).filter(isOpen), ...this.#waiting];
     }
@@ -179,11 +179,11 @@ export class WriteQueue {
     this.#committed.delete(index);
     const { at, group } = found;
     for (const { write, tickets } of group.writes) {
-      const own = write.bundle.items.map((item, place) => {
-        const ticket = defined(tickets[place], "writes: each item has a place in its entry");
+      const own = write.bundle.items.map((item, position) => {
+        const ticket = defined(tickets[position], "writes: each item has a place in its entry");
         return partOf(outcomes, ticket, item.kind === "run" ? item.count : 1);
       });
-      this.#answer(write, { kind: "applied", outcomes: own, index: at.index, term: at.term });
+      this.#respond(write, { kind: "applied", outcomes: own, index: at.index, term: at.term });
     }
   }
 
@@ -191,7 +191,7 @@ export class WriteQueue {
   diverged(index: number): void {
     const found = this.#committed.get(index);
     this.#committed.delete(index);
-    if (found !== undefined) this.#answerGroup(found.group, unknown("the state of this node is wrong"));
+    if (found !== undefined) this.#respondToGroup(found.group, unknown("the state of this node is wrong"));
   }
 
   /** A snapshot replaced the state up to `index`. The entries that it covers are not applied here. */
@@ -199,7 +199,7 @@ export class WriteQueue {
     for (const [at, { group }] of this.#committed) {
       if (at > index) continue;
       this.#committed.delete(at);
-      this.#answerGroup(
+      this.#respondToGroup(
         group,
         unknown("a snapshot replaced this node's state before it had applied the write"),
       );
@@ -211,14 +211,14 @@ export class WriteQueue {
     if (!this.#waiting.some(({ bundle }) => bundle.failFast === true)) return;
     const waiting = this.#waiting;
     this.#waiting = waiting.filter(({ bundle }) => bundle.failFast !== true);
-    for (const write of waiting) if (write.bundle.failFast === true) this.#answer(write, result);
+    for (const write of waiting) if (write.bundle.failFast === true) this.#respond(write, result);
   }
 
   /** Ends the writes that are in no log. */
-  answerWaiting(result: BundleResult): void {
+  respondToWaiting(result: BundleResult): void {
     const waiting = this.#waiting;
     this.#waiting = [];
-    for (const write of waiting) this.#answer(write, result);
+    for (const write of waiting) this.#respond(write, result);
   }
 
   /** Ends the writes that have waited too long: as refused if they are in no log, else as unknown. */
@@ -228,47 +228,48 @@ export class WriteQueue {
       const waiting = this.#waiting;
       this.#waiting = waiting.filter((write) => !late(write, limits.holdMs));
       for (const write of waiting)
-        if (late(write, limits.holdMs)) this.#answer(write, noLeader(limits.holdMs));
+        if (late(write, limits.holdMs)) this.#respond(write, noLeader(limits.holdMs));
     }
     const groups = [...this.#proposed.values(), ...[...this.#committed.values()].map(({ group }) => group)];
     for (const { writes } of groups) {
       for (const { write } of writes) {
         // Only the caller stops waiting: the entry may still be applied.
         if (late(write, limits.writeMs))
-          this.#answer(write, unknown("no majority has confirmed the write in time"));
+          this.#respond(write, unknown("no majority has confirmed the write in time"));
       }
     }
   }
 
   /** Ends all writes: the node stops. */
   abandon(): void {
-    this.answerWaiting(stopping());
-    for (const group of this.#proposed.values()) this.#answerGroup(group, unknown("the node stopped"));
-    for (const { group } of this.#committed.values()) this.#answerGroup(group, unknown("the node stopped"));
+    this.respondToWaiting(stopping());
+    for (const group of this.#proposed.values()) this.#respondToGroup(group, unknown("the node stopped"));
+    for (const { group } of this.#committed.values())
+      this.#respondToGroup(group, unknown("the node stopped"));
     for (const id of this.#proposed.keys()) this.#abandoned.add(id);
     this.#proposed.clear();
     this.#committed.clear();
   }
 
-  #answerGroup(group: Group, result: BundleResult): void {
-    for (const { write } of group.writes) this.#answer(write, result);
+  #respondToGroup(group: Group, result: BundleResult): void {
+    for (const { write } of group.writes) this.#respond(write, result);
   }
 
-  #answer(write: PendingWrite, result: BundleResult): void {
-    if (write.answered) return;
-    write.answered = true;
+  #respond(write: PendingWrite, result: BundleResult): void {
+    if (write.hasResponse) return;
+    write.hasResponse = true;
     const { id, bundle } = write;
-    this.#bytes -= memoryOf(bundle);
+    this.#bytes -= estimateMemory(bundle);
     this.#responses.push({ kind: "write", id, commands: bundle.commands, result });
   }
 }
 
 function isOpen(write: PendingWrite): boolean {
-  return !write.answered;
+  return !write.hasResponse;
 }
 
 /** Approximate memory of a bundle, with what its callers take up while they wait. */
-function memoryOf({ commands, bytes }: Bundle): number {
+function estimateMemory({ commands, bytes }: Bundle): number {
   return 200 * commands + bytes;
 }
 

@@ -4,11 +4,11 @@ import { statfs } from "node:fs/promises";
 import type { DiskSpace } from "../../service/index.ts";
 
 /** How often it is measured, ms. */
-const SPACE_MS = 5_000;
+const POLL_MS = 5_000;
 
 export class DiskSpaceWatch {
   #space: DiskSpace | undefined;
-  #isAsking = false;
+  #isPolling = false;
   #timer: NodeJS.Timeout | undefined;
 
   /** Undefined until it has been measured, or if that fails. */
@@ -18,19 +18,19 @@ export class DiskSpaceWatch {
 
   /** Measures at once and every few seconds. Does not keep the process alive. */
   watch(directory: string): void {
-    const look = (): void => void this.#look(directory);
-    look();
-    this.#timer = setInterval(look, SPACE_MS).unref();
+    const poll = (): void => void this.#poll(directory);
+    poll();
+    this.#timer = setInterval(poll, POLL_MS).unref();
   }
 
   close(): void {
     clearInterval(this.#timer);
   }
 
-  async #look(directory: string): Promise<void> {
+  async #poll(directory: string): Promise<void> {
     // A disk that hangs may never answer: further calls would only pile up.
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     try {
       const { bavail, blocks, bsize } = await statfs(directory);
       this.#space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
@@ -38,7 +38,7 @@ export class DiskSpaceWatch {
       // Only information: a disk that fails shows at the next write.
       this.#space = undefined;
     } finally {
-      this.#isAsking = false;
+      this.#isPolling = false;
     }
   }
 }

@@ -141,7 +141,7 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
   snapshotTaken: {
     count: "snapshotsTaken",
     stream: ({ index, bytes }, { self }) =>
-      streamEvent("snapshot", `${self} has taken a snapshot at entry ${index} (${sizeText(bytes)})`),
+      streamEvent("snapshot", `${self} has taken a snapshot at entry ${index} (${formatBytes(bytes)})`),
   },
   snapshotRestored: {
     count: "snapshotsInstalled",
@@ -218,7 +218,7 @@ function formatSeconds(ms: number, decimals: number): string {
 }
 
 /** Bytes for people, in powers of ten. */
-export function sizeText(bytes: number): string {
+export function formatBytes(bytes: number): string {
   const units = ["bytes", "kB", "MB", "GB", "TB", "PB"];
   let value = bytes;
   let unit = 0;

@@ -4,7 +4,7 @@ import type { ClusterEvent, FollowOptions, StatusSnapshot, TelemetryUpdate } fro
 import type { Viewer } from "./viewer.ts";
 
 /** Pictures because of a new role or leader come at least this far apart, ms. */
-const PICTURE_MS_MIN = 50;
+const SNAPSHOT_MS_MIN = 50;
 
 /** Both methods are called synchronously and must return quickly. */
 export interface TelemetryObserver {
@@ -19,36 +19,36 @@ interface FeedSource {
   events(afterSeq: number): { readonly events: readonly ClusterEvent[]; readonly first: number };
   observe(observer: TelemetryObserver): () => void;
   viewer(): Viewer;
-  picture(viewer: Viewer): StatusSnapshot;
+  statusSnapshot(viewer: Viewer): StatusSnapshot;
 }
 
 export class TelemetryFeed {
-  readonly #live: FeedSource;
-  readonly #hear: (news: TelemetryUpdate) => void;
-  readonly #picturesMs: number | undefined;
+  readonly #telemetry: FeedSource;
+  readonly #listener: (update: TelemetryUpdate) => void;
+  readonly #snapshotsMs: number | undefined;
   readonly #viewer: Viewer | undefined;
   readonly #stop: () => void;
   #timer: NodeJS.Timeout | undefined;
-  #picturedMs = Number.NEGATIVE_INFINITY;
+  #snapshotSentMs = Number.NEGATIVE_INFINITY;
   /** The last event that was sent. */
   #seq: number;
 
   constructor(
     telemetry: FeedSource,
     { lastId, snapshotsMs }: FollowOptions,
-    hear: (news: TelemetryUpdate) => void,
+    listener: (update: TelemetryUpdate) => void,
   ) {
-    this.#live = telemetry;
-    this.#hear = hear;
-    this.#picturesMs = snapshotsMs;
+    this.#telemetry = telemetry;
+    this.#listener = listener;
+    this.#snapshotsMs = snapshotsMs;
     this.#viewer = snapshotsMs === undefined ? undefined : telemetry.viewer();
     this.#seq = this.#resume(lastId);
-    for (const event of telemetry.events(this.#seq).events) this.#tell(event);
+    for (const event of telemetry.events(this.#seq).events) this.#emit(event);
     this.#stop = telemetry.observe({
-      event: (event) => this.#tell(event),
-      changed: () => this.#hasChanged(),
+      event: (event) => this.#emit(event),
+      changed: () => this.#scheduleSnapshot(),
     });
-    this.#picture();
+    this.#sendSnapshot();
   }
 
   close(): void {
@@ -60,41 +60,41 @@ export class TelemetryFeed {
   /** After which event to continue. */
   #resume(lastId: string | undefined): number {
     if (lastId === undefined || lastId === "") return 0;
-    const { run } = this.#live;
-    const { first } = this.#live.events(Number.POSITIVE_INFINITY);
-    const seq = lastId.startsWith(`${run}-`) ? seqOf(lastId.slice(run.length + 1)) : undefined;
+    const { run } = this.#telemetry;
+    const { first } = this.#telemetry.events(Number.POSITIVE_INFINITY);
+    const seq = lastId.startsWith(`${run}-`) ? parseSeq(lastId.slice(run.length + 1)) : undefined;
     if (seq !== undefined && seq >= first - 1) return seq;
     const reason =
       seq === undefined
         ? "the process of this node is another one since: its events are numbered anew"
         : "what came after that event is not remembered any more";
-    this.#hear({ kind: "resync", id: `${run}-${first - 1}`, reason });
+    this.#listener({ kind: "resync", id: `${run}-${first - 1}`, reason });
     return first - 1;
   }
 
-  #tell(event: ClusterEvent): void {
+  #emit(event: ClusterEvent): void {
     if (event.seq <= this.#seq) return;
     this.#seq = event.seq;
-    this.#hear({ kind: "event", id: `${this.#live.run}-${event.seq}`, event });
+    this.#listener({ kind: "event", id: `${this.#telemetry.run}-${event.seq}`, event });
   }
 
-  #picture(): void {
+  #sendSnapshot(): void {
     if (this.#viewer === undefined) return;
     clearTimeout(this.#timer);
-    this.#picturedMs = performance.now();
-    this.#timer = setTimeout(() => this.#picture(), this.#picturesMs).unref();
-    this.#hear({ kind: "picture", picture: this.#live.picture(this.#viewer) });
+    this.#snapshotSentMs = performance.now();
+    this.#timer = setTimeout(() => this.#sendSnapshot(), this.#snapshotsMs).unref();
+    this.#listener({ kind: "picture", picture: this.#telemetry.statusSnapshot(this.#viewer) });
   }
 
   /** A new role or leader is sent at once, but only once in a turn of the event loop. */
-  #hasChanged(): void {
+  #scheduleSnapshot(): void {
     if (this.#viewer === undefined) return;
-    const waitMs = Math.max(0, this.#picturedMs + PICTURE_MS_MIN - performance.now());
+    const waitMs = Math.max(0, this.#snapshotSentMs + SNAPSHOT_MS_MIN - performance.now());
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#picture(), waitMs).unref();
+    this.#timer = setTimeout(() => this.#sendSnapshot(), waitMs).unref();
   }
 }
 
-function seqOf(text: string): number | undefined {
+function parseSeq(text: string): number | undefined {
   return /^[0-9]{1,15}$/.test(text) ? Number(text) : undefined;
 }

@@ -6,7 +6,7 @@
 import { Buckets, type Histogram } from "../../base/index.ts";
 
 /** How often the delay is measured, ms. Timers are no finer than 1 ms. */
-const LOOK_MS = 2;
+const PROBE_MS = 2;
 
 /** Measuring ends when nobody has read the histogram for this long, ms. */
 export const LOOP_WATCHED_MS = 600_000;
@@ -33,7 +33,7 @@ export class LoopDelay {
   #onSample: ((lateMs: number) => void) | undefined;
 
   /** Whether the timer is running. */
-  get measures(): boolean {
+  get isRunning(): boolean {
     return this.#timer !== undefined;
   }
 
@@ -58,7 +58,7 @@ export class LoopDelay {
   /** Runs the timer as rarely as its current users allow, and not at all if there are none. */
   #adjustTimer(): void {
     const sampleMs = this.#onSample === undefined ? undefined : SAMPLE_MS;
-    const intervalMs = this.#readMs === undefined ? sampleMs : LOOK_MS;
+    const intervalMs = this.#readMs === undefined ? sampleMs : PROBE_MS;
     if (intervalMs === this.#intervalMs) return;
     clearInterval(this.#timer);
     this.#intervalMs = intervalMs;
@@ -91,9 +91,9 @@ export class LoopDelay {
    * @param lateMs less than 0 counts as 0: a timer may fire early by a fraction.
    */
   observe(lateMs: number): void {
-    for (let left = Math.min(Math.max(0, lateMs), STALL_MS_MAX); ; left -= LOOK_MS) {
+    for (let left = Math.min(Math.max(0, lateMs), STALL_MS_MAX); ; left -= PROBE_MS) {
       this.#buckets.observe(left / 1_000);
-      if (left < LOOK_MS) return;
+      if (left < PROBE_MS) return;
     }
   }
 }

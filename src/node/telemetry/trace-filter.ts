@@ -12,16 +12,16 @@ export class TraceFilter {
   #last: { readonly term: Term; readonly atMs: number } | undefined;
 
   /** False for a repeated attempt. @param nowMs of a monotonic clock. */
-  isNews(trace: TelemetryEvent, nowMs: number): boolean {
-    if (trace.kind === "leader" && trace.leader !== undefined) this.#last = undefined;
-    if (trace.kind !== "role") return true;
+  accepts(event: TelemetryEvent, nowMs: number): boolean {
+    if (event.kind === "leader" && event.leader !== undefined) this.#last = undefined;
+    if (event.kind !== "role") return true;
     const last = this.#last;
-    if (trace.role !== "preCandidate") {
+    if (event.role !== "preCandidate") {
       this.#last = undefined;
       return true;
     }
-    if (last !== undefined && last.term === trace.term && nowMs - last.atMs < REPEAT_MS) return false;
-    this.#last = { term: trace.term, atMs: nowMs };
+    if (last !== undefined && last.term === event.term && nowMs - last.atMs < REPEAT_MS) return false;
+    this.#last = { term: event.term, atMs: nowMs };
     return true;
   }
 }

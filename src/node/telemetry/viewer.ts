@@ -13,54 +13,54 @@ export type Measure = "commit" | "fsync" | "apply" | "loop";
 /** Microseconds: whole numbers, as these histograms count. */
 const UNITS_PER_MS = 1_000;
 /** Longer durations count as this long: a minute. */
-const LONGEST = 60_000 * UNITS_PER_MS;
+const DURATION_US_MAX = 60_000 * UNITS_PER_MS;
 
 export class Viewer {
   readonly #histograms: Readonly<Record<Measure, RecordableHistogram>> = {
-    commit: durations(),
-    fsync: durations(),
-    apply: durations(),
-    loop: durations(),
+    commit: createDurationHistogram(),
+    fsync: createDurationHistogram(),
+    apply: createDurationHistogram(),
+    loop: createDurationHistogram(),
   };
   readonly #onClose: (viewer: Viewer) => void;
-  #told: Map<NodeId, Map<string, number>>;
+  #reported: Map<NodeId, Map<string, number>>;
 
   /** @param sent messages sent before, which do not count. */
   constructor(sent: Sent, onClose: (viewer: Viewer) => void) {
-    this.#told = copyOf(sent);
+    this.#reported = copySent(sent);
     this.#onClose = onClose;
   }
 
   record(measure: Measure, ms: number): void {
     const units = Math.round(ms * UNITS_PER_MS);
-    this.#histograms[measure].record(Math.min(Math.max(units, 1), LONGEST));
+    this.#histograms[measure].record(Math.min(Math.max(units, 1), DURATION_US_MAX));
   }
 
   /** Percentiles since the last call; undefined if nothing was recorded. */
   take(measure: Measure): Percentiles | undefined {
     const histogram = this.#histograms[measure];
     if (histogram.count === 0) return undefined;
-    const spread = {
+    const percentiles = {
       count: histogram.count,
       p50: histogram.percentile(50) / UNITS_PER_MS,
       p99: histogram.percentile(99) / UNITS_PER_MS,
       max: histogram.max / UNITS_PER_MS,
     };
     histogram.reset();
-    return spread;
+    return percentiles;
   }
 
   /** Messages since the last call. */
   takeMessages(sent: Sent): readonly MessageCount[] {
-    const news: MessageCount[] = [];
+    const counts: MessageCount[] = [];
     for (const [to, kinds] of sent) {
       for (const [kind, total] of kinds) {
-        const count = total - (this.#told.get(to)?.get(kind) ?? 0);
-        if (count > 0) news.push({ to, kind, count });
+        const count = total - (this.#reported.get(to)?.get(kind) ?? 0);
+        if (count > 0) counts.push({ to, kind, count });
       }
     }
-    if (news.length > 0) this.#told = copyOf(sent);
-    return news;
+    if (counts.length > 0) this.#reported = copySent(sent);
+    return counts;
   }
 
   close(): void {
@@ -68,10 +68,10 @@ export class Viewer {
   }
 }
 
-function durations(): RecordableHistogram {
-  return createHistogram({ lowest: 1, highest: LONGEST, figures: 2 });
+function createDurationHistogram(): RecordableHistogram {
+  return createHistogram({ lowest: 1, highest: DURATION_US_MAX, figures: 2 });
 }
 
-function copyOf(sent: Sent): Map<NodeId, Map<string, number>> {
+function copySent(sent: Sent): Map<NodeId, Map<string, number>> {
   return new Map([...sent].map(([to, kinds]) => [to, new Map(kinds)]));
 }

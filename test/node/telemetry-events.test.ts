@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { NodeTrace } from "../../src/node/index.ts";
-import { type EventContext, findReporting, sizeText } from "../../src/node/telemetry/events.ts";
+import { type EventContext, findReporting, formatBytes } from "../../src/node/telemetry/events.ts";
 import { TraceFilter } from "../../src/node/telemetry/trace-filter.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 
@@ -109,7 +109,7 @@ describe("what is only the other side of an event is not told again", () => {
 });
 
 it("bytes are said as people say them", () => {
-  expect([0, 999, 1_000, 999_700, 1_234_567, 5e9, 7e12, 8e15].map(sizeText)).toEqual([
+  expect([0, 999, 1_000, 999_700, 1_234_567, 5e9, 7e12, 8e15].map(formatBytes)).toEqual([
     "0 bytes",
     "999 bytes",
     "1.00 kB",
@@ -135,18 +135,18 @@ describe("a node that asks for votes again and again", () => {
   it("says so once, and once more for each minute that it lasts", () => {
     const filter = new TraceFilter();
     const times = Array.from({ length: 400 }, (_, at) => at * 300);
-    expect(times.filter((ms) => filter.isNews(asks(6), ms))).toEqual([0, 60_000]);
+    expect(times.filter((ms) => filter.accepts(asks(6), ms))).toEqual([0, 60_000]);
   });
 
   it("says so at once in another term, and after there was a leader", () => {
     const filter = new TraceFilter();
-    expect(filter.isNews(asks(6), 0)).toBe(true);
-    expect(filter.isNews(asks(7), 300)).toBe(true);
-    expect(filter.isNews(lost, 400)).toBe(true);
-    expect(filter.isNews(asks(7), 600)).toBe(false);
+    expect(filter.accepts(asks(6), 0)).toBe(true);
+    expect(filter.accepts(asks(7), 300)).toBe(true);
+    expect(filter.accepts(lost, 400)).toBe(true);
+    expect(filter.accepts(asks(7), 600)).toBe(false);
     for (const change of [rests, leads]) {
-      expect(filter.isNews(change, 700)).toBe(true);
-      expect(filter.isNews(asks(7), 900)).toBe(true);
+      expect(filter.accepts(change, 700)).toBe(true);
+      expect(filter.accepts(asks(7), 900)).toBe(true);
     }
   });
 });
