@@ -15,6 +15,7 @@ import { Workspace } from "./workspace.ts";
 const HELP = `npm run mutants                     plants each bug, until one of its declared killers notices
 npm run mutants -- --only NAME      only this one (may be said more than once)
 npm run mutants -- --quick          only those that die within 20 s
+npm run mutants -- --shard I/N      only every Nth of the selected ones, starting with number I
 npm run mutants -- --all            every declared killer, not only the first: all of them have to notice
 npm run mutants -- --simulator      the simulator alone, also where it is not declared
 npm run mutants -- --seconds N      the simulator's budget for each mutant (120; with --quick 20)
@@ -40,6 +41,7 @@ function choose(args: readonly string[]): Chosen {
     options: {
       only: { type: "string", multiple: true },
       quick: { type: "boolean", default: false },
+      shard: { type: "string", default: "1/1" },
       all: { type: "boolean", default: false },
       simulator: { type: "boolean", default: false },
       seconds: { type: "string" },
@@ -61,8 +63,11 @@ function choose(args: readonly string[]): Chosen {
   const jobs = Number(values.jobs ?? Math.min(4, availableParallelism()));
   if (!(seconds > 0)) throw new Error("--seconds takes a number above 0");
   if (!(jobs >= 1)) throw new Error("--jobs takes a number of at least 1");
+  const [shard = 0, shards = 0] = /^(\d+)\/(\d+)$/.exec(values.shard)?.slice(1).map(Number) ?? [];
+  if (shard < 1 || shard > shards) throw new Error("--shard takes I/N, with I from 1 to N");
+  const selected = values.quick ? named.filter(({ slow }) => !slow) : named;
   return {
-    mutants: values.quick ? named.filter(({ slow }) => !slow) : named,
+    mutants: selected.filter((_, at) => at % shards === shard - 1),
     everyKiller: values.all,
     simulatorOnly: values.simulator,
     list: values.list,

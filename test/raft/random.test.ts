@@ -242,7 +242,8 @@ describe("random worlds", () => {
     let committed = 0;
     let faults = 0;
     let changed = 0;
-    for (let seed = 1; seed <= cases(200); seed++) {
+    // Membership changes are rare, so the checks below need at least 30 seeds even in `npm run quick`.
+    for (let seed = 1; seed <= Math.max(30, cases(200)); seed++) {
       const world = run(seed, 800);
       committed += world.cluster.checks.commitMax;
       faults += world.faults;

@@ -6,8 +6,8 @@
  *       ...
  *     });
  *
- * `npm test` ends with a list of all skipped tests and what was missing. `.ci/run` installs the packages below and sets
- * `RAFTALLY_TEST_ALL=1`. With this variable, a test that could have run fails instead of being skipped.
+ * A run ends with the number of skipped tests for each reason. `.ci/run` installs the packages below and runs the long
+ * tests with `RAFTALLY_TEST_ALL=1`. With this variable, a test fails if root could have installed what it lacks.
  */
 
 import { spawnSync } from "node:child_process";
@@ -16,11 +16,13 @@ import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "vitest";
 
+const IS_ALL = process.env["RAFTALLY_TEST_ALL"] === "1";
+
 /** `absent`: it is not installed. `refused`: this machine or user may not use it. */
 type Presence = "present" | "absent" | "refused";
 
 interface CapabilityInfo {
-  /** What is missing, for the list of skipped tests. */
+  /** What is missing, for the summary of skipped tests. */
   readonly lack: string;
   /** The Debian package that contains it. `.ci/run` installs it if possible. */
   readonly package: string | undefined;
@@ -130,9 +132,9 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
   },
   // `npm test` should end within three minutes. Tests that watch real processes for long run only in .ci/run.
   patience: {
-    lack: "patience: it takes long, and runs with RAFTALLY_TEST_ALL=1, as in .ci/run",
+    lack: "RAFTALLY_TEST_ALL=1, because it takes long; .ci/run --all runs all long tests",
     package: undefined,
-    probe: () => (process.env["RAFTALLY_TEST_ALL"] === "1" ? "present" : "refused"),
+    probe: () => (IS_ALL ? "present" : "refused"),
   },
   // wrk prints its version with an exit code other than 0, so accept any.
   wrk: { lack: "wrk", package: "wrk", probe: () => (started("wrk", ["-v"]) ? "present" : "absent") },
@@ -147,22 +149,15 @@ export function requires(context: Pick<TestContext, "skip">, ...needed: readonly
     const { lack, package: debian, probe } = CAPABILITIES[name];
     const presence = probe();
     if (presence === "present") continue;
-    if (mustRun(presence)) throw new Error(`needs ${lack}, which the Debian package ${debian} would bring`);
+    if (IS_ALL && presence === "absent" && isRoot())
+      throw new Error(`needs ${lack}, which the Debian package ${debian} would bring`);
     context.skip(`needs ${lack}`);
   }
 }
 
 /** The part of `whole` that this run should try: everything with `RAFTALLY_TEST_ALL=1`, and otherwise a third. */
-export function portion(whole: number, all: string | undefined = process.env["RAFTALLY_TEST_ALL"]): number {
-  return all === "1" ? whole : Math.ceil(whole / 3);
-}
-
-/** Whether a test must fail instead of being skipped. */
-export function mustRun(
-  presence: Presence,
-  all: string | undefined = process.env["RAFTALLY_TEST_ALL"],
-): boolean {
-  return all === "1" && presence === "absent" && isRoot();
+export function portion(whole: number): number {
+  return IS_ALL ? whole : Math.ceil(whole / 3);
 }
 
 function isRoot(): boolean {

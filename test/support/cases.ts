@@ -1,23 +1,23 @@
-/** How much a test tries. `npm run quick` runs every test, but those that try many cases with a twentieth of them. */
+/** Scales tests with many cases down for `npm run quick`, which tries a twentieth of the cases. */
 
 export const IS_QUICK: boolean = process.env["RAFTALLY_TEST_QUICK"] === "1";
 
-/** @param all in `npm test`. */
+/** @param all the number of cases in `npm test`. */
 export function cases(all: number): number {
   return IS_QUICK ? Math.ceil(all / 20) : all;
 }
 
-/** What so many cases should at least have shown. A few may show less than their share. */
+/** Scales a coverage threshold. It drops more than the number of cases, because a small sample varies more. */
 export function least(all: number): number {
   return IS_QUICK ? Math.floor(all / 50) : all;
 }
 
-/** How long a test waits for what is given up, ms. Nothing else should run beside `npm run quick`. */
+/** Shortens a timeout that a test expects to expire, ms. `npm run quick` assumes an otherwise idle machine. */
 export function brief(ms: number): number {
   return IS_QUICK ? ms / 4 : ms;
 }
 
-/** Every case, or each twentieth. */
+/** Returns all cases, or every twentieth in `npm run quick`. */
 export function some<T>(all: readonly T[]): readonly T[] {
   return IS_QUICK ? all.filter((_, at) => at % 20 === 0) : all;
 }

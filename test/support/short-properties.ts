@@ -1,6 +1,6 @@
 /**
- * For `npm run quick`: what properties are tried that say nothing of how often. The cases are always the same, because a
- * test that passed is not run again, and because few cases at random do not always show what many do.
+ * Lowers the default number of runs of a property for `npm run quick`. The seed is fixed, because tests that check what
+ * their cases have covered would sometimes fail with so few random cases.
  */
 
 import fc from "fast-check";

@@ -1,0 +1,28 @@
+import { globSync } from "node:fs";
+import { expect, it } from "vitest";
+import { LONG, NOT_QUICK, QUICK, TEST_FILES } from "../support/projects.ts";
+import { ALWAYS_FILES, allCommands, balance, jobsOfPart, PARTS } from "./plan.ts";
+
+it("runs every test file and every command of a full run in the course of one rotation", () => {
+  const jobs = Array.from({ length: PARTS }, (_, at) => jobsOfPart(at + 1)).flat();
+  const unsharded = jobs.map((job) => job.replace(/ --shard .*/, ""));
+  expect(new Set(unsharded)).toEqual(new Set([...globSync(TEST_FILES), ...allCommands()]));
+  expect(new Set(jobs.filter((job) => job.includes("--shard"))).size).toBe(PARTS);
+});
+
+it("balances the parts by duration, whatever the order of the jobs", () => {
+  const expected = [
+    ["9", "1"],
+    ["5", "3", "2"],
+  ];
+  expect(balance(["1", "2", "3", "5", "9"], Number, 2)).toEqual(expected);
+  expect(balance(["3", "9", "2", "1", "5"], Number, 2)).toEqual(expected);
+});
+
+it("has no file pattern that a rename has left without a match", () => {
+  const patterns = [...ALWAYS_FILES, ...QUICK, ...NOT_QUICK, ...LONG].flatMap((pattern) => {
+    const [before = "", alternatives = "", after = ""] = pattern.split(/[{}]/);
+    return alternatives.split(",").map((alternative) => before + alternative + after);
+  });
+  expect(patterns.filter((pattern) => globSync(pattern).length === 0)).toEqual([]);
+});

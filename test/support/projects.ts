@@ -1,0 +1,47 @@
+/**
+ * Assigns the test files to the vitest projects `quick`, `long` and `standard`. A file that matches neither list below
+ * belongs to `standard`, so every file is in exactly one project.
+ */
+
+export const TEST_FILES = "test/**/*.test.ts";
+
+/** Files for `npm run quick`. They start no process or thread and write to no disk. */
+export const QUICK: readonly string[] = [
+  "test/{access,api,base,client,counter,mutants,node,paper,raft,resp,service,transport}/*.test.ts",
+  "test/chaos/checkers/{anomalies,verdicts,witness}.test.ts",
+  "test/cli/{discovery,help,member,membership,operations}.test.ts",
+  "test/dashboard/{*model,lanes,scene,verdict*}.test.ts",
+  "test/store/{change-history,outcome-index,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-room,wal-shape}.test.ts",
+];
+
+/** Files that match {@link QUICK} but use processes, threads or disks. */
+export const NOT_QUICK: readonly string[] = [
+  "test/access/file-modes.test.ts",
+  "test/api/{*cluster,docs,openapi,page}.test.ts",
+  "test/client/{browser,combine-real,real-node}.test.ts",
+  "test/counter/releases.test.ts",
+  "test/node/*.integration.test.ts",
+  "test/resp/{*clients,every-node,like-redis,unauthenticated}.test.ts",
+  "test/transport/{detours,encryption,open,snapshots}.test.ts",
+];
+
+/** Files that `npm test` leaves out. To leave out a single test, call `requires(context, "patience")` in it. */
+export const LONG: readonly string[] = [
+  // Tests of the test tools and of the benchmark.
+  "test/bench/{command,load,real,rows,rows-slow,rows-writers,scale-*}.test.ts",
+  "test/chaos/{broken-products,faulty,network,slow-disks}.test.ts",
+  "test/chaos/checkers/{commands,exactness}.test.ts",
+  "test/chaos/shim/*.test.ts",
+  "test/fuzz/fuzzer.test.ts",
+  "test/sim/tool/{broken-product,ladder,shrink}.test.ts",
+  // Tests with other programs or with older releases.
+  "test/dashboard/access.test.ts",
+  "test/e2e/{mixed-versions,upgrade}.test.ts",
+  "test/examples/{kubernetes-life,load-balancer,systemd}.test.ts",
+  "test/node/handover-mixed.integration.test.ts",
+  "test/prometheus/*.test.ts",
+  "test/resp/*clients.test.ts",
+  // Tests that start a cluster of processes for each case.
+  "test/cli/{doctor-real,growing,local,package,rolling-restart,saving}.test.ts",
+  "test/docs/runbook.test.ts",
+];
