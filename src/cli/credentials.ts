@@ -83,11 +83,6 @@ function givenBy(parsed: ClientArguments, source: "flag" | "environment"): Crede
   }
 }
 
-/** For requests that do not go through the client. */
-export function bearer(token: string | undefined): Record<string, string> {
-  return token === undefined ? {} : { Authorization: `Bearer ${token}` };
-}
-
 /** What to try after a failure that has to do with tokens; undefined for others. */
 export function adviceOnAccess(parsed: ClientArguments, error: RaftallyError): string | undefined {
   const { name } = parsed.command;
