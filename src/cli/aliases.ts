@@ -1,7 +1,7 @@
 /** Words of other programs, and their names here. */
 
 /** The beginnings of lines of redis-cli, etcdctl, kubectl, docker and others, and how these begin here. */
-const COMMAND_HABITS: ReadonlyMap<string, string> = new Map(
+const COMMAND_ALIASES: ReadonlyMap<string, string> = new Map(
   Object.entries({
     add: "incr",
     bump: "incr",
@@ -55,7 +55,7 @@ const COMMAND_HABITS: ReadonlyMap<string, string> = new Map(
 );
 
 /** What there is no command for, and what does it. */
-const WITHOUT_COMMAND: readonly (readonly [RegExp, string])[] = [
+const COMMAND_HINTS: readonly (readonly [RegExp, string])[] = [
   [/^(?:down|quit|shutdown|stop)$/i, "Ctrl-C ends a cluster where it was started, and SIGTERM a node"],
   [
     /^logs?$/i,
@@ -64,12 +64,12 @@ const WITHOUT_COMMAND: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** A clause on what does instead what `word` does elsewhere; undefined if that is a command, or not known. */
-export function withoutCommand(word: string): string | undefined {
-  return WITHOUT_COMMAND.find(([habit]) => habit.test(word))?.[1];
+export function findCommandHint(word: string): string | undefined {
+  return COMMAND_HINTS.find(([alias]) => alias.test(word))?.[1];
 }
 
 /** The whole line with the first words that they have here; undefined if they are no habit that is known. */
-export function habitualLine(words: readonly string[]): readonly string[] | undefined {
+export function translateAlias(words: readonly string[]): readonly string[] | undefined {
   const [first = "", key, ...after] = words;
   if (/^dec(?:r|rby|rement)?$/i.test(first) && key !== undefined) {
     const [count, ...rest] = after[0] === "--by" ? after.slice(1) : after;
@@ -79,14 +79,14 @@ export function habitualLine(words: readonly string[]): readonly string[] | unde
   }
   if (/^reset$/i.test(first) && key !== undefined) return ["set", key, "0", ...words.slice(2)];
   for (const length of [2, 1]) {
-    const begin = COMMAND_HABITS.get(words.slice(0, length).join(" ").toLowerCase());
-    if (begin !== undefined) return [...begin.split(" "), ...words.slice(length)];
+    const replacement = COMMAND_ALIASES.get(words.slice(0, length).join(" ").toLowerCase());
+    if (replacement !== undefined) return [...replacement.split(" "), ...words.slice(length)];
   }
   return undefined;
 }
 
 /** The line with --url in place of `-h 10.0.0.1 -p 4000`, by which redis-cli and psql name a server; else undefined. */
-export function lineWithUrl(words: readonly string[]): readonly string[] | undefined {
+export function translateHostFlags(words: readonly string[]): readonly string[] | undefined {
   const hostAt = words.indexOf("-h");
   const host = hostAt < 0 ? undefined : words[hostAt + 1];
   if (host === undefined || !/^(?:localhost|[0-9]+(?:\.[0-9]+){3})$/.test(host)) return undefined;
@@ -99,7 +99,7 @@ export function lineWithUrl(words: readonly string[]): readonly string[] | undef
 }
 
 /** Flags here, and what they are called elsewhere. */
-const FLAG_HABITS: Readonly<Record<string, readonly string[]>> = {
+const FLAG_ALIASES: Readonly<Record<string, readonly string[]>> = {
   url: ["addr", "address", "endpoint", "endpoints", "host", "server", "uri", "H"],
   by: ["amount", "count", "delta", "n", "step", "value"],
   timeout: ["command-timeout", "request-timeout", "wait"],
@@ -113,9 +113,9 @@ const FLAG_HABITS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The flag of this command that `name` is by habit, or the only one that begins with it. */
-export function habitualFlag(name: string, known: readonly string[]): string | undefined {
-  const habit = known.find((flag) => FLAG_HABITS[flag]?.includes(name) === true);
-  if (habit !== undefined || name.length > 1) return habit;
+export function findFlagAlias(name: string, known: readonly string[]): string | undefined {
+  const alias = known.find((flag) => FLAG_ALIASES[flag]?.includes(name) === true);
+  if (alias !== undefined || name.length > 1) return alias;
   const [only, ...others] = known.filter((flag) => flag.startsWith(name));
   return others.length === 0 ? only : undefined;
 }

@@ -5,26 +5,26 @@ import { type FileHandle, open } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { BadResponse, type Json, NodeClient, printExact, Refused } from "../client/index.ts";
 import { type BackupManifest, readBackup } from "../node/index.ts";
-import { asking } from "./ask.ts";
 import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
-import { GaveUp } from "./gave-up.ts";
+import { CommandFailure } from "./command-failure.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { systemReason, type Terminal } from "./output.ts";
-import { cleaningUp } from "./signals.ts";
+import { explainingErrors } from "./request.ts";
+import { withCleanup } from "./signals.ts";
 
 export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
-  return asking(parsed, terminal, `back the cluster up to ${file}`, async () => {
+  return explainingErrors(parsed, terminal, `back the cluster up to ${file}`, async () => {
     const { json } = parsed.values;
-    if (existsSync(file)) throw taken(file);
+    if (existsSync(file)) throw fileExistsError(file);
     const folder = dirname(resolve(file));
     if (!existsSync(folder))
-      throw failed(`There is no directory ${folder}.`, "nothing was copied", "make it first");
+      throw commandFailure(`There is no directory ${folder}.`, "nothing was copied", "make it first");
     const part = `${file}.${process.pid}.part`;
     const scratch = `${part}.verify`;
-    return cleaningUp(
+    return withCleanup(
       () => {
         for (const left of [part, scratch]) rmSync(left, { recursive: true, force: true });
       },
@@ -36,24 +36,24 @@ export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): 
           },
         });
         const manifest = await verify(part, scratch);
-        giveName(part, file);
-        tellOf(manifest, file, { json, terminal });
+        publishFile(part, file);
+        printManifest(manifest, file, { json, terminal });
         return EXIT.done;
       },
     );
   });
 }
 
-export function tellOf(
+export function printManifest(
   manifest: BackupManifest,
   file: string,
   { json, terminal }: { readonly json: boolean; readonly terminal: Terminal },
 ): void {
   if (json) terminal.out(printExact(manifestJson(manifest, file)));
-  else for (const line of showManifest(manifest, file)) terminal.out(line);
+  else for (const line of formatManifest(manifest, file)) terminal.out(line);
 }
 
-interface Copying {
+interface CopyOptions {
   /** For a warning. */
   readonly terminal: Terminal;
   /** Hears the URL of the node. */
@@ -61,25 +61,25 @@ interface Copying {
   readonly stop?: AbortSignal;
 }
 
-/** Copies the state of the first node that is ready. @throws {GaveUp | Refused} */
+/** Copies the state of the first node that is ready. @throws {CommandFailure | Refused} */
 export async function copyState(
   { values: { url, timeout, data = DEFAULT_DATA, token } }: Parsed<ClientValues>,
   part: string,
-  { terminal, onNode, stop }: Copying,
+  { terminal, onNode, stop }: CopyOptions,
 ): Promise<void> {
-  const late = AbortSignal.timeout(timeout);
-  const signal = stop === undefined ? late : AbortSignal.any([late, stop]);
+  const deadline = AbortSignal.timeout(timeout);
+  const signal = stop === undefined ? deadline : AbortSignal.any([deadline, stop]);
   const { node, isReady } = await firstReady(withLocalNodes(url, data), signal);
   onNode?.(node);
   if (!isReady) {
-    const lacks = "the copy lacks what was counted without it, if anything was";
-    terminal.error(`No node is ready. ${node} answers, and ${lacks}: see raftally status.`);
+    const caveat = "the copy lacks what was counted without it, if anything was";
+    terminal.error(`No node is ready. ${node} answers, and ${caveat}: see raftally status.`);
   }
   await download(new NodeClient(node, { token }), part, signal);
 }
 
 /** What a backup holds, in lines. The digest is what every node shows that has applied the same index. */
-export function showManifest(manifest: BackupManifest, file: string): readonly string[] {
+export function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
   const { clusterId, meta, counters, revision, digest } = manifest;
   return [
     `${file}: cluster ${clusterId}, index ${meta.index} of term ${meta.term}`,
@@ -94,30 +94,36 @@ export function manifestJson(manifest: BackupManifest, file: string): Json {
 }
 
 /** First timeout for a node, ms. It doubles each round, as the nodes may be busy. */
-const READY_MS = 3_000;
+const PROBE_TIMEOUT_MS = 3_000;
 
 /** The first node that is ready; if none is, the first that runs: it still has what it had applied. */
 async function firstReady(
   urls: readonly string[],
   signal: AbortSignal,
 ): Promise<{ readonly node: string; readonly isReady: boolean }> {
-  let isSilent = true;
-  for (let waitMs = READY_MS; isSilent && !signal.aborted; waitMs *= 2) {
-    isSilent = false;
+  let hasTimedOut = true;
+  for (let waitMs = PROBE_TIMEOUT_MS; hasTimedOut && !signal.aborted; waitMs *= 2) {
+    hasTimedOut = false;
     for (const probe of ["readyz", "livez"] as const) {
       for (const url of urls) {
-        const late = AbortSignal.timeout(waitMs);
-        const soon = AbortSignal.any([signal, late]);
-        const response = await new NodeClient(url).probe(probe, { signal: soon }).catch(() => undefined);
+        const deadline = AbortSignal.timeout(waitMs);
+        const probeSignal = AbortSignal.any([signal, deadline]);
+        const response = await new NodeClient(url)
+          .probe(probe, { signal: probeSignal })
+          .catch(() => undefined);
         if (response?.status === 200) return { node: url, isReady: probe === "readyz" };
-        isSilent ||= late.aborted;
+        hasTimedOut ||= deadline.aborted;
       }
     }
   }
-  throw failed(`No node answers at ${urls.join(", ")}.`, "nothing was copied", "raftally status --url URL");
+  throw commandFailure(
+    `No node answers at ${urls.join(", ")}.`,
+    "nothing was copied",
+    "raftally status --url URL",
+  );
 }
 
-/** @throws {GaveUp} with what went wrong on the way. @throws {Refused} if the token does not allow it. */
+/** @throws {CommandFailure} with what went wrong on the way. @throws {Refused} if the token does not allow it. */
 async function download(node: NodeClient, part: string, signal: AbortSignal): Promise<void> {
   let handle: FileHandle | undefined;
   try {
@@ -129,11 +135,15 @@ async function download(node: NodeClient, part: string, signal: AbortSignal): Pr
     if (error instanceof BadResponse) {
       if (error.status === 401) throw new Refused("TOKEN_REQUIRED", error.message, []);
       if (error.status === 403) throw new Refused("NOT_ALLOWED", error.message, []);
-      throw failed(`${node.url} gave no backup.`, error.message, "another --url");
+      throw commandFailure(`${node.url} gave no backup.`, error.message, "another --url");
     }
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     const why = signal.aborted ? "it took longer than --timeout" : systemReason(cause);
-    throw failed(`The backup of ${node.url} could not be copied to ${part}.`, why, "again, or another --url");
+    throw commandFailure(
+      `The backup of ${node.url} could not be copied to ${part}.`,
+      why,
+      "again, or another --url",
+    );
   } finally {
     await handle?.close();
   }
@@ -144,7 +154,7 @@ async function verify(part: string, scratch: string): Promise<BackupManifest> {
     return await readBackup(part, scratch);
   } catch (error) {
     if (!(error instanceof Error && error.name === "BackupError")) throw error;
-    throw failed(
+    throw commandFailure(
       "What arrived is no whole backup, and was deleted.",
       error.message,
       "again, or another --url",
@@ -153,26 +163,26 @@ async function verify(part: string, scratch: string): Promise<BackupManifest> {
 }
 
 /** For a backup that cannot be read; undefined for other errors. */
-export function refusalOf(error: unknown): GaveUp | undefined {
+export function explainBackupError(error: unknown): CommandFailure | undefined {
   if (!(error instanceof Error && error.name === "BackupError")) return undefined;
-  return failed("The backup cannot be read.", error.message, "another one");
+  return commandFailure("The backup cannot be read.", error.message, "another one");
 }
 
 /** A hard link fails if the file already exists. File systems without hard links get a rename. */
-export function giveName(part: string, file: string): void {
+export function publishFile(part: string, file: string): void {
   try {
     linkSync(part, file);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? error.code : undefined;
-    if (code === "EEXIST" || existsSync(file)) throw taken(file);
+    if (code === "EEXIST" || existsSync(file)) throw fileExistsError(file);
     renameSync(part, file);
   }
 }
 
-export function taken(file: string, by = "a backup"): GaveUp {
-  return failed(`${file} exists already.`, `${by} never overwrites a file`, "another file name");
+export function fileExistsError(file: string, by = "a backup"): CommandFailure {
+  return commandFailure(`${file} exists already.`, `${by} never overwrites a file`, "another file name");
 }
 
-export function failed(what: string, why: string, advice: string): GaveUp {
-  return new GaveUp({ what, why, try: advice, exitCode: EXIT.failed });
+export function commandFailure(what: string, why: string, advice: string): CommandFailure {
+  return new CommandFailure({ what, why, try: advice, exitCode: EXIT.failed });
 }

@@ -16,11 +16,11 @@ export interface CertificateFiles {
 export async function readCertificate(files: CertificateFiles, nowMs: number): Promise<Certificate> {
   const cert = await readText(files.cert, "--tls-cert");
   const key = await readText(files.key, "--tls-key");
-  const x509 = attempt(
+  const x509 = orRefuse(
     () => new X509Certificate(cert),
     () => `the file ${files.cert} of --tls-cert holds no certificate in PEM form (BEGIN CERTIFICATE)`,
   );
-  if (!x509.checkPrivateKey(privateKeyIn(key, files.key))) {
+  if (!x509.checkPrivateKey(parsePrivateKey(key, files.key))) {
     throw new StartRefusal(
       `the key in ${files.key} does not belong to the first certificate in ${files.cert}: give the two files that ` +
         "were made together, with the certificate of this node before those of its authority",
@@ -29,15 +29,15 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
   const [beginsMs, expiresMs] = [Date.parse(x509.validFrom), Date.parse(x509.validTo)];
   if (expiresMs <= nowMs) {
     throw new StartRefusal(
-      `the certificate in ${files.cert} has expired at ${momentOf(expiresMs)}: renew it`,
+      `the certificate in ${files.cert} has expired at ${formatTimestamp(expiresMs)}: renew it`,
     );
   }
   if (beginsMs > nowMs) {
     throw new StartRefusal(
-      `the certificate in ${files.cert} is not valid before ${momentOf(beginsMs)}: check the clock of this machine`,
+      `the certificate in ${files.cert} is not valid before ${formatTimestamp(beginsMs)}: check the clock of this machine`,
     );
   }
-  attempt(
+  orRefuse(
     () => createSecureContext({ cert, key }),
     (why) => `the certificate in ${files.cert} cannot be used: ${why}`,
   );
@@ -66,16 +66,16 @@ export async function readAuthorities(path: string): Promise<string> {
     );
   }
   const text = await readText(path, "--tls-ca");
-  attempt(
+  orRefuse(
     () => new X509Certificate(text),
     () => `the file ${path} of --tls-ca holds no certificate in PEM form (BEGIN CERTIFICATE)`,
   );
   return text;
 }
 
-function privateKeyIn(text: string, path: string): KeyObject {
+function parsePrivateKey(text: string, path: string): KeyObject {
   const isLocked = /ENCRYPTED/.test(text);
-  return attempt(
+  return orRefuse(
     () => createPrivateKey(text),
     () =>
       isLocked
@@ -92,15 +92,15 @@ async function readText(path: string, flag: string): Promise<string> {
   }
 }
 
-function attempt<T>(make: () => T, sentence: (why: string) => string): T {
+function orRefuse<T>(make: () => T, message: (why: string) => string): T {
   try {
     return make();
   } catch (error) {
-    throw new StartRefusal(sentence(error instanceof Error ? error.message : String(error)));
+    throw new StartRefusal(message(error instanceof Error ? error.message : String(error)));
   }
 }
 
-export function momentOf(ms: number): string {
+export function formatTimestamp(ms: number): string {
   return new Date(ms).toISOString().replace(".000Z", "Z");
 }
 
@@ -110,7 +110,7 @@ export interface CertificateWatch {
   readonly everyMs: number;
   readonly onChange: (certificate: Certificate) => void;
   /** The files changed, and what they hold cannot be used. Called once for each reason. */
-  readonly onProblem: (sentence: string) => void;
+  readonly onProblem: (message: string) => void;
 }
 
 /**
@@ -120,22 +120,22 @@ export interface CertificateWatch {
 export function watchCertificate(files: CertificateFiles, watch: CertificateWatch): () => void {
   let { current } = watch;
   let problem: string | undefined;
-  let told: string | undefined;
+  let reported: string | undefined;
   let isReading = false;
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     if (isReading) return;
     isReading = true;
     try {
       const found = await readCertificate(files, Date.now());
-      [problem, told] = [undefined, undefined];
+      [problem, reported] = [undefined, undefined];
       if (found.cert === current.cert && found.key === current.key) return;
       current = found;
       watch.onChange(found);
     } catch (error) {
       if (!(error instanceof StartRefusal)) throw error;
       // The two files do not change at the same moment: only what holds at a second look is a problem.
-      if (problem === error.message && told !== problem) {
-        told = problem;
+      if (problem === error.message && reported !== problem) {
+        reported = problem;
         watch.onProblem(error.message);
       }
       problem = error.message;
@@ -143,6 +143,6 @@ export function watchCertificate(files: CertificateFiles, watch: CertificateWatc
       isReading = false;
     }
   };
-  const timer = setInterval(() => void look(), watch.everyMs).unref();
+  const timer = setInterval(() => void poll(), watch.everyMs).unref();
   return () => clearInterval(timer);
 }

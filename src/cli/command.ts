@@ -10,7 +10,7 @@ export type Adapt = (options: NodeOptions) => NodeOptions;
 type Run<P> = (parsed: P, terminal: Terminal, adapt: Adapt | undefined) => Promise<number>;
 
 export interface Example {
-  readonly does: string;
+  readonly description: string;
   readonly line: string;
 }
 
@@ -82,12 +82,12 @@ export class UsageError extends Error {
   /** The subcommand whose help says more. */
   readonly command: string | undefined;
   /** What was probably typed for: the same line with this one thing corrected. */
-  readonly meant: readonly string[] | undefined;
+  readonly suggestion: readonly string[] | undefined;
 
-  constructor(sentence: string, command?: string, meant?: readonly string[]) {
-    super(sentence);
+  constructor(message: string, command?: string, suggestion?: readonly string[]) {
+    super(message);
     this.command = command;
-    this.meant = meant;
+    this.suggestion = suggestion;
   }
 }
 
@@ -107,7 +107,7 @@ export const USUAL_EXITS: readonly ExitName[] = ["done", "failed", "refused"];
 /** A write can also end with an unknown outcome. */
 export const WRITE_EXITS: readonly ExitName[] = [...USUAL_EXITS, "unknown"];
 /** The defaults of commands that may copy the whole state, or wait for a node that does. */
-export const LONG_TIMEOUT = { timeout: "10m" } as const;
+export const LONG_TIMEOUT_DEFAULTS = { timeout: "10m" } as const;
 
 /** The rule for keys. */
 export const KEY_RULE = "1 to 512 bytes of UTF-8 without control characters";

@@ -10,7 +10,7 @@ import { storedPlan } from "./local/cluster-file.ts";
 import { localSecret } from "./local/here.ts";
 import { type ClientValues, DEFAULT_DATA, SHARED } from "./options.ts";
 import { StartRefusal } from "./output.ts";
-import { secretOf } from "./serve-config.ts";
+import { resolveSecret } from "./serve-config.ts";
 
 /** Not every command has all of these options. */
 type ClientArguments = Parsed<Partial<ClientValues>>;
@@ -25,10 +25,10 @@ interface Credentials {
 }
 
 /** `parsed` with the token to send, if the command sends one and any is known. */
-export function withCredentials(asked: Parsed): Parsed {
-  if (!("token" in asked.command.options)) return asked;
-  const parsed = atNamedCluster(asked);
-  const { secret } = credentialsOf(parsed) ?? {};
+export function withCredentials(original: Parsed): Parsed {
+  if (!("token" in original.command.options)) return original;
+  const parsed = withLocalClusterUrls(original);
+  const { secret } = findCredentials(parsed) ?? {};
   if (secret === undefined) return parsed;
   return { ...parsed, values: { ...parsed.values, token: operatorToken(secret) } };
 }
@@ -37,7 +37,7 @@ export function withCredentials(asked: Parsed): Parsed {
  * A local cluster can be named by its directory alone. To the doctor, that means to look at the directory; and the variable may be
  * that of a node on this machine.
  */
-function atNamedCluster(parsed: ClientArguments): ClientArguments {
+function withLocalClusterUrls(parsed: ClientArguments): ClientArguments {
   const { command, source, values } = parsed;
   if (command.name === "doctor" || source("data") !== "flag" || source("url") !== "default") return parsed;
   const { data = DEFAULT_DATA } = values;
@@ -47,24 +47,24 @@ function atNamedCluster(parsed: ClientArguments): ClientArguments {
 }
 
 /** The secret that the command was told or finds, also that of a local cluster that is stopped. */
-export function secretKnownTo(parsed: ClientArguments): string | undefined {
-  const found = parsed.source("data") === "flag" ? givenBy(parsed, "flag") : credentialsOf(parsed);
+export function findSecret(parsed: ClientArguments): string | undefined {
+  const found = parsed.source("data") === "flag" ? readCredentials(parsed, "flag") : findCredentials(parsed);
   return found?.secret ?? storedPlan(parsed.values.data ?? DEFAULT_DATA)?.secret;
 }
 
 /** What a person typed goes before variables. The secret of a local cluster is certainly that of its nodes. */
-function credentialsOf(parsed: ClientArguments): Credentials | undefined {
+function findCredentials(parsed: ClientArguments): Credentials | undefined {
   const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;
-  const typed = givenBy(parsed, "flag");
+  const typed = readCredentials(parsed, "flag");
   if (typed !== undefined) return typed;
-  const found = givenBy(parsed, "environment");
+  const found = readCredentials(parsed, "environment");
   if (found?.token !== undefined) return found;
   const secret = localSecret(url, data);
   return secret === undefined ? found : { from: `the local cluster in ${data}`, secret };
 }
 
 /** @throws {UsageError} for an option that cannot be used. A variable may be meant for a node, and does no harm. */
-function givenBy(parsed: ClientArguments, source: "flag" | "environment"): Credentials | undefined {
+function readCredentials(parsed: ClientArguments, source: "flag" | "environment"): Credentials | undefined {
   const { values, command } = parsed;
   const names = (["token", "secretFile", "secret"] as const).filter((name) => parsed.source(name) === source);
   const [first] = names;
@@ -75,7 +75,7 @@ function givenBy(parsed: ClientArguments, source: "flag" | "environment"): Crede
   const secret = names.includes("secret") ? values.secret : undefined;
   const secretFile = names.includes("secretFile") ? values.secretFile : undefined;
   try {
-    return { from, secret: secretOf({ secret, secretFile }).secret };
+    return { from, secret: resolveSecret({ secret, secretFile }).secret };
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
     if (source === "flag") throw new UsageError(error.message, command.name);
@@ -84,7 +84,7 @@ function givenBy(parsed: ClientArguments, source: "flag" | "environment"): Crede
 }
 
 /** What to try after a failure that has to do with tokens; undefined for others. */
-export function adviceOnAccess(parsed: ClientArguments, error: RaftallyError): string | undefined {
+export function accessAdvice(parsed: ClientArguments, error: RaftallyError): string | undefined {
   const { name } = parsed.command;
   if (error instanceof OutcomeUnknown) {
     if (name === "token create")
@@ -92,7 +92,7 @@ export function adviceOnAccess(parsed: ClientArguments, error: RaftallyError): s
     return /^(?:token|access) /.test(name) ? "the same command again, which does no harm" : undefined;
   }
   if (error.code !== "TOKEN_REQUIRED" && error.code !== "NOT_ALLOWED") return undefined;
-  const { from, token, problem } = credentialsOf(parsed) ?? {};
+  const { from, token, problem } = findCredentials(parsed) ?? {};
   const asOperator = "--secret-file with the secret of the cluster, which allows everything";
   if (problem !== undefined) return `${asOperator}: ${problem}`;
   if (from === undefined) return `--token (or RAFTALLY_TOKEN) with a token of this cluster, or ${asOperator}`;

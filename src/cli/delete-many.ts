@@ -1,18 +1,18 @@
 /** `raftally delete --prefix` and `--match`: many counters, after a look at how many they are. */
 
 import { type Operation, RaftallyError } from "../client/index.ts";
-import { asking, clientFor, given } from "./ask.ts";
-import { failed } from "./backup.ts";
+import { commandFailure } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
 import type { deleteCommand } from "./commands/counters.ts";
-import { keyFor, type Terminal } from "./output.ts";
+import { displayKey, type Terminal } from "./output.ts";
+import { createClient, explainingErrors, omitUndefined } from "./request.ts";
 
 /** Of a batch, and of a page. */
-const TOGETHER = 1_000;
-const SHOWN = 5;
+const BATCH_SIZE = 1_000;
+const SAMPLE_SIZE = 5;
 
-export async function removeMany(
+export async function deleteMany(
   parsed: ParsedBy<typeof deleteCommand>,
   terminal: Terminal,
 ): Promise<number> {
@@ -21,14 +21,14 @@ export async function removeMany(
     throw new UsageError("a KEY is needed, or --prefix or --match for many", "delete");
   if (ifRevision !== undefined || ifExists || idempotencyKey !== undefined)
     throw new UsageError("--if-revision, --if-exists and --idempotency-key are for one KEY", "delete");
-  return asking(parsed, terminal, "delete these counters", async () => {
-    const client = clientFor(parsed.values);
-    const wanted = { ...(prefix === "" ? {} : { prefix }), ...given({ match }), limit: TOGETHER };
+  return explainingErrors(parsed, terminal, "delete these counters", async () => {
+    const client = createClient(parsed.values);
+    const wanted = { ...(prefix === "" ? {} : { prefix }), ...omitUndefined({ match }), limit: BATCH_SIZE };
     const keys: string[] = [];
     for await (const { key } of client.counters(wanted)) keys.push(key);
     const count = `${keys.length.toLocaleString("en")} counter${keys.length === 1 ? "" : "s"}`;
-    const some = keys.slice(0, SHOWN).map((key) => keyFor(terminal, key));
-    const more = keys.length > SHOWN ? ", …" : "";
+    const some = keys.slice(0, SAMPLE_SIZE).map((key) => displayKey(terminal, key));
+    const more = keys.length > SAMPLE_SIZE ? ", …" : "";
     if (!json) terminal.error(keys.length === 0 ? "There is none." : `${count}: ${some.join(", ")}${more}`);
     if (dryRun || keys.length === 0) {
       const none = dryRun ? `${count} would be deleted` : "0 counters deleted";
@@ -42,11 +42,11 @@ export async function removeMany(
       terminal.error(answer === undefined ? "Nothing was deleted: say --yes." : "Nothing was deleted.");
       return EXIT.refused;
     }
-    for (let at = 0; at < keys.length; at += TOGETHER) {
-      const operations = keys.slice(at, at + TOGETHER).map((key): Operation => ({ op: "delete", key }));
+    for (let at = 0; at < keys.length; at += BATCH_SIZE) {
+      const operations = keys.slice(at, at + BATCH_SIZE).map((key): Operation => ({ op: "delete", key }));
       await client.batch(operations).catch((error: unknown) => {
         if (at === 0 || !(error instanceof RaftallyError)) throw error;
-        throw failed(
+        throw commandFailure(
           `Only ${at.toLocaleString("en")} of ${count} were deleted.`,
           error.message,
           "the same command again",

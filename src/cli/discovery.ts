@@ -2,7 +2,15 @@
 
 import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
-import { type Address, address, bad, good, isEverywhere, showAddress, type ValueResult } from "./values.ts";
+import {
+  type Address,
+  address,
+  formatAddress,
+  invalid,
+  isWildcard,
+  type ValueResult,
+  valid,
+} from "./values.ts";
 
 /** A DNS name. Each of its addresses is a node. */
 export interface DnsName {
@@ -15,9 +23,9 @@ export interface DnsName {
 export function dnsName(text: string): ValueResult<DnsName> {
   const read = text.startsWith("dns:") ? address(text.slice("dns:".length)) : undefined;
   if (read?.ok !== true || text.includes("[")) {
-    return bad("dns:NAME:PORT, where NAME is looked up in DNS, such as dns:raftally-peers:4100");
+    return invalid("dns:NAME:PORT, where NAME is looked up in DNS, such as dns:raftally-peers:4100");
   }
-  return good({ name: read.value.host, port: read.value.port });
+  return valid({ name: read.value.host, port: read.value.port });
 }
 
 /** Every address of a name, in the order in which the system gives them. */
@@ -46,21 +54,25 @@ export interface DiscoveryOptions {
  */
 export function discovery(options: DiscoveryOptions): () => Promise<readonly string[]> {
   const { join, discover } = options;
-  const look = options.lookup ?? systemLookup;
+  const lookupName = options.lookup ?? systemLookup;
   const ownHosts = options.interfaces ?? machineAddresses;
   return async () => {
-    const found = discover === undefined ? [] : await resolve(discover, look, join.length > 0);
-    const isOwn = ownAddress(options.own, ownHosts());
-    const wanted = [...join, ...found].filter((each) => !isOwn(each)).map(showAddress);
+    const found = discover === undefined ? [] : await resolve(discover, lookupName, join.length > 0);
+    const isOwn = ownAddressMatcher(options.own, ownHosts());
+    const wanted = [...join, ...found].filter((each) => !isOwn(each)).map(formatAddress);
     return [...new Set(wanted)];
   };
 }
 
-async function resolve({ name, port }: DnsName, look: Lookup, spared: boolean): Promise<readonly Address[]> {
+async function resolve(
+  { name, port }: DnsName,
+  lookupName: Lookup,
+  isOptional: boolean,
+): Promise<readonly Address[]> {
   try {
-    return (await look(name)).map((host) => ({ host, port }));
+    return (await lookupName(name)).map((host) => ({ host, port }));
   } catch (error) {
-    if (spared) return [];
+    if (isOptional) return [];
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
     throw new Error(`${name} of --discover cannot be looked up (${code})`, { cause: error });
   }
@@ -69,11 +81,14 @@ async function resolve({ name, port }: DnsName, look: Lookup, spared: boolean): 
 /**
  * Returns true for an address of this node itself: an own one, or any of this machine if it listens on all interfaces.
  */
-function ownAddress(own: readonly Address[], machine: readonly string[]): (candidate: Address) => boolean {
-  const names = new Set(own.map(showAddress));
-  const ports = new Set(own.filter(({ host }) => isEverywhere(host)).map(({ port }) => port));
+function ownAddressMatcher(
+  own: readonly Address[],
+  machine: readonly string[],
+): (candidate: Address) => boolean {
+  const names = new Set(own.map(formatAddress));
+  const ports = new Set(own.filter(({ host }) => isWildcard(host)).map(({ port }) => port));
   return (candidate) =>
-    names.has(showAddress(candidate)) || (machine.includes(candidate.host) && ports.has(candidate.port));
+    names.has(formatAddress(candidate)) || (machine.includes(candidate.host) && ports.has(candidate.port));
 }
 
 function machineAddresses(): readonly string[] {

@@ -14,9 +14,9 @@ export async function doctor(parsed: ParsedBy<typeof doctorCommand>, terminal: T
   const { data, url, timeout, json, token } = parsed.values;
   const hasData = parsed.source("data") !== "default";
   const hasUrl = parsed.source("url") !== "default" || !hasData;
-  const looks = hasUrl ? await lookAtCluster(withLocalNodes(url, data), timeout, token) : [];
-  const cluster = hasUrl ? examineCluster(looks, url) : NOTHING;
-  const directory = hasData ? await examineDirectory(data, looks) : NOTHING;
+  const nodes = hasUrl ? await lookAtCluster(withLocalNodes(url, data), timeout, token) : [];
+  const cluster = hasUrl ? examineCluster(nodes, url) : NOTHING;
+  const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
   const findings = [...cluster.findings, ...directory.findings];
   const blind = [...cluster.blind, ...directory.blind];
   const wrong = findings.filter(({ severity }) => severity !== "note");
@@ -32,15 +32,15 @@ export async function doctor(parsed: ParsedBy<typeof doctorCommand>, terminal: T
   return wrong.length > 0 ? EXIT.unhealthy : EXIT.healthy;
 }
 
-function examineCluster(looks: readonly NodeLook[], urls: readonly string[]): Examined {
-  if (looks.every(({ status }) => status === undefined)) {
-    const reasons = looks.map(({ url, reason = "no answer" }) => `${url}: ${reason}`).join("; ");
-    const asked = urls.length === 1 ? "The node that was named does not answer" : "No node answers";
-    return { ...NOTHING, blind: [`${asked} (${reasons}). With --data its directory can be looked at.`] };
+function examineCluster(nodes: readonly NodeLook[], urls: readonly string[]): Examined {
+  if (nodes.every(({ status }) => status === undefined)) {
+    const reasons = nodes.map(({ url, reason = "no answer" }) => `${url}: ${reason}`).join("; ");
+    const subject = urls.length === 1 ? "The node that was named does not answer" : "No node answers";
+    return { ...NOTHING, blind: [`${subject} (${reasons}). With --data its directory can be looked at.`] };
   }
-  const isHidden = looks.some(({ status }) => status?.state === "running" && status.digest === undefined);
-  const seen = isHidden ? [summary(looks), DIGESTS_HIDDEN] : [summary(looks)];
-  return { findings: judgeCluster(looks, urls), seen, blind: [] };
+  const isHidden = nodes.some(({ status }) => status?.state === "running" && status.digest === undefined);
+  const seen = isHidden ? [summary(nodes), DIGESTS_HIDDEN] : [summary(nodes)];
+  return { findings: judgeCluster(nodes, urls), seen, blind: [] };
 }
 
 const DIGESTS_HIDDEN = "The state digests were not compared: that needs a token that may read every counter.";
@@ -59,7 +59,7 @@ function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
   for (const line of blind) terminal.error(`raftally: ${printable(line)}`);
   if (seen.length === 0) return;
   const count = (severity: string): number => findings.filter((each) => each.severity === severity).length;
-  const wrong = [...counted(count("fault"), "fault"), ...counted(count("warning"), "warning")];
+  const wrong = [...pluralize(count("fault"), "fault"), ...pluralize(count("warning"), "warning")];
   terminal.out("");
   if (wrong.length > 0) terminal.out(`${wrong.join(" and ")}.`);
   else
@@ -68,6 +68,6 @@ function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
     );
 }
 
-function counted(count: number, word: string): readonly string[] {
+function pluralize(count: number, word: string): readonly string[] {
   return count === 0 ? [] : [`${count} ${word}${count === 1 ? "" : "s"}`];
 }

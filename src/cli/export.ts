@@ -7,14 +7,14 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { compileGlob } from "../base/index.ts";
 import { countersIn } from "../node/index.ts";
-import { asking } from "./ask.ts";
-import { copyState, failed, giveName, refusalOf, taken } from "./backup.ts";
+import { commandFailure, copyState, explainBackupError, fileExistsError, publishFile } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
 import type { exportCommand } from "./commands/data.ts";
-import { type Exported, formatOf, linesOf } from "./formats.ts";
+import { type ExportedCounter, formatFromExtension, formatLines } from "./formats.ts";
 import type { Terminal } from "./output.ts";
-import { cleaningUp } from "./signals.ts";
+import { explainingErrors } from "./request.ts";
+import { withCleanup } from "./signals.ts";
 
 export async function exportCounters(
   parsed: ParsedBy<typeof exportCommand>,
@@ -23,23 +23,27 @@ export async function exportCounters(
   const [given] = parsed.positionals;
   // As in `raftally import -`.
   const file = given === "-" ? undefined : given;
-  const { fromBackup, json, format = formatOf(file ?? "") ?? (json ? "json" : "csv") } = parsed.values;
-  return asking(parsed, terminal, "export the counters", async () => {
-    if (file !== undefined && existsSync(file)) throw taken(file, "an export");
+  const {
+    fromBackup,
+    json,
+    format = formatFromExtension(file ?? "") ?? (json ? "json" : "csv"),
+  } = parsed.values;
+  return explainingErrors(parsed, terminal, "export the counters", async () => {
+    if (file !== undefined && existsSync(file)) throw fileExistsError(file, "an export");
     const folder = mkdtempSync(join(tmpdir(), "raftally-export-"));
     const counted = { rows: 0 };
-    let rows: AsyncGenerator<Exported, void, void> | undefined;
-    const beside = fromBackup === undefined ? folder : folderBeside(fromBackup, folder);
+    let rows: AsyncGenerator<ExportedCounter, void, void> | undefined;
+    const beside = fromBackup === undefined ? folder : makeScratchFolder(fromBackup, folder);
     const scratch = join(beside, "unpacked");
     const clean = (): void => {
       for (const left of [folder, beside]) rmSync(left, { recursive: true, force: true });
     };
-    return cleaningUp(clean, async () => {
+    return withCleanup(clean, async () => {
       const backup = fromBackup ?? join(folder, "state.backup");
       // A backup is of one moment. A list that is read page by page is not.
       if (fromBackup === undefined) await copyState(parsed, backup, { terminal });
-      rows = wanted({ backup, scratch }, parsed, counted);
-      const lines = linesOf(await begun(rows), format);
+      rows = matchingRows({ backup, scratch }, parsed, counted);
+      const lines = formatLines(await prefetchFirst(rows), format);
       if (file === undefined) for await (const line of lines) terminal.out(line);
       else await write(lines, file);
       if (file !== undefined) terminal.error(`${counted.rows.toLocaleString("en")} counters in ${file}`);
@@ -50,7 +54,7 @@ export async function exportCounters(
 }
 
 /** A new folder where there is room for what is in the backup, or `other` where none can be made. */
-function folderBeside(backup: string, other: string): string {
+function makeScratchFolder(backup: string, other: string): string {
   try {
     return mkdtempSync(join(dirname(backup), ".raftally-export-"));
   } catch {
@@ -59,7 +63,9 @@ function folderBeside(backup: string, other: string): string {
 }
 
 /** The same rows. Where the first cannot be read, nothing has been written yet. */
-async function begun(rows: AsyncGenerator<Exported, void, void>): Promise<AsyncIterable<Exported>> {
+async function prefetchFirst(
+  rows: AsyncGenerator<ExportedCounter, void, void>,
+): Promise<AsyncIterable<ExportedCounter>> {
   const first = await rows.next();
   return (async function* () {
     if (first.done !== true) yield first.value;
@@ -67,11 +73,11 @@ async function begun(rows: AsyncGenerator<Exported, void, void>): Promise<AsyncI
   })();
 }
 
-async function* wanted(
+async function* matchingRows(
   { backup, scratch }: { readonly backup: string; readonly scratch: string },
   { values: { prefix, match } }: ParsedBy<typeof exportCommand>,
   counted: { rows: number },
-): AsyncGenerator<Exported, void, void> {
+): AsyncGenerator<ExportedCounter, void, void> {
   const glob = match === undefined ? undefined : compileGlob(match);
   const start = glob !== undefined && glob.prefix.length > prefix.length ? glob.prefix : prefix;
   try {
@@ -81,7 +87,7 @@ async function* wanted(
       yield row;
     }
   } catch (error) {
-    throw refusalOf(error) ?? error;
+    throw explainBackupError(error) ?? error;
   }
 }
 
@@ -93,10 +99,10 @@ async function write(lines: AsyncIterable<string>, file: string): Promise<void> 
   };
   try {
     await pipeline(Readable.from(withBreaks()), createWriteStream(part, { flags: "wx" }));
-    giveName(part, file);
+    publishFile(part, file);
   } catch (error) {
     if (!(error instanceof Error) || !("syscall" in error)) throw error;
-    throw failed(`${file} could not be written.`, error.message, "another file name");
+    throw commandFailure(`${file} could not be written.`, error.message, "another file name");
   } finally {
     rmSync(part, { force: true });
   }

@@ -48,22 +48,22 @@ function list(rows: readonly { readonly name: string; readonly summary: string }
 /** The text of `raftally COMMAND --help`. */
 export function commandHelp(command: Command): string {
   const rows = Object.entries({ ...command.options, help: SHARED.help }).map(
-    ([name, option]) => [head(option), body(option, command.defaults?.[name])] as const,
+    ([name, option]) => [formatFlag(option), describeOption(option, command.defaults?.[name])] as const,
   );
   const column = Math.max(...rows.map(([left]) => left.length)) + 4;
   return `${[
     `Usage: ${["raftally", command.name, ...command.positionals, ...unflagged(command), "[options]"].join(" ")}`,
     ...command.about.flatMap((paragraph) => ["", ...wrap(paragraph, 0)]),
     "",
-    ...otherNames(command),
+    ...formatAliases(command),
     "Options:",
-    ...rows.flatMap(([left, right]) => hang(`  ${left}`, right, column)),
+    ...rows.flatMap(([left, right]) => twoColumns(`  ${left}`, right, column)),
     "",
     "Examples:",
-    ...command.examples.flatMap(showExample),
+    ...command.examples.flatMap(formatExample),
     "",
     "Exit codes:",
-    ...command.exits.flatMap((name) => hang(`  ${EXIT[name]}`, EXIT_MEANINGS[name], 5)),
+    ...command.exits.flatMap((name) => twoColumns(`  ${EXIT[name]}`, EXIT_MEANINGS[name], 5)),
   ].join("\n")}\n`;
 }
 
@@ -72,26 +72,26 @@ function unflagged({ options, unflagged: [name] = [] }: Command): readonly strin
   return name === undefined ? [] : [`[${options[name]?.placeholder}]`];
 }
 
-function otherNames({ aliases = [] }: Command): readonly string[] {
+function formatAliases({ aliases = [] }: Command): readonly string[] {
   return aliases.length === 0 ? [] : [`Also understood: ${aliases.join(", ")}`, ""];
 }
 
-function head({ flag, placeholder }: Option<unknown>): string {
+function formatFlag({ flag, placeholder }: Option<unknown>): string {
   return placeholder === undefined ? `--${flag}` : `--${flag} ${placeholder}`;
 }
 
-function body({ help, fallbackText, env }: Option<unknown>, own: string | undefined): string {
+function describeOption({ help, fallbackText, env }: Option<unknown>, own: string | undefined): string {
   const shown = own ?? fallbackText;
   const notes = [shown === undefined ? [] : [`default ${shown}`], env ?? []].flat();
   return notes.length === 0 ? help : `${help} (${notes.join("; ")})`;
 }
 
-function showExample({ does, line }: Example): string[] {
+function formatExample({ description: does, line }: Example): string[] {
   return [`  # ${does}`, ...line.split("\n").map((part) => `  ${part}`)];
 }
 
 /** `left`, and beside it `right`, wrapped so that it stays in its column. */
-function hang(left: string, right: string, column: number): string[] {
+function twoColumns(left: string, right: string, column: number): string[] {
   const lines = wrap(right, column);
   return lines.map((line, at) => (at === 0 ? left.padEnd(column) + line.slice(column) : line));
 }

@@ -10,34 +10,34 @@ import { constants, openSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 
 /** Limit of the buffer, bytes. */
-const WAITING_BYTES_MAX = 262_144;
+const BUFFER_BYTES_MAX = 262_144;
 /** Pause before the next attempt to write, ms. It doubles with each failure. */
-const LOOK_MS = { min: 5, max: 250 };
+const RETRY_MS = { min: 5, max: 250 };
 /** Maximum wait for the reader when the process exits, ms. */
-const END_MS = 500;
+const EXIT_FLUSH_MS = 500;
 
 export class LogWriter {
   readonly #fd: number;
   readonly #gap: (lines: number) => string;
   /** Older lines first. */
-  #waiting: string[] = [];
-  #waitingBytes = 0;
+  #buffer: string[] = [];
+  #bufferBytes = 0;
   /** The rest of a line that is partly written, or a line that found no room. */
-  #begun: Buffer | undefined;
+  #partial: Buffer | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #lookMs = LOOK_MS.min;
+  #retryMs = RETRY_MS.min;
   #dropped = 0;
   /** Dropped lines that no gap has reported yet. */
-  #untold = 0;
+  #unreported = 0;
 
   /**
    * @param fd 1 or 2.
    * @param gap makes the text that replaces this many dropped lines.
    */
   constructor(fd: 1 | 2, gap: (lines: number) => string) {
-    this.#fd = unblocked(fd);
+    this.#fd = openNonBlocking(fd);
     this.#gap = gap;
-    process.on("exit", () => this.#end());
+    process.on("exit", () => this.#flushAtExit());
   }
 
   /** Lines that were dropped since the process started. */
@@ -47,33 +47,33 @@ export class LogWriter {
 
   /** @param text one or more whole lines. */
   write(text: string): void {
-    this.#waiting.push(text);
-    this.#waitingBytes += Buffer.byteLength(text);
+    this.#buffer.push(text);
+    this.#bufferBytes += Buffer.byteLength(text);
     if (this.#timer === undefined) this.#flush();
-    if (this.#waitingBytes > WAITING_BYTES_MAX) this.#drop();
+    if (this.#bufferBytes > BUFFER_BYTES_MAX) this.#drop();
   }
 
   /** Drops the older half at once, so that the cost for each line stays small. */
   #drop(): void {
-    const gone = this.#waiting.splice(0, Math.ceil(this.#waiting.length / 2));
-    for (const text of gone) this.#waitingBytes -= Buffer.byteLength(text);
-    this.#dropped += gone.length;
-    this.#untold += gone.length;
+    const dropped = this.#buffer.splice(0, Math.ceil(this.#buffer.length / 2));
+    for (const text of dropped) this.#bufferBytes -= Buffer.byteLength(text);
+    this.#dropped += dropped.length;
+    this.#unreported += dropped.length;
   }
 
   #flush(): void {
     this.#timer = undefined;
     if (this.#writeAll()) return;
-    this.#timer = setTimeout(() => this.#flush(), this.#lookMs).unref();
-    this.#lookMs = Math.min(this.#lookMs * 2, LOOK_MS.max);
+    this.#timer = setTimeout(() => this.#flush(), this.#retryMs).unref();
+    this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MS.max);
   }
 
   /** Writes as much as there is room for. @returns true if nothing is left. */
   #writeAll(): boolean {
     for (;;) {
-      const bytes = this.#begun ?? this.#next();
+      const bytes = this.#partial ?? this.#next();
       if (bytes === undefined) return true;
-      this.#begun = bytes;
+      this.#partial = bytes;
       let written: number;
       try {
         written = writeSync(this.#fd, bytes);
@@ -81,29 +81,29 @@ export class LogWriter {
         // A full pipe (EAGAIN) or disk (ENOSPC) may have room later. A closed pipe (EPIPE) is retried too: it costs little.
         return false;
       }
-      this.#begun = written < bytes.length ? bytes.subarray(written) : undefined;
-      this.#lookMs = LOOK_MS.min;
+      this.#partial = written < bytes.length ? bytes.subarray(written) : undefined;
+      this.#retryMs = RETRY_MS.min;
     }
   }
 
   #next(): Buffer | undefined {
-    if (this.#untold > 0) {
-      const text = this.#gap(this.#untold);
-      this.#untold = 0;
+    if (this.#unreported > 0) {
+      const text = this.#gap(this.#unreported);
+      this.#unreported = 0;
       return Buffer.from(text);
     }
-    const text = this.#waiting.shift();
+    const text = this.#buffer.shift();
     if (text === undefined) return undefined;
     const bytes = Buffer.from(text);
-    this.#waitingBytes -= bytes.length;
+    this.#bufferBytes -= bytes.length;
     return bytes;
   }
 
   /** The last lines say why the process ended. */
-  #end(): void {
+  #flushAtExit(): void {
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
-    const until = performance.now() + END_MS;
-    while (!this.#writeAll() && performance.now() < until) Atomics.wait(sleeper, 0, 0, LOOK_MS.min);
+    const until = performance.now() + EXIT_FLUSH_MS;
+    while (!this.#writeAll() && performance.now() < until) Atomics.wait(sleeper, 0, 0, RETRY_MS.min);
   }
 }
 
@@ -112,7 +112,7 @@ export class LogWriter {
  * (uv_pipe_open). It leaves terminals blocking, and Ctrl-S stops those, so they are opened again. Files have no
  * non-blocking mode; a full disk refuses a write immediately.
  */
-function unblocked(fd: 1 | 2): number {
+function openNonBlocking(fd: 1 | 2): number {
   void (fd === 1 ? process.stdout : process.stderr);
   if (!isatty(fd)) return fd;
   try {

@@ -13,7 +13,7 @@ interface LogOptions {
   /** Said on every JSON line. */
   readonly node: string;
   /** More fields for every line, with their present values. Fields of the line itself take precedence. */
-  readonly about?: () => object;
+  readonly extraFields?: () => object;
 }
 
 /** A log, and the number of lines that it dropped because its reader was too slow. */
@@ -23,12 +23,12 @@ export interface Log {
 }
 
 /** Writes to standard output synchronously where there is room, so that the last line before an exit is not lost. */
-export function openLog({ level, format, node, about = () => ({}) }: LogOptions): Log {
+export function openLog({ level, format, node, extraFields = () => ({}) }: LogOptions): Log {
   const asText = format === "text" || (format === "auto" && process.stdout.isTTY === true);
   const options = {
     level,
     base: { node },
-    mixin: about,
+    mixin: extraFields,
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (label: string) => ({ level: label }) },
   };
@@ -45,9 +45,9 @@ export function openLog({ level, format, node, about = () => ({}) }: LogOptions)
     );
     return text;
   };
-  const outlet = new LogWriter(1, gap);
-  const logger = pino(options, { write: (line: string) => outlet.write(shown(line)) });
-  return { logger, dropped: () => outlet.dropped };
+  const writer = new LogWriter(1, gap);
+  const logger = pino(options, { write: (line: string) => writer.write(shown(line)) });
+  return { logger, dropped: () => writer.dropped };
 }
 
 /** A JSON line as a person reads it: time, level, message, then the rest as name=value. */

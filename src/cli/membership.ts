@@ -13,28 +13,28 @@ interface Tolerance {
 }
 
 /** `3 voters, 1 may fail`. */
-export function showTolerance({ voters, mayFail }: Tolerance): string {
-  const bears = mayFail === 0 ? "none may fail" : `${mayFail} may fail`;
-  return `${voters} voter${voters === 1 ? "" : "s"}, ${bears}`;
+export function formatTolerance({ voters, mayFail }: Tolerance): string {
+  const failures = mayFail === 0 ? "none may fail" : `${mayFail} may fail`;
+  return `${voters} voter${voters === 1 ? "" : "s"}, ${failures}`;
 }
 
 /** The fault tolerance of the present voters; during a change, of the future ones. */
-export function toleranceOf(members: readonly MemberView[]): Tolerance {
+export function faultTolerance(members: readonly MemberView[]): Tolerance {
   const voters = members.filter(({ role }) => role === "voter" || role === "joining");
   const reachable = voters.filter((member) => member.reachable).length;
   return { voters: voters.length, mayFail: Math.max(0, Math.floor((voters.length - 1) / 2)), reachable };
 }
 
 /** `n4 is catching up, 62 %, about 4 s left`; undefined once it has caught up. */
-export function showCatchUp({ id, catchUp, reachable }: MemberView): string | undefined {
+export function formatCatchUp({ id, catchUp, reachable }: MemberView): string | undefined {
   if (!reachable) return `${id} cannot be reached at the moment; waiting for it`;
   if (catchUp === undefined) return undefined;
-  const left = catchUp.msLeft === undefined ? "" : `, about ${showTime(catchUp.msLeft)} left`;
+  const left = catchUp.msLeft === undefined ? "" : `, about ${formatRoughTime(catchUp.msLeft)} left`;
   return `${id} is catching up, ${Math.floor(catchUp.percent)} %${left}`;
 }
 
 /** A rough time for people: 4 s, 3 min, 2 h. At least 1 s. */
-export function showTime(ms: number): string {
+export function formatRoughTime(ms: number): string {
   const seconds = Math.max(1, Math.ceil(ms / 1_000));
   if (seconds < 120) return `${seconds} s`;
   const minutes = Math.round(seconds / 60);
@@ -42,7 +42,7 @@ export function showTime(ms: number): string {
 }
 
 /** Who changes sides, while the configuration is joint; undefined while it is not. */
-export function showChange(members: readonly MemberView[]): string | undefined {
+export function formatChange(members: readonly MemberView[]): string | undefined {
   const named = (role: string): string => {
     const ids = members.filter((member) => member.role === role).map(({ id }) => id);
     return ids.join(", ");
@@ -56,15 +56,18 @@ export function showChange(members: readonly MemberView[]): string | undefined {
 
 /**
  * The change that is under way, and without a leader the way out of it.
- * @param led true if there is a leader. Without one the change cannot finish by itself.
+ * @param hasLeader true if there is a leader. Without one the change cannot finish by itself.
  */
-export function showChangeAndWayOut(members: readonly MemberView[], led: boolean): readonly string[] {
-  const change = showChange(members);
+export function formatChangeWithAdvice(
+  members: readonly MemberView[],
+  hasLeader: boolean,
+): readonly string[] {
+  const change = formatChange(members);
   if (change === undefined) return [];
-  return led ? [change] : [change, WAY_OUT];
+  return hasLeader ? [change] : [change, STUCK_CHANGE_ADVICE];
 }
 
-const WAY_OUT =
+const STUCK_CHANGE_ADVICE =
   "No node leads, and this change needs a majority of the voters before it and one of those after it: start the nodes " +
   "that are down. If one of them is lost for good, raftally recover on the survivor is the way out.";
 
@@ -78,7 +81,7 @@ const COLUMNS: readonly Column[] = [
 ];
 
 /** The members as a table, and what follows from it in sentences. */
-export function showMembership(members: readonly MemberView[]): readonly string[] {
+export function formatMembership(members: readonly MemberView[]): readonly string[] {
   const rows = members.map((member) => [
     member.id,
     member.leads ? `${member.role}, leads` : member.role,
@@ -87,15 +90,15 @@ export function showMembership(members: readonly MemberView[]): readonly string[
     member.api,
     member.peer,
   ]);
-  const tolerance = toleranceOf(members);
+  const tolerance = faultTolerance(members);
   const down = tolerance.voters - (tolerance.reachable ?? tolerance.voters);
-  const led = members.some(({ leads }) => leads);
+  const hasLeader = members.some(({ leads }) => leads);
   return [
     ...table(COLUMNS, rows),
     "",
-    `${showTolerance(tolerance)}${down === 0 ? "" : `; ${down} cannot be reached now`}.`,
-    ...showChangeAndWayOut(members, led),
-    ...members.flatMap((member) => (member.reachable ? (showCatchUp(member) ?? []) : [])),
+    `${formatTolerance(tolerance)}${down === 0 ? "" : `; ${down} cannot be reached now`}.`,
+    ...formatChangeWithAdvice(members, hasLeader),
+    ...members.flatMap((member) => (member.reachable ? (formatCatchUp(member) ?? []) : [])),
   ];
 }
 
@@ -105,8 +108,8 @@ function reachedText({ reachable, catchUp }: MemberView): string {
 }
 
 /** `3 voters, 1 may fail → 4 voters, 1 may fail`, with warnings about common mistakes. */
-export function showPlan(before: Tolerance, after: Tolerance): readonly string[] {
-  const lines = [`${showTolerance(before)} → ${showTolerance(after)}`];
+export function formatPlan(before: Tolerance, after: Tolerance): readonly string[] {
+  const lines = [`${formatTolerance(before)} → ${formatTolerance(after)}`];
   const reachable = after.reachable ?? after.voters;
   const majority = Math.floor(after.voters / 2) + 1;
   if (reachable < after.voters) {
@@ -137,5 +140,5 @@ export function membershipJson(members: readonly MemberView[]): Json {
     ...rest,
     catchUp: catchUp === undefined ? undefined : { ...catchUp },
   }));
-  return { members: shown, ...toleranceOf(members) };
+  return { members: shown, ...faultTolerance(members) };
 }

@@ -3,24 +3,24 @@
 import {
   type Address,
   address,
-  bad,
   bearerToken,
   choice,
   duration,
-  good,
+  formatAddress,
+  formatDuration,
   id,
   int64,
+  invalid,
   name,
   pages,
   path,
   prefixes,
   rate,
-  showAddress,
-  showDuration,
   text,
   url,
   urls,
   type ValueResult,
+  valid,
   wholeNumber,
 } from "./values.ts";
 
@@ -59,12 +59,12 @@ const URL: readonly string[] = ["http://127.0.0.1:4000"];
 
 /** Options of more than one command. Declare any other option in its command. */
 export const SHARED = {
-  help: off("help", "Show this text."),
-  version: off("version", "Print the version of raftally and of Node.js."),
+  help: toggle("help", "Show this text."),
+  version: toggle("version", "Print the version of raftally and of Node.js."),
   data: defaulted("data", DEFAULT_DATA, {
     env: "RAFTALLY_DATA",
     placeholder: "DIR",
-    shown: DEFAULT_DATA,
+    fallbackLabel: DEFAULT_DATA,
     help: "The data directory. Commands that start or restore a node create it.",
     read: path,
   }),
@@ -83,14 +83,14 @@ export const SHARED = {
   listen: defaulted("listen", LISTEN, {
     env: "RAFTALLY_LISTEN",
     placeholder: "HOST:PORT",
-    shown: showAddress(LISTEN),
+    fallbackLabel: formatAddress(LISTEN),
     help: "Where to answer clients. 0.0.0.0:4000 is every IPv4 interface.",
     read: address,
   }),
   listenPeer: defaulted("listen-peer", LISTEN_PEER, {
     env: "RAFTALLY_LISTEN_PEER",
     placeholder: "HOST:PORT",
-    shown: showAddress(LISTEN_PEER),
+    fallbackLabel: formatAddress(LISTEN_PEER),
     help: "Where to answer the other nodes.",
     read: address,
   }),
@@ -117,7 +117,7 @@ export const SHARED = {
   writes: defaulted("writes", "redirect", {
     env: "RAFTALLY_WRITES",
     placeholder: "HOW",
-    shown: "redirect",
+    fallbackLabel: "redirect",
     help:
       "What a follower does with a write. redirect: answer 307 with the leader's URL. forward: forward it " +
       "to the leader, for clients that reach only a load balancer. Requests that cannot follow a redirect " +
@@ -126,7 +126,7 @@ export const SHARED = {
     read: choice("redirect", "forward"),
   }),
   badges: {
-    ...off(
+    ...toggle(
       "badges",
       "Count visitors: GET /hit/KEY.svg adds 1 to KEY and answers with a picture of the number. Without this, no GET " +
         "ever changes anything.",
@@ -171,7 +171,7 @@ export const SHARED = {
   url: defaulted("url", URL, {
     env: "RAFTALLY_URL",
     placeholder: "URL[,URL]",
-    shown: URL.join(","),
+    fallbackLabel: URL.join(","),
     help: "The nodes to ask. With several, one of them may be down (health asks only the first).",
     read: urls,
     isList: true,
@@ -179,11 +179,11 @@ export const SHARED = {
   timeout: defaulted("timeout", 5_000, {
     env: "RAFTALLY_TIMEOUT",
     placeholder: "TIME",
-    shown: "5s",
+    fallbackLabel: "5s",
     help: "Timeout for the whole command, with all retries.",
     read: duration(10, 86_400_000),
   }),
-  json: off("json", "Print JSON, for programs."),
+  json: toggle("json", "Print JSON, for programs."),
   max: optional("max", { placeholder: "N", help: "Refuse if the result would be above N.", read: int64 }),
   expires: optional("expires", {
     placeholder: "WHEN",
@@ -207,8 +207,8 @@ export const SHARED = {
     help: "Refuse unless this is the revision of the counter, as raftally get --json shows it. 0: it must not exist.",
     read: wholeNumber(0, 999_999_999_999_999),
   }),
-  ifAbsent: off("if-absent", "Only if the counter does not exist yet."),
-  ifExists: off("if-exists", "Only if the counter exists."),
+  ifAbsent: toggle("if-absent", "Only if the counter does not exist yet."),
+  ifExists: toggle("if-exists", "Only if the counter exists."),
   idempotencyKey: optional("idempotency-key", {
     placeholder: "KEY",
     help: "With the same KEY, a repeated command counts only once, for 10 minutes. Random if not given.",
@@ -230,7 +230,7 @@ export const SHARED = {
   }),
   consistency: defaulted("consistency", "linearizable", {
     placeholder: "WHICH",
-    shown: "linearizable",
+    fallbackLabel: "linearizable",
     help:
       "linearizable: see every write acknowledged before. stale: read what one node has now; works without " +
       "a majority.",
@@ -245,7 +245,7 @@ export const SHARED = {
   }),
   prefix: defaulted("prefix", "", {
     placeholder: "TEXT",
-    shown: "every key",
+    fallbackLabel: "every key",
     help: "Only keys that begin with TEXT.",
     read: text,
   }),
@@ -254,13 +254,13 @@ export const SHARED = {
     help: "Only keys that match GLOB as a whole: * any text, ? one character, [a-z] one of these, \\ takes the next as it is.",
     read: text,
   }),
-  yes: off("yes", "Do not ask."),
+  yes: toggle("yes", "Do not ask."),
   limit: optional("limit", {
     placeholder: "N",
     help: "At most N; all of them if not given.",
     read: wholeNumber(1, 1_000_000_000),
   }),
-  dryRun: off("dry-run", "Change nothing, and print what the change would mean."),
+  dryRun: toggle("dry-run", "Change nothing, and print what the change would mean."),
 };
 
 /** The options of every command that sends requests to a cluster. */
@@ -279,31 +279,33 @@ export type ClientValues = Values<typeof CLIENT_OPTIONS> &
   Partial<Values<Pick<typeof SHARED, "data" | "consistency">>>;
 
 /** The fields that all kinds of options share. */
-type Head<T> = Pick<Option<T>, "help" | "placeholder" | "read" | "isList"> & { readonly env?: string };
+type OptionFields<T> = Pick<Option<T>, "help" | "placeholder" | "read" | "isList"> & {
+  readonly env?: string;
+};
 
 /** An option that is undefined unless it is given. */
-export function optional<T>(flag: string, head: Head<T>): Option<T | undefined> {
-  return { flag, fallback: undefined, fallbackText: undefined, ...head, env: head.env };
+export function optional<T>(flag: string, fields: OptionFields<T>): Option<T | undefined> {
+  return { flag, fallback: undefined, fallbackText: undefined, ...fields, env: fields.env };
 }
 
 /** An option with a default. */
 export function defaulted<T>(
   flag: string,
   fallback: T,
-  head: Head<T> & { readonly shown: string },
+  fields: OptionFields<T> & { readonly fallbackLabel: string },
 ): Option<T> {
-  const { shown, ...rest } = head;
-  return { flag, fallback, fallbackText: shown, ...rest, env: head.env };
+  const { fallbackLabel, ...rest } = fields;
+  return { flag, fallback, fallbackText: fallbackLabel, ...rest, env: fields.env };
 }
 
 /** A switch, off unless it is given. */
-export function off(flag: string, help: string): Option<boolean> {
+export function toggle(flag: string, help: string): Option<boolean> {
   const row = { flag, fallback: false, fallbackText: undefined, help, env: undefined };
-  return { ...row, placeholder: undefined, read: onOff };
+  return { ...row, placeholder: undefined, read: parseBoolean };
 }
 
 /** A duration in ms with a default and an environment variable. */
-export function time(
+export function durationOption(
   flag: string,
   fallback: number,
   range: readonly [number, number],
@@ -313,7 +315,7 @@ export function time(
   return defaulted(flag, fallback, {
     env,
     placeholder: "TIME",
-    shown: showDuration(fallback),
+    fallbackLabel: formatDuration(fallback),
     help,
     read: duration(...range),
   });
@@ -323,7 +325,7 @@ const ON: readonly string[] = ["true", "yes", "on", "1"];
 const OFF: readonly string[] = ["false", "no", "off", "0"];
 
 /** A switch is on when named; a value is understood too, in the words of YAML and of shells. */
-function onOff(given: string): ValueResult<boolean> {
+function parseBoolean(given: string): ValueResult<boolean> {
   const word = given.toLowerCase();
-  return ON.includes(word) || OFF.includes(word) ? good(ON.includes(word)) : bad("true or false");
+  return ON.includes(word) || OFF.includes(word) ? valid(ON.includes(word)) : invalid("true or false");
 }

@@ -13,7 +13,7 @@ export interface Terminal {
   /** Asks a question. Returns undefined if no person can answer. */
   ask?(question: string): Promise<string | undefined>;
   /** The same for commands that run until they are told to stop: a stalled reader does not block them. */
-  lasting?(): Terminal;
+  nonBlocking?(): Terminal;
   /** For output that replaces itself; undefined without a terminal. */
   readonly screen?: Screen | undefined;
 }
@@ -30,14 +30,14 @@ export interface Screen {
 export const CONSOLE: Terminal = {
   out: (line) => void process.stdout.write(`${line}\n`),
   error: (line) => void process.stderr.write(`${line}\n`),
-  lasting: () => {
+  nonBlocking: () => {
     const gap = (lines: number): string =>
       `raftally: ${lines} lines are missing here: they were dropped because nothing read them\n`;
     const [out, error] = [new LogWriter(1, gap), new LogWriter(2, gap)];
     return { out: (line) => out.write(`${line}\n`), error: (line) => error.write(`${line}\n`) };
   },
   get screen() {
-    return process.stdout.isTTY === true ? screenOf(process.stdout) : undefined;
+    return process.stdout.isTTY === true ? createScreen(process.stdout) : undefined;
   },
   ask: async (question) => {
     if (process.stdin.isTTY !== true) return undefined;
@@ -53,7 +53,7 @@ export const CONSOLE: Terminal = {
 };
 
 /** Cuts long lines, so that none wraps, and clears the rest of a longer picture. */
-function screenOf(stream: NodeJS.WriteStream): Screen {
+function createScreen(stream: NodeJS.WriteStream): Screen {
   const { rows, columns } = stream;
   const show = (lines: readonly string[]): void => {
     const body = lines.map((line) => `${line.slice(0, columns)}\u001b[K\n`).join("");
@@ -117,7 +117,7 @@ export function printable(text: string): string {
 }
 
 /** A key as people see it on a terminal, with what cannot be seen; whatever reads a pipe gets the key itself. */
-export function keyFor({ screen }: Pick<Terminal, "screen">, key: string): string {
+export function displayKey({ screen }: Pick<Terminal, "screen">, key: string): string {
   return screen === undefined ? key : visible(key);
 }
 
@@ -135,25 +135,25 @@ export function shellWord(text: string): string {
 }
 
 /**
- * @param doing what was asked, as in `increment "visits"`.
+ * @param operation what was asked, as in `increment "visits"`.
  * @param advise what to try in the situation of this command, if it knows better than the error.
  */
 export function explain(
-  doing: string,
+  operation: string,
   error: unknown,
   advise: (failure: RaftallyError) => string | undefined = () => undefined,
 ): Explanation {
   if (!(error instanceof RaftallyError)) throw error;
   const advice = advise(error);
-  const explained = explainAlone(doing, error);
+  const explained = explainByType(operation, error);
   return advice === undefined ? explained : { ...explained, try: advice };
 }
 
-function explainAlone(doing: string, error: RaftallyError): Explanation {
+function explainByType(operation: string, error: RaftallyError): Explanation {
   if (error instanceof OutcomeUnknown) {
     const { idempotencyKey: key } = error;
     return {
-      what: `It is not known whether this ${key === undefined ? "was done" : "counted"}: ${doing}.`,
+      what: `It is not known whether this ${key === undefined ? "was done" : "counted"}: ${operation}.`,
       why: error.message,
       try:
         key === undefined
@@ -164,7 +164,7 @@ function explainAlone(doing: string, error: RaftallyError): Explanation {
   }
   if (error instanceof Refused) {
     return {
-      what: `The cluster refused to ${doing}; nothing has changed (${error.code}).`,
+      what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,
       why: error.message,
       try: waitAdvice(error) ?? ADVICE[error.code] ?? "raftally COMMAND --help shows what is allowed",
       exitCode: EXIT.failed,
@@ -173,7 +173,7 @@ function explainAlone(doing: string, error: RaftallyError): Explanation {
   const todo = distrust(error.cause)?.todo;
   const advice = error.code === "UNREACHABLE" ? silenceAdvice(error) : ADVICE[error.code];
   return {
-    what: `Could not ${doing}; nothing has changed (${error.code}).`,
+    what: `Could not ${operation}; nothing has changed (${error.code}).`,
     why: todo === undefined ? error.message : error.message.replace(`; ${todo}`, ""),
     try: todo ?? advice ?? "again in a moment",
     exitCode: EXIT.failed,
@@ -188,13 +188,13 @@ function waitAdvice({ limit }: Refused): string | undefined {
 }
 
 /** Returns true if a node accepted a connection and gave no answer: it is busy or paused. */
-export function isSilence({ attempts }: Pick<RaftallyError, "attempts">): boolean {
+export function hasTimedOut({ attempts }: Pick<RaftallyError, "attempts">): boolean {
   return attempts.some(({ result }) => result.startsWith("no answer in"));
 }
 
 /** What to try when no node answered. */
 export function silenceAdvice(failure: Pick<RaftallyError, "attempts">): string {
-  if (!isSilence(failure)) return ADVICE["UNREACHABLE"] ?? "";
+  if (!hasTimedOut(failure)) return ADVICE["UNREACHABLE"] ?? "";
   return "a longer --timeout, as a node is there and is busy or stopped; --url with other nodes of its cluster asks those too";
 }
 

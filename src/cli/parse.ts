@@ -2,11 +2,17 @@
 
 import { parseArgs } from "node:util";
 import { defined, suggest, visible } from "../base/index.ts";
-import { FORMAT_FLAGS, habitualFlag, habitualLine, lineWithUrl, withoutCommand } from "./aliases.ts";
+import {
+  FORMAT_FLAGS,
+  findCommandHint,
+  findFlagAlias,
+  translateAlias,
+  translateHostFlags,
+} from "./aliases.ts";
 import { type Command, type CommandGroup, type Parsed, type Source, UsageError } from "./command.ts";
 import { COMMANDS, GROUPS, OPTIONS } from "./commands.ts";
 import { type Option, type Options, SHARED } from "./options.ts";
-import { bare, misreadSentence, readValue } from "./values.ts";
+import { describeInvalid, readValue, unwrap } from "./values.ts";
 
 /** What a command line asks for. */
 type Request =
@@ -18,7 +24,7 @@ type Request =
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Understood everywhere. */
-const EVERYWHERE: Options = { help: SHARED.help, version: SHARED.version };
+const GLOBAL_OPTIONS: Options = { help: SHARED.help, version: SHARED.version };
 
 /**
  * @param argv what follows the name of the program.
@@ -39,30 +45,30 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
   const line = readLine(command, [...leading, ...rest]);
   if (line.flags.has("help")) return { kind: "help", about: command };
   if (line.flags.has("version")) return { kind: "version" };
-  return { kind: "run", parsed: evaluate(command, settled(command, line), environment) };
+  return { kind: "run", parsed: evaluate(command, assignPositionals(command, line), environment) };
 }
 
 /** Refuses `-h HOST` where the same line with --url can be run; everywhere else `-h` asks for help. */
 function refuseHost(argv: readonly string[], environment: Environment): void {
-  const withUrl = lineWithUrl(argv);
+  const withUrl = translateHostFlags(argv);
   if (withUrl === undefined) return;
   const refusal = new UsageError("-h shows help, and --url names a node", undefined, withUrl);
-  if (lineMeant(refusal, environment) !== undefined) throw refusal;
+  if (suggestedLine(refusal, environment) !== undefined) throw refusal;
 }
 
 /**
  * The line that was probably meant where another was refused: corrected until it can be run.
  * @returns undefined if there is none.
  */
-export function lineMeant(refusal: UsageError, environment: Environment): readonly string[] | undefined {
-  let line = refusal.meant;
+export function suggestedLine(refusal: UsageError, environment: Environment): readonly string[] | undefined {
+  let line = refusal.suggestion;
   for (let corrections = 1; line !== undefined && corrections <= CORRECTIONS_MAX; corrections++) {
     try {
       parseCommandLine(line, environment);
       return line;
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
-      line = error.meant;
+      line = error.suggestion;
     }
   }
   return undefined;
@@ -101,52 +107,56 @@ type Named =
 function findCommand(words: readonly string[]): Named | undefined {
   const [first, second, ...rest] = words;
   if (first === undefined || first.startsWith("-")) return undefined;
-  const group = GROUPS.find(({ name }) => name === wordOf(first));
+  const group = GROUPS.find(({ name }) => name === normalizeWord(first));
   if (group !== undefined) return findInGroup(group, second, rest);
-  const found = commandCalled(first);
+  const found = findByName(first);
   if (found !== undefined) return { kind: "command", found, rest: words.slice(1) };
-  const does = withoutCommand(first);
-  if (does !== undefined) throw new UsageError(`there is no command ${first}: ${does}`);
+  const hint = findCommandHint(first);
+  if (hint !== undefined) throw new UsageError(`there is no command ${first}: ${hint}`);
   const names = [
     ...COMMANDS.flatMap(({ name, aliases = [] }) => [name, ...aliases]),
     ...GROUPS.map(({ name }) => name),
   ];
   const word = suggest(
-    wordOf(first),
+    normalizeWord(first),
     names.filter((name) => !name.includes(" ")),
   );
-  const near = word === undefined ? undefined : (commandCalled(word)?.name ?? word);
-  const meant = habitualLine(words) ?? (near === undefined ? undefined : [near, ...words.slice(1)]);
-  throw new UsageError(`there is no command ${first}${didYouMean(nameOf(meant))}`, undefined, meant);
+  const near = word === undefined ? undefined : (findByName(word)?.name ?? word);
+  const suggestion = translateAlias(words) ?? (near === undefined ? undefined : [near, ...words.slice(1)]);
+  throw new UsageError(
+    `there is no command ${first}${didYouMean(commandName(suggestion))}`,
+    undefined,
+    suggestion,
+  );
 }
 
 /** The words of a line that name its command. */
-function nameOf(line: readonly string[] | undefined): string | undefined {
+function commandName(line: readonly string[] | undefined): string | undefined {
   return line?.slice(0, GROUPS.some(({ name }) => name === line[0]) ? 2 : 1).join(" ");
 }
 
 function findInGroup(group: CommandGroup, word: string | undefined, rest: readonly string[]): Named {
   if (word === undefined || word === "help" || isHelp(word)) return { kind: "group", found: group };
-  const found = commandCalled(`${group.name} ${word}`);
+  const found = findByName(`${group.name} ${word}`);
   if (found !== undefined) return { kind: "command", found, rest };
   const prefix = `${group.name} `;
   const words = COMMANDS.flatMap(({ name }) => (name.startsWith(prefix) ? name.slice(prefix.length) : []));
   if (word.startsWith("-")) {
     throw new UsageError(`raftally ${group.name} is followed by one of ${words.join(", ")}`, group.name);
   }
-  const near = suggest(wordOf(word), words);
-  const meant = near === undefined ? undefined : [group.name, near, ...rest];
+  const near = suggest(normalizeWord(word), words);
+  const suggestion = near === undefined ? undefined : [group.name, near, ...rest];
   const hint = didYouMean(near === undefined ? undefined : prefix + near);
-  throw new UsageError(`there is no command ${group.name} ${word}${hint}`, group.name, meant);
+  throw new UsageError(`there is no command ${group.name} ${word}${hint}`, group.name, suggestion);
 }
 
 /** Under its name or another one; as redis-cli does, in letters of any size. */
-function commandCalled(words: string): Command | undefined {
-  const called = wordOf(words);
+function findByName(words: string): Command | undefined {
+  const called = normalizeWord(words);
   return COMMANDS.find(({ name, aliases = [] }) => name === called || aliases.includes(called));
 }
 
-function wordOf(text: string): string {
+function normalizeWord(text: string): string {
   return withoutReturn(text).toLowerCase();
 }
 
@@ -164,7 +174,7 @@ interface Line {
 }
 
 function readLine(command: Command, argv: readonly string[]): Line {
-  const options = Object.entries({ ...command.options, ...EVERYWHERE });
+  const options = Object.entries({ ...command.options, ...GLOBAL_OPTIONS });
   const byFlag = new Map(options.map(([name, option]) => [option.flag, { name, option }]));
   const shapes = options.map(
     ([, { flag, placeholder }]) =>
@@ -260,55 +270,57 @@ function unknownFlag(
     ...command.name.split(" "),
     ...args.toSpliced(index, length, ...words),
   ];
-  const sentence = `raftally ${command.name} has no option ${rawName}`;
+  const message = `raftally ${command.name} has no option ${rawName}`;
   const given = inlineValue === true ? value : args[index + 1];
   if (FORMAT_FLAGS.includes(name) && known.includes("json") && given === "json") {
-    const meant = instead(["--json"], inlineValue === true ? 1 : 2);
-    return new UsageError(`${sentence}${didYouMean("--json")}`, command.name, meant);
+    const suggestion = instead(["--json"], inlineValue === true ? 1 : 2);
+    return new UsageError(`${message}${didYouMean("--json")}`, command.name, suggestion);
   }
-  const place = command.positionals.findIndex((word) => word.replace(/^\[|\]$/g, "").toLowerCase() === name);
-  if (place >= 0 && given !== undefined) {
+  const position = command.positionals.findIndex(
+    (word) => word.replace(/^\[|\]$/g, "").toLowerCase() === name,
+  );
+  if (position >= 0 && given !== undefined) {
     // The first argument goes to the front, so that they end in their order.
     const rest = args.toSpliced(index, inlineValue === true ? 1 : 2);
-    const words = place === 0 ? [given, ...rest] : [...rest, given];
-    const hint = `: ${command.positionals[place]} stands without one`;
-    return new UsageError(sentence + hint, command.name, [...command.name.split(" "), ...words]);
+    const words = position === 0 ? [given, ...rest] : [...rest, given];
+    const hint = `: ${command.positionals[position]} stands without one`;
+    return new UsageError(message + hint, command.name, [...command.name.split(" "), ...words]);
   }
   const owner = COMMANDS.find(({ options }) => Object.values(options).some(({ flag }) => flag === name));
-  const near = habitualFlag(name, known) ?? (owner === undefined ? suggest(name, known) : undefined);
+  const near = findFlagAlias(name, known) ?? (owner === undefined ? suggest(name, known) : undefined);
   if (near === undefined) {
-    if (owner === undefined) return new UsageError(sentence, command.name);
+    if (owner === undefined) return new UsageError(message, command.name);
     // `get --prefix a:`. Only from one read to another: a mistyped option must never suggest a write.
     const bothRead = [command, owner].every(({ options }) => "consistency" in options);
     const line = bothRead ? [owner.name, ...args] : undefined;
-    return new UsageError(`${sentence}; it belongs to raftally ${owner.name}`, command.name, line);
+    return new UsageError(`${message}; it belongs to raftally ${owner.name}`, command.name, line);
   }
-  const meant = instead([`--${near}${inlineValue === true ? `=${value}` : ""}`], 1);
-  return new UsageError(`${sentence}${didYouMean(`--${near}`)}`, command.name, meant);
+  const suggestion = instead([`--${near}${inlineValue === true ? `=${value}` : ""}`], 1);
+  return new UsageError(`${message}${didYouMean(`--${near}`)}`, command.name, suggestion);
 }
 
-function didYouMean(meant: string | undefined): string {
-  return meant === undefined ? "" : `; did you mean ${meant}?`;
+function didYouMean(suggestion: string | undefined): string {
+  return suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
 }
 
 /** The same line with all arguments in their places: one too many may be the value of an option. */
-function settled(command: Command, { args, flags, positionals: given }: Line): Line {
+function assignPositionals(command: Command, { args, flags, positionals: given }: Line): Line {
   const { name, positionals } = command;
   const line = (words: readonly string[]): readonly string[] => [...name.split(" "), ...words];
   const missing = positionals[given.length];
   if (missing !== undefined && !missing.startsWith("[")) {
     // `set visits=5`
     const pair = /^(.+)=([^=]+)$/s.exec(given.at(-1) ?? "")?.slice(1);
-    const meant =
+    const suggestion =
       pair === undefined ? undefined : line(args.flatMap((word) => (word === given.at(-1) ? pair : word)));
-    throw new UsageError(`raftally ${name} needs ${article(missing)} ${missing}`, name, meant);
+    throw new UsageError(`raftally ${name} needs ${article(missing)} ${missing}`, name, suggestion);
   }
   const all = new Map(flags);
   for (const extra of given.slice(positionals.length)) {
-    const option = optionOf(command, extra);
+    const option = findUnflaggedOption(command, extra);
     const before = option === undefined ? undefined : all.get(option);
     if (option === undefined || (before !== undefined && command.options[option]?.isList !== true)) {
-      throw tooMuch(command, { args, flags: all, positionals }, extra);
+      throw extraArgumentError(command, { args, flags: all, positionals }, extra);
     }
     const text = before === undefined ? extra : `${before.text},${extra}`;
     all.set(option, { text, at: args.indexOf(extra) });
@@ -317,7 +329,7 @@ function settled(command: Command, { args, flags, positionals: given }: Line): L
 }
 
 /** The option that a word without a flag can only be the value of. */
-function optionOf(command: Command, word: string): string | undefined {
+function findUnflaggedOption(command: Command, word: string): string | undefined {
   return command.unflagged?.find((name) => {
     // Any text could be a pattern.
     if (name === "match") return /[*?[]/.test(word);
@@ -329,17 +341,17 @@ function getOption({ options }: Command, name: string): Option<unknown> {
   return defined(options[name], "an unflagged option is one of the options of its command");
 }
 
-function tooMuch(command: Command, { args, flags }: Line, extra: string): UsageError {
+function extraArgumentError(command: Command, { args, flags }: Line, extra: string): UsageError {
   const { name, positionals, unflagged: [further] = [] } = command;
-  const meant = withPlaceFor(command, args, extra);
-  const line = meant === undefined ? undefined : [...name.split(" "), ...meant];
+  const suggestion = correctExtraArgument(command, args, extra);
+  const line = suggestion === undefined ? undefined : [...name.split(" "), ...suggestion];
   const words = positionals.map((word) => word.replace(/^\[|\]$/g, ""));
   if (further !== undefined) {
     const { placeholder = "", read } = getOption(command, further);
-    const misread = readValue<unknown>(read, extra);
-    if (!misread.ok && !flags.has(further)) {
+    const parsed = readValue<unknown>(read, extra);
+    if (!parsed.ok && !flags.has(further)) {
       return new UsageError(
-        misreadSentence(`the ${placeholder} of raftally ${name}`, extra, misread),
+        describeInvalid(`the ${placeholder} of raftally ${name}`, extra, parsed),
         name,
         line,
       );
@@ -351,7 +363,7 @@ function tooMuch(command: Command, { args, flags }: Line, extra: string): UsageE
 }
 
 /** The arguments in a form that has a place for `extra`, if there is one. */
-function withPlaceFor(
+function correctExtraArgument(
   command: Command,
   args: readonly string[],
   extra: string,
@@ -364,7 +376,7 @@ function withPlaceFor(
   if ("url" in options && SHARED.url.read(extra).ok) return args.toSpliced(at, 0, "--url");
   for (const option of unflagged) {
     const read = readValue(getOption(command, option).read, extra);
-    if (!read.ok && read.meant !== undefined) return args.with(at, read.meant);
+    if (!read.ok && read.suggestion !== undefined) return args.with(at, read.suggestion);
   }
   return undefined;
 }
@@ -376,22 +388,24 @@ function article(word: string): string {
 
 function evaluate(command: Command, { args, flags, positionals }: Line, environment: Environment): Parsed {
   const sources = new Map<string, Source>();
-  const valued = (name: string, option: Option<unknown>): unknown => {
+  const resolveValue = (name: string, option: Option<unknown>): unknown => {
     const flag = flags.get(name);
     const variable = option.env === undefined ? "" : (environment[option.env] ?? "");
-    const given = flag?.text ?? (bare(variable) === "" ? undefined : variable);
-    if (given === undefined) return fallbackOf(option, command.defaults?.[name]);
+    const given = flag?.text ?? (unwrap(variable) === "" ? undefined : variable);
+    if (given === undefined) return defaultValue(option, command.defaults?.[name]);
     sources.set(name, flag === undefined ? "environment" : "flag");
     const read = readValue(option.read, given);
     if (read.ok) return read.value;
     const called = flag === undefined ? `${option.env}` : `--${option.flag}`;
-    const meant =
-      flag === undefined || read.meant === undefined ? undefined : corrected(args, flag.at, read.meant);
-    const line = meant === undefined ? undefined : [...command.name.split(" "), ...meant];
-    throw new UsageError(misreadSentence(called, given, read), command.name, line);
+    const suggestion =
+      flag === undefined || read.suggestion === undefined
+        ? undefined
+        : corrected(args, flag.at, read.suggestion);
+    const line = suggestion === undefined ? undefined : [...command.name.split(" "), ...suggestion];
+    throw new UsageError(describeInvalid(called, given, read), command.name, line);
   };
   const values = Object.fromEntries(
-    Object.entries(command.options).map(([name, option]) => [name, valued(name, option)]),
+    Object.entries(command.options).map(([name, option]) => [name, resolveValue(name, option)]),
   );
   return { command, positionals, values, source: (name) => sources.get(name) ?? "default" };
 }
@@ -403,7 +417,7 @@ function corrected(args: readonly string[], at: number, value: string): readonly
 }
 
 /** @param own what the command has instead of the option's own default. */
-function fallbackOf<T>(option: Option<T>, own: string | undefined): T {
+function defaultValue<T>(option: Option<T>, own: string | undefined): T {
   const read = own === undefined ? undefined : option.read(own);
   return read?.ok === true ? read.value : option.fallback;
 }

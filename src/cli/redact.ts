@@ -52,10 +52,10 @@ export function redactErrors(terminal: Terminal, given: readonly string[]): Term
     .flatMap(findSecrets)
     .flatMap(([text, replacement]) => spellings(text).map((form): Secret => [form, replacement]));
   if (secrets.length === 0) return terminal;
-  const { lasting } = terminal;
+  const { nonBlocking } = terminal;
   return {
     ...terminal,
     error: (line) => terminal.error(replaceSecrets(line, secrets)),
-    ...(lasting === undefined ? {} : { lasting: () => redactErrors(lasting(), given) }),
+    ...(nonBlocking === undefined ? {} : { nonBlocking: () => redactErrors(nonBlocking(), given) }),
   };
 }

@@ -23,14 +23,14 @@ import { EXIT, UsageError } from "./command.ts";
 import type { recoverCommand, restoreCommand } from "./commands/data.ts";
 import { formatSkipCommand } from "./failing-entry.ts";
 import { StartRefusal, type Terminal, wrap } from "./output.ts";
-import { reachableOwn } from "./serve-config.ts";
-import { leavingToOwner, namedData } from "./stopped-node.ts";
-import { address, showAddress } from "./values.ts";
+import { reachableOwnAddress } from "./serve-config.ts";
+import { preservingOwner, requireDataOption } from "./stopped-node.ts";
+import { address, formatAddress } from "./values.ts";
 
 export async function restore(parsed: ParsedBy<typeof restoreCommand>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
   const { values } = parsed;
-  const directory = namedData(parsed, "restore");
+  const directory = requireDataOption(parsed, "restore");
   const { id, clusterId, withoutTokens, json } = values;
   if (id === undefined)
     throw new UsageError(
@@ -43,13 +43,13 @@ export async function restore(parsed: ParsedBy<typeof restoreCommand>, terminal:
       "restore",
     );
   }
-  const { peer, api } = reachableOwn(id, values, "restore");
+  const { peer, api } = reachableOwnAddress(id, values, "restore");
   const withoutSettings = withoutTokens ? TOKEN_SETTING : undefined;
-  const restored = await leavingToOwner(directory, () =>
+  const restored = await preservingOwner(directory, () =>
     restoreBackup({ file, directory, clusterId, id: nodeId(id), peer, api, withoutSettings }),
   );
   if (json) terminal.out(printExact(restoredJson(restored, directory)));
-  else for (const line of showRestored(restored, directory, parsed)) terminal.out(line);
+  else for (const line of formatRestored(restored, directory, parsed)) terminal.out(line);
   return EXIT.done;
 }
 
@@ -58,12 +58,12 @@ function restoredJson(restored: Restored, data: string): Json {
   const { clusterId, id } = identity;
   const { counters, revision, meta } = backup;
   const from = { clusterId: backup.clusterId, index: meta.index, term: meta.term };
-  const tokens = tokensIn(restored);
+  const tokens = countTokens(restored);
   return { data, clusterId, id, index: base.index, counters, revision, digest, ended, tokens, from };
 }
 
 /** How many access tokens the backup has. */
-function tokensIn({ settings }: Restored): number {
+function countTokens({ settings }: Restored): number {
   return settings.filter((name) => name.startsWith(TOKEN_SETTING)).length;
 }
 
@@ -71,7 +71,7 @@ function tokenLines(
   restored: Restored,
   { withoutTokens }: ParsedBy<typeof restoreCommand>["values"],
 ): readonly string[] {
-  const count = tokensIn(restored);
+  const count = countTokens(restored);
   if (count === 0) return [];
   const what = count === 1 ? "1 access token" : `${count} access tokens`;
   if (withoutTokens) return [`${what} of the backup left out: create new ones with raftally token create`];
@@ -80,7 +80,7 @@ function tokenLines(
   ];
 }
 
-function showRestored(
+function formatRestored(
   restored: Restored,
   data: string,
   parsed: ParsedBy<typeof restoreCommand>,
@@ -88,36 +88,36 @@ function showRestored(
   const { identity, backup, digest, ended } = restored;
   const { clusterId, id } = identity;
   const counters = backup.counters.toLocaleString("en");
-  const whence = digest === backup.digest ? "as in" : "from";
+  const relation = digest === backup.digest ? "as in" : "from";
   return [
     `${data}: cluster ${clusterId}, whose only member is ${id}`,
-    `${counters} counters, revision ${backup.revision}, digest ${digest}, ${whence} the backup of cluster ` +
+    `${counters} counters, revision ${backup.revision}, digest ${digest}, ${relation} the backup of cluster ` +
       `${backup.clusterId} at index ${backup.meta.index}`,
     ...tokenLines(restored, parsed.values),
     ...(ended === 0
       ? []
       : [`${ended.toLocaleString("en")} of them have ended since, and go when the node starts`]),
     "",
-    ...startLines(soleOf(identity, data), whereTold(parsed)),
+    ...startLines(findSoleMember(identity, data), flagsFromArguments(parsed)),
     "Then let others join it: raftally serve --join with its peer address, and --join-as voter.",
   ];
 }
 
 /** The only member, with what it takes to start it. */
-function soleOf({ clusterId, id, members }: Restored["identity"], data: string): Sole {
+function findSoleMember({ clusterId, id, members }: Restored["identity"], data: string): SoleMember {
   const self = members.find((member) => member.id === id);
   return { data, clusterId, self: defined(self, "restore: the only member is the node itself") };
 }
 
 export async function recover(parsed: ParsedBy<typeof recoverCommand>, terminal: Terminal): Promise<number> {
-  const directory = namedData(parsed, "recover");
+  const directory = requireDataOption(parsed, "recover");
   const { yesLoseData, json } = parsed.values;
   if (isInUse(directory)) {
     throw new StartRefusal(
       `a node runs on ${directory}: stop it first, and only if the majority is lost for good.`,
     );
   }
-  const outlook = await leavingToOwner(directory, () => recoveryOutlook(directory));
+  const outlook = await preservingOwner(directory, () => recoveryOutlook(directory));
   // The variables of a service name the cluster that is lost.
   const isOwn = parsed.source("clusterId") === "environment";
   const lost = outlook === undefined || outlook.identity.clusterId === parsed.values.clusterId;
@@ -129,13 +129,13 @@ export async function recover(parsed: ParsedBy<typeof recoverCommand>, terminal:
     if (!yesLoseData && !(await confirmed(terminal))) return EXIT.refused;
   }
   const named = clusterId === undefined ? {} : { clusterId };
-  const recovery = await leavingToOwner(directory, () => recoverDirectory({ directory, ...named })).catch(
+  const recovery = await preservingOwner(directory, () => recoverDirectory({ directory, ...named })).catch(
     (error: unknown) => {
       throw error instanceof EntryFailure ? refuseFailingEntry(directory, error) : error;
     },
   );
   if (json) terminal.out(printExact(recoveryJson(recovery, directory)));
-  else for (const line of showRecovery(recovery, directory)) terminal.out(line);
+  else for (const line of formatRecovery(recovery, directory)) terminal.out(line);
   return EXIT.done;
 }
 
@@ -196,11 +196,11 @@ function recoveryJson(recovery: Recovery, data: string): Json {
   return { data, clusterId, id, index: base.index, counters, revision, digest, from, removed };
 }
 
-function showRecovery(recovery: Recovery, data: string): readonly string[] {
+function formatRecovery(recovery: Recovery, data: string): readonly string[] {
   const { identity, previous, base, knownCommitted, unconfirmed, wasVoter, counters, revision, digest } =
     recovery;
   const { clusterId, id } = identity;
-  const sole = soleOf(identity, data);
+  const sole = findSoleMember(identity, data);
   const gone = recovery.removed.map((member) => member.id).join(", ");
   return [
     `${recovery.resumed ? "Finished what was begun before. " : ""}${data}: cluster ${clusterId}, whose only member is ${id}`,
@@ -214,7 +214,7 @@ function showRecovery(recovery: Recovery, data: string): readonly string[] {
       : [`${id} had no vote in cluster ${previous.clusterId}: it may be further behind than a voter`]),
     `can never join: ${gone === "" ? `whatever is left of cluster ${previous.clusterId}` : gone}`,
     "",
-    ...startLines(sole, whereReached(sole.self)),
+    ...startLines(sole, flagsFromAddresses(sole.self)),
     ...wrap(
       "Then take a backup, and let others join it with empty directories and new ids: raftally serve --join with its " +
         "peer address, and --join-as voter.",
@@ -226,14 +226,14 @@ function showRecovery(recovery: Recovery, data: string): readonly string[] {
 /* The command line that starts what `raftally restore` and `raftally recover` have made. */
 
 /** The only member of a new cluster, and where its data lies. */
-export interface Sole {
+export interface SoleMember {
   readonly data: string;
   readonly clusterId: string;
   readonly self: MemberAddress;
 }
 
 /** Flags of `raftally serve` that say where a node listens and is reached, and what the operator has to add. */
-interface Where {
+interface AddressFlags {
   readonly flags: readonly string[];
   readonly missing: readonly string[];
 }
@@ -242,7 +242,7 @@ const DEFAULT_LISTEN = "127.0.0.1:4000";
 const DEFAULT_LISTEN_PEER = "127.0.0.1:4100";
 
 /** The line, and a note if it is not whole. Never with `--new-cluster`: the directory holds the node already. */
-export function startLines(sole: Sole, { flags, missing }: Where): readonly string[] {
+export function startLines(sole: SoleMember, { flags, missing }: AddressFlags): readonly string[] {
   const { data, clusterId, self } = sole;
   const whole = [
     "raftally serve",
@@ -259,7 +259,7 @@ export function startLines(sole: Sole, { flags, missing }: Where): readonly stri
   return [line, ...wrap(note, 0)];
 }
 
-const WHERE = [
+const ADDRESS_OPTIONS = [
   ["listen", "--listen"],
   ["listenPeer", "--listen-peer"],
   ["advertise", "--advertise"],
@@ -267,17 +267,17 @@ const WHERE = [
 ] as const;
 
 /** The flags as they were given to the command. */
-export function whereTold({ values, source }: ParsedBy<typeof restoreCommand>): Where {
-  const flags = WHERE.flatMap(([name, flag]) => {
+export function flagsFromArguments({ values, source }: ParsedBy<typeof restoreCommand>): AddressFlags {
+  const flags = ADDRESS_OPTIONS.flatMap(([name, flag]) => {
     const value = values[name];
     if (value === undefined || source(name) === "default") return [];
-    return `${flag} ${typeof value === "string" ? value : showAddress(value)}`;
+    return `${flag} ${typeof value === "string" ? value : formatAddress(value)}`;
   });
   return { flags, missing: [] };
 }
 
 /** As far as it follows from where the node was reached: one can listen at an IP address, but hardly at a name. */
-export function whereReached({ peer, api }: MemberAddress): Where {
+export function flagsFromAddresses({ peer, api }: MemberAddress): AddressFlags {
   const { protocol, hostname, port, host, pathname } = new URL(api);
   const isOwn = protocol === "http:" && port !== "" && pathname === "/" && isAddress(hostname);
   const peerHost = address(peer);

@@ -6,9 +6,9 @@ import { OPTIONS } from "./commands.ts";
 import { withCredentials } from "./credentials.ts";
 import { commandHelp, generalHelp, groupHelp } from "./help.ts";
 import { StartRefusal, shellWord, type Terminal } from "./output.ts";
-import { type Environment, lineMeant, parseCommandLine } from "./parse.ts";
+import { type Environment, parseCommandLine, suggestedLine } from "./parse.ts";
 import { redact, redactErrors } from "./redact.ts";
-import { bare } from "./values.ts";
+import { unwrap } from "./values.ts";
 import { version } from "./version.ts";
 
 /**
@@ -43,7 +43,7 @@ export async function runCommandLine(
     const shown = findUsageError(argv.map(redact), { ...environment, ...redacted }) ?? error;
     terminal.error(`raftally: ${shown.message}`);
     const help = shown.command === undefined ? ["--help"] : [shown.command, "--help"];
-    const line = lineMeant(shown, environment)?.map(shellWord) ?? help;
+    const line = suggestedLine(shown, environment)?.map(shellWord) ?? help;
     terminal.error(`  try: raftally ${line.join(" ")}`);
     return EXIT.refused;
   }
@@ -68,7 +68,7 @@ async function runCommand(
     command,
     values: { tlsCa },
   } = parsed;
-  const terminal = (command.isLongRunning ? given.lasting?.() : undefined) ?? given;
+  const terminal = (command.isLongRunning ? given.nonBlocking?.() : undefined) ?? given;
   const warnings = [...strayVariables(environment), emptyVariables(parsed, environment) ?? []].flat();
   for (const warning of warnings) terminal.error(`raftally: warning: ${warning}`);
   if (!command.isLongRunning && typeof tlsCa === "string") await trust(tlsCa);
@@ -116,7 +116,7 @@ export function strayVariables(environment: Environment): readonly string[] {
 export function emptyVariables({ command, source }: Parsed, environment: Environment): string | undefined {
   const found = Object.entries(command.options).flatMap(([name, { env, flag, fallbackText }]) => {
     const text = env === undefined ? undefined : environment[env];
-    if (text === undefined || bare(text) !== "" || source(name) === "flag") return [];
+    if (text === undefined || unwrap(text) !== "" || source(name) === "flag") return [];
     const fallback = command.defaults?.[name] ?? fallbackText;
     return fallback === undefined ? `${env}` : `${env} (--${flag} is ${fallback})`;
   });

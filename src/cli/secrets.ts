@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "./command.ts";
 import type { ServeValues } from "./commands/nodes.ts";
-import { nextSecretOf, type ReadFile, secretOf } from "./serve-config.ts";
+import { type ReadFile, resolveNextSecret, resolveSecret } from "./serve-config.ts";
 
 type SecretValues = Pick<ServeValues, "secret" | "secretFile" | "nextSecretFile">;
 
@@ -15,18 +15,18 @@ interface SecretWatch {
   readonly everyMs: number;
   readonly onChange: (secrets: readonly string[]) => void;
   /** A file changed, and what it holds cannot be used. Called once for each reason. */
-  readonly onProblem: (sentence: string) => void;
+  readonly onProblem: (message: string) => void;
 }
 
 /**
  * While there is a next secret, each that has counted still does: a node whose files have not changed yet may know no other.
  */
-export function secretsAfter(
-  counted: readonly string[],
+export function acceptedSecrets(
+  accepted: readonly string[],
   secret: string,
   next: string | undefined,
 ): readonly string[] {
-  return next === undefined ? [secret] : [...new Set([secret, next, ...counted])];
+  return next === undefined ? [secret] : [...new Set([secret, next, ...accepted])];
 }
 
 /** Does not keep the process alive. @returns a function that gives those that count. */
@@ -34,39 +34,41 @@ export function watchSecrets(
   values: SecretValues,
   { current, everyMs, onChange, onProblem }: SecretWatch,
 ): () => readonly string[] {
-  let counted = current;
-  let seen: Look | undefined;
-  let told: string | undefined;
-  const look = async (): Promise<void> => {
+  let accepted = current;
+  let seen: FileState | undefined;
+  let reported: string | undefined;
+  const poll = async (): Promise<void> => {
     const before = seen;
-    seen = await lookAt(values);
+    seen = await readSecrets(values);
     // A file may be half written: only what a second look finds as well is meant.
     if (!isDeepStrictEqual(seen, before)) return;
     if ("problem" in seen) {
-      if (seen.problem !== told) onProblem(seen.problem);
-      told = seen.problem;
+      if (seen.problem !== reported) onProblem(seen.problem);
+      reported = seen.problem;
       return;
     }
-    told = undefined;
-    const found = secretsAfter(counted, seen.secret, seen.next);
-    if (isDeepStrictEqual(found, counted)) return;
-    counted = found;
+    reported = undefined;
+    const found = acceptedSecrets(accepted, seen.secret, seen.next);
+    if (isDeepStrictEqual(found, accepted)) return;
+    accepted = found;
     onChange(found);
   };
-  const lookLater = (): void => {
-    setTimeout(() => void look().then(lookLater), everyMs).unref();
+  const schedulePoll = (): void => {
+    setTimeout(() => void poll().then(schedulePoll), everyMs).unref();
   };
-  if (values.secretFile !== undefined || values.nextSecretFile !== undefined) lookLater();
-  return () => counted;
+  if (values.secretFile !== undefined || values.nextSecretFile !== undefined) schedulePoll();
+  return () => accepted;
 }
 
 /** What the files say. */
-type Look = { readonly secret: string; readonly next: string | undefined } | { readonly problem: string };
+type FileState =
+  | { readonly secret: string; readonly next: string | undefined }
+  | { readonly problem: string };
 
-async function lookAt(values: SecretValues): Promise<Look> {
-  const read = await contentsOf([values.secretFile, values.nextSecretFile]);
+async function readSecrets(values: SecretValues): Promise<FileState> {
+  const read = await preloadFiles([values.secretFile, values.nextSecretFile]);
   try {
-    return { secret: secretOf(values, read).secret, next: nextSecretOf(values, read) };
+    return { secret: resolveSecret(values, read).secret, next: resolveNextSecret(values, read) };
   } catch (error) {
     if (error instanceof UsageError) return { problem: error.message };
     throw error;
@@ -74,7 +76,7 @@ async function lookAt(values: SecretValues): Promise<Look> {
 }
 
 /** Reads the files without blocking the node, and gives what was read, or throws what went wrong. */
-async function contentsOf(files: readonly (string | undefined)[]): Promise<ReadFile> {
+async function preloadFiles(files: readonly (string | undefined)[]): Promise<ReadFile> {
   const known = files.filter((file) => file !== undefined);
   const read = new Map(
     await Promise.all(

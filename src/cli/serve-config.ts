@@ -10,7 +10,15 @@ import type { JoinAs, ServeValues } from "./commands/nodes.ts";
 import { discovery } from "./discovery.ts";
 import { SECRET_CHARACTERS_MIN } from "./options.ts";
 import { systemReason } from "./output.ts";
-import { type Address, address, bare, id as idOf, isEverywhere, isLoopback, showAddress } from "./values.ts";
+import {
+  type Address,
+  address,
+  formatAddress,
+  isLoopback,
+  isWildcard,
+  id as parseId,
+  unwrap,
+} from "./values.ts";
 
 /** The configuration of one node. */
 export interface ServeConfig {
@@ -53,33 +61,33 @@ export function serveConfig(values: ServeValues, host: string = hostname()): Ser
   const { listen, listenPeer, data, heartbeatInterval, electionTimeout } = values;
   const joins = values.join !== undefined || values.discover !== undefined;
   const id = values.id ?? (joins ? idFromHost(host) : undefined);
-  if (id === undefined) throw wrong("--id (or RAFTALLY_ID) is needed: the name of this node");
+  if (id === undefined) throw usageError("--id (or RAFTALLY_ID) is needed: the name of this node");
   if (electionTimeout < 3 * heartbeatInterval) {
-    throw wrong("--election-timeout must be at least 3 times --heartbeat-interval");
+    throw usageError("--election-timeout must be at least 3 times --heartbeat-interval");
   }
   if (listen.port === listenPeer.port && listen.host === listenPeer.host) {
-    throw wrong(`--listen and --listen-peer must differ, and both are ${showAddress(listen)}`);
+    throw usageError(`--listen and --listen-peer must differ, and both are ${formatAddress(listen)}`);
   }
   const membership = joins
-    ? joinOrMake(id, values)
+    ? joinOrBootstrap(id, values)
     : { members: initialMembers(id, values), join: undefined };
   if (membership.join === undefined && values.clusterId === undefined) {
-    throw wrong(
+    throw usageError(
       "--cluster-id (or RAFTALLY_CLUSTER_ID) is needed: the name of the cluster, the same on every member",
     );
   }
   refuseNeedlessNewCluster(values, membership);
-  const { secret, warnings } = secretOf(values);
-  const nextSecret = nextSecretOf(values);
+  const { secret, warnings } = resolveSecret(values);
+  const nextSecret = resolveNextSecret(values);
   if (values.nextSecretFile !== undefined && secret === "") {
-    throw wrong(
+    throw usageError(
       "--next-secret-file is for changing a secret, and this node has none: give --secret-file, too",
     );
   }
   const detours = values.dial ?? new Map<string, string>();
   const dialled = [...membership.members.map(({ peer }) => peer), ...detours.values()];
-  refuseOpenPeers(secret, [showAddress(listenPeer), ...dialled]);
-  const tls = tlsOf(values, membership.members.find((member) => member.id === id)?.api ?? "");
+  refuseOpenPeers(secret, [formatAddress(listenPeer), ...dialled]);
+  const tls = resolveTls(values, membership.members.find((member) => member.id === id)?.api ?? "");
   const { clusterId, newCluster, autoremoveAfter: autoremoveMs, wantedVoters } = values;
   const rest = {
     autoremoveMs,
@@ -97,16 +105,19 @@ export function serveConfig(values: ServeValues, host: string = hostname()): Ser
 }
 
 /** @param own the URL of this node. */
-function tlsOf({ tlsCert: cert, tlsKey: key, tlsOnly: only }: ServeValues, own: string): ServeConfig["tls"] {
+function resolveTls(
+  { tlsCert: cert, tlsKey: key, tlsOnly: only }: ServeValues,
+  own: string,
+): ServeConfig["tls"] {
   if (cert === undefined && key === undefined) {
-    if (only) throw wrong("--tls-only needs --tls-cert and --tls-key");
+    if (only) throw usageError("--tls-only needs --tls-cert and --tls-key");
     return undefined;
   }
   if (cert === undefined || key === undefined) {
-    throw wrong("--tls-cert and --tls-key (or their variables) belong together: give both, or neither");
+    throw usageError("--tls-cert and --tls-key (or their variables) belong together: give both, or neither");
   }
   if (only && own.startsWith("http:")) {
-    throw wrong(
+    throw usageError(
       `--tls-only would refuse the clients that are sent to ${own}: give this node an https URL with --advertise`,
     );
   }
@@ -116,21 +127,24 @@ function tlsOf({ tlsCert: cert, tlsKey: key, tlsOnly: only }: ServeValues, own: 
 /** Used by habit, the flag would disable its own protection when a disk is lost. */
 function refuseNeedlessNewCluster({ newCluster }: ServeValues, { members, join }: Membership): void {
   if (!newCluster) return;
-  if (join !== undefined) throw wrong("--new-cluster makes a cluster, and --join or --discover joins one");
+  if (join !== undefined)
+    throw usageError("--new-cluster makes a cluster, and --join or --discover joins one");
   if (members.length > 1) {
-    throw wrong("--new-cluster is for a cluster of one, and --members lists more: leave --new-cluster out");
+    throw usageError(
+      "--new-cluster is for a cluster of one, and --members lists more: leave --new-cluster out",
+    );
   }
 }
 
-function wrong(sentence: string, command = "serve"): UsageError {
-  return new UsageError(sentence, command);
+function usageError(message: string, command = "serve"): UsageError {
+  return new UsageError(message, command);
 }
 
 /** Containers and pods are named by their host name; other machines often too. */
 function idFromHost(host: string): string {
   const [label = ""] = host.toLowerCase().split(".");
-  if (idOf(label).ok) return label;
-  throw wrong(
+  if (parseId(label).ok) return label;
+  throw usageError(
     `--id (or RAFTALLY_ID) is needed: the host name, "${host}", cannot name a node (1 to 32 of a-z, 0-9 and -)`,
   );
 }
@@ -138,41 +152,45 @@ function idFromHost(host: string): string {
 type Membership = Pick<ServeConfig, "members" | "join">;
 
 /** With a list that names this node it makes the cluster, whatever else was said: all nodes may share settings. */
-function joinOrMake(id: string, values: ServeValues): Membership {
+function joinOrBootstrap(id: string, values: ServeValues): Membership {
   if (values.members?.some((member) => member.id === id) === true) {
     return { members: initialMembers(id, values), join: undefined };
   }
-  const own = reachableOwn(id, values);
+  const own = reachableOwnAddress(id, values);
   const { join = [], discover, listenPeer } = values;
   const peer = address(own.peer);
-  const away = join.find(({ host }) => !isLoopback(host));
-  if (away !== undefined && peer.ok && isLoopback(peer.value.host)) {
-    throw wrong(
-      `--listen-peer or --advertise-peer must say where ${showAddress(away)} reaches this node; ${own.peer} is ` +
+  const remoteSeed = join.find(({ host }) => !isLoopback(host));
+  if (remoteSeed !== undefined && peer.ok && isLoopback(peer.value.host)) {
+    throw usageError(
+      `--listen-peer or --advertise-peer must say where ${formatAddress(remoteSeed)} reaches this node; ${own.peer} is ` +
         "reached from this machine only",
     );
   }
-  const goesBy = peer.ok ? [listenPeer, peer.value] : [listenPeer];
-  const told = [...join.map(showAddress), ...(discover === undefined ? [] : [`dns:${discover.name}`])];
+  const ownAddresses = peer.ok ? [listenPeer, peer.value] : [listenPeer];
+  const told = [...join.map(formatAddress), ...(discover === undefined ? [] : [`dns:${discover.name}`])];
   return {
     members: [own],
-    join: { as: values.joinAs, told: told.join(", "), seeds: discovery({ join, discover, own: goesBy }) },
+    join: {
+      as: values.joinAs,
+      told: told.join(", "),
+      seeds: discovery({ join, discover, own: ownAddresses }),
+    },
   };
 }
 
 /** All members of the new cluster. This node's own row has its present addresses. */
 function initialMembers(id: string, values: ServeValues): readonly MemberAddress[] {
   const { members, advertise, advertisePeer } = values;
-  if (members === undefined) return [fromListening(id, values)];
+  if (members === undefined) return [ownAddress(id, values)];
   if (!members.some((member) => member.id === id)) {
     const names = members.map((member) => member.id).join(", ");
-    throw wrong(`--members must contain this node, ${id}; it lists ${names}`);
+    throw usageError(`--members must contain this node, ${id}; it lists ${names}`);
   }
   return members.map((member) => {
     if (member.id !== id) return member;
     return {
       id,
-      peer: advertisePeer === undefined ? member.peer : showAddress(advertisePeer),
+      peer: advertisePeer === undefined ? member.peer : formatAddress(advertisePeer),
       api: advertise ?? member.api,
     };
   });
@@ -184,20 +202,20 @@ type AddressValues = Pick<ServeValues, "listen" | "listenPeer" | "advertise" | "
 };
 
 /** This node's own row, from where it listens and what it advertises. */
-function fromListening(id: string, values: AddressValues, command?: string): MemberAddress {
+function ownAddress(id: string, values: AddressValues, command?: string): MemberAddress {
   const { listen, listenPeer, advertise, advertisePeer } = values;
-  if (advertise === undefined && isEverywhere(listen.host)) {
-    throw wrong(`--advertise is needed: nobody can reach a node at ${showAddress(listen)}`, command);
+  if (advertise === undefined && isWildcard(listen.host)) {
+    throw usageError(`--advertise is needed: nobody can reach a node at ${formatAddress(listen)}`, command);
   }
-  const peer = showAddress(advertisePeer ?? listenPeer);
-  return { id, peer, api: advertise ?? `${values.tlsOnly ? "https" : "http"}://${showAddress(listen)}` };
+  const peer = formatAddress(advertisePeer ?? listenPeer);
+  return { id, peer, api: advertise ?? `${values.tlsOnly ? "https" : "http"}://${formatAddress(listen)}` };
 }
 
 /** The same of a node that others must be able to reach. @throws {UsageError} if they could not. */
-export function reachableOwn(id: string, values: AddressValues, command?: string): MemberAddress {
-  const own = fromListening(id, values, command);
-  if (values.advertisePeer === undefined && isEverywhere(values.listenPeer.host)) {
-    throw wrong(`--advertise-peer is needed: no other node can reach one at ${own.peer}`, command);
+export function reachableOwnAddress(id: string, values: AddressValues, command?: string): MemberAddress {
+  const own = ownAddress(id, values, command);
+  if (values.advertisePeer === undefined && isWildcard(values.listenPeer.host)) {
+    throw usageError(`--advertise-peer is needed: no other node can reach one at ${own.peer}`, command);
   }
   return own;
 }
@@ -206,18 +224,20 @@ export function reachableOwn(id: string, values: AddressValues, command?: string
  * The secret, to the last character: nodes that run already were told the same, and would refuse one that was read in
  * another way. So what looks like a slip is only warned of.
  */
-export function secretOf(
+export function resolveSecret(
   { secret, secretFile }: Pick<ServeValues, "secret" | "secretFile">,
   read: ReadFile = readFileSync,
 ): Pick<ServeConfig, "secret" | "warnings"> {
   if (secret !== undefined && secretFile !== undefined) {
-    throw wrong("--secret and --secret-file (or their variables) exclude each other");
+    throw usageError("--secret and --secret-file (or their variables) exclude each other");
   }
   const bytes = secretFile === undefined ? undefined : readSecret(secretFile, read);
   const found = bytes?.toString("utf8").trim() ?? secret;
   if (found === undefined) return { secret: "", warnings: [] };
   if (found.length < SECRET_CHARACTERS_MIN) {
-    throw wrong(`the secret must have at least ${SECRET_CHARACTERS_MIN} characters; it has ${found.length}`);
+    throw usageError(
+      `the secret must have at least ${SECRET_CHARACTERS_MIN} characters; it has ${found.length}`,
+    );
   }
   if (bytes !== undefined && encodingOf(bytes) !== "utf-8") {
     const same =
@@ -230,9 +250,9 @@ export function secretOf(
   return { secret: found, warnings: [`the secret has ${around} around it, which belong to it: ${without}`] };
 }
 
-/** What {@link bare} would leave out, so that it can be seen. */
+/** What {@link unwrap} would leave out, so that it can be seen. */
 function surroundings(text: string): string {
-  const inner = bare(text);
+  const inner = unwrap(text);
   const at = text.indexOf(inner);
   const ends = [text.slice(0, at), text.slice(at + inner.length)];
   return ends
@@ -242,7 +262,7 @@ function surroundings(text: string): string {
 }
 
 /** Undefined while its file does not exist or is empty. */
-export function nextSecretOf(
+export function resolveNextSecret(
   { nextSecretFile: path }: Pick<ServeValues, "nextSecretFile">,
   read: ReadFile = readFileSync,
 ): string | undefined {
@@ -252,11 +272,11 @@ export function nextSecretOf(
     found = read(path).toString("utf8").trim();
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw wrong(`the file ${path} of --next-secret-file cannot be read: ${systemReason(error)}`);
+    throw usageError(`the file ${path} of --next-secret-file cannot be read: ${systemReason(error)}`);
   }
   if (found === "") return undefined;
   if (found.length >= SECRET_CHARACTERS_MIN) return found;
-  throw wrong(
+  throw usageError(
     `the next secret must have at least ${SECRET_CHARACTERS_MIN} characters; it has ${found.length}`,
   );
 }
@@ -267,7 +287,7 @@ function readSecret(path: string, read: ReadFile): Buffer {
   try {
     return read(path);
   } catch (error) {
-    throw wrong(`the file ${path} of --secret-file cannot be read: ${systemReason(error)}`);
+    throw usageError(`the file ${path} of --secret-file cannot be read: ${systemReason(error)}`);
   }
 }
 
@@ -279,7 +299,7 @@ function refuseOpenPeers(secret: string, addresses: readonly string[]): void {
     return !read.ok || !isLoopback(read.value.host);
   });
   if (open === undefined) return;
-  throw wrong(
+  throw usageError(
     `the peer address ${open} can be reached from elsewhere, so the nodes need a secret: set RAFTALLY_SECRET ` +
       "or --secret-file",
   );

@@ -20,7 +20,7 @@ import type { Certificate } from "../service/index.ts";
 import {
   type CertificateFiles,
   checkCertificateName,
-  momentOf,
+  formatTimestamp,
   readAuthorities,
   readCertificate,
   watchCertificate,
@@ -33,10 +33,10 @@ import { type Log, openLog } from "./log.ts";
 import { StartRefusal, type Terminal } from "./output.ts";
 import { pageOptions } from "./page.ts";
 import { isSupervised, sendReport } from "./report.ts";
-import { secretsAfter, watchSecrets } from "./secrets.ts";
+import { acceptedSecrets, watchSecrets } from "./secrets.ts";
 import { type ServeConfig, serveConfig } from "./serve-config.ts";
 import { onStopSignal } from "./signals.ts";
-import { type Address, isLoopback, showAddress } from "./values.ts";
+import { type Address, formatAddress, isLoopback } from "./values.ts";
 import { version } from "./version.ts";
 
 /** Runs until it is told to stop or fails. Throws UsageError if the configuration is wrong. */
@@ -45,12 +45,12 @@ export async function serve(
   terminal: Terminal,
   adapt?: Adapt,
 ): Promise<number> {
-  const config = serveConfig(await withRemembered(parsed.values));
+  const config = serveConfig(await withStoredIdentity(parsed.values));
   for (const warning of config.warnings) terminal.error(`raftally: warning: ${warning}`);
   const { logLevel: level, logFormat: format } = parsed.values;
   // Lines are said before there is a server, and while there is none of a node yet.
   let server: Server | undefined;
-  const log = openLog({ level, format, node: config.id, about: () => server?.standing ?? {} });
+  const log = openLog({ level, format, node: config.id, extraFields: () => server?.roleAndTerm ?? {} });
   server = new Server(config, parsed.values, { log, terminal, adapt });
   const exitCode = await server.run();
   if (server.refusal !== undefined) terminal.error(`raftally: ${server.refusal}`);
@@ -64,10 +64,10 @@ export async function serve(
  * is told how to join is not looked at: it goes by its host name, and learns its cluster.
  * @throws {StartRefusal} (rejects) the directory cannot be read, or its node has not been let into its cluster yet.
  */
-export async function withRemembered(values: ServeValues): Promise<ServeValues> {
+export async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
   const { id, clusterId, join, discover, data } = values;
-  const isToldAll = id !== undefined && clusterId !== undefined;
-  if (isToldAll || join !== undefined || discover !== undefined) return values;
+  const isComplete = id !== undefined && clusterId !== undefined;
+  if (isComplete || join !== undefined || discover !== undefined) return values;
   try {
     const known = await loadIdentity(data);
     if (known === undefined) return values;
@@ -101,13 +101,13 @@ export const SERVE_FLAGS: readonly string[] = [
  */
 export const STORE_FLAG = "--max-semi-space-size=4";
 
-const OPEN =
+const OPEN_ACCESS_WARNING =
   "everybody who reaches this node may change every counter; raftally token create and raftally access require change that";
 /** How often it is looked whether that is so, until it is known, ms. */
-const OPEN_LOOK_MS = 5_000;
+const ACCESS_POLL_MS = 5_000;
 
 /** What ends a running node. */
-type End =
+type StopReason =
   | { readonly kind: "asked"; readonly why: string }
   | { readonly kind: "broken"; readonly error: unknown };
 
@@ -126,12 +126,12 @@ class Server {
   readonly #droppedLogLines: () => number;
   readonly #terminal: Terminal;
   readonly #adapt: Adapt;
-  readonly #ended: Promise<End>;
-  #end: (end: End) => void = () => {};
+  readonly #stopReason: Promise<StopReason>;
+  #stop: (end: StopReason) => void = () => {};
   /** The first thing that broke, also while stopping. */
-  #broken: { readonly error: unknown } | undefined;
+  #failure: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
-  #live: Telemetry | undefined;
+  #telemetry: Telemetry | undefined;
 
   constructor(
     config: ServeConfig,
@@ -144,8 +144,8 @@ class Server {
     this.#droppedLogLines = log.dropped;
     this.#terminal = terminal;
     this.#adapt = adapt;
-    this.#ended = new Promise((resolve) => {
-      this.#end = (end) => {
+    this.#stopReason = new Promise((resolve) => {
+      this.#stop = (end) => {
         if (!this.#stopping.signal.aborted) setTimeout(() => this.#exitLate(), values.stopTimeout).unref();
         resolve(end);
         this.#stopping.abort();
@@ -154,61 +154,61 @@ class Server {
   }
 
   /** What the node is, for every line of the log. */
-  get standing(): Telemetry["roleAndTerm"] {
-    return this.#live?.roleAndTerm;
+  get roleAndTerm(): Telemetry["roleAndTerm"] {
+    return this.#telemetry?.roleAndTerm;
   }
 
   async run(): Promise<number> {
-    const ignore = this.#watch();
+    const removeListeners = this.#watchProcess();
     let node: RunningNode | undefined;
     let api: FrontEnd | undefined;
     try {
       const service = new LocalService({ ...this.#config, version: version() });
-      this.#live = service.telemetry;
+      this.#telemetry = service.telemetry;
       // It listens before the data directory is touched, so that a port in use leaves nothing behind.
       api = await this.#listen(service);
       await this.#listenForProbes(service, api);
       for (const flag of [...SERVE_FLAGS, STORE_FLAG]) setFlagsFromString(flag);
-      await this.#checkFounding();
+      await this.#checkBootstrap();
       makeDataDirectory(this.#config.data);
       const { join } = this.#config;
       if (join !== undefined)
         this.#log.debug({ as: join.as, told: join.told }, "joins, if it has not joined yet");
       node = await this.#startNode(service, api);
       this.#log.info(
-        { pid: process.pid, url: this.#ownUrl(), listen: showAddress(this.#config.listen) },
+        { pid: process.pid, url: this.#ownUrl(), listen: formatAddress(this.#config.listen) },
         "ready",
       );
       sendReport({ kind: "listening" });
       void this.#warnIfOpen(service);
-      const end = await this.#ended;
-      if (end.kind === "broken") return await this.#breakDown(end.error, api);
+      const end = await this.#stopReason;
+      if (end.kind === "broken") return await this.#crash(end.error, api);
       return await this.#stopGracefully(end.why, node, api);
     } catch (error) {
-      if (this.#broken !== undefined) return await this.#breakDown(this.#broken.error, api);
+      if (this.#failure !== undefined) return await this.#crash(this.#failure.error, api);
       if (this.#stopping.signal.aborted) return await this.#stopEarly(api);
-      if (!isRefusal(error)) return await this.#breakDown(error, api);
+      if (!isRefusal(error)) return await this.#crash(error, api);
       this.refusal = error.message;
       sendReport({ kind: "stopping", sentence: error.message });
       await api?.close(0);
       return EXIT.refused;
     } finally {
-      ignore();
+      removeListeners();
     }
   }
 
   /** Listens for everything that can end this process from outside or inside. */
-  #watch(): () => void {
-    const asked = (why: string): void => this.#end({ kind: "asked", why });
-    const broken = (error: unknown): void => this.#break(error);
+  #watchProcess(): () => void {
+    const requestStop = (why: string): void => this.#stop({ kind: "asked", why });
+    const broken = (error: unknown): void => this.#fail(error);
     // Ctrl-C in a terminal reaches every process: with a launcher, it is the launcher who decides.
     const ignoreSignals = onStopSignal((signal) => {
       if (signal !== "SIGTERM" && isSupervised()) return;
       // A second signal exits at once. Acknowledged writes are already on disk.
       if (this.#stopping.signal.aborted) this.#exitNow(signal);
-      asked(signal);
+      requestStop(signal);
     });
-    const orphaned = (): void => asked("the launcher is gone");
+    const orphaned = (): void => requestStop("the launcher is gone");
     process.on("disconnect", orphaned);
     process.on("uncaughtException", broken);
     process.on("unhandledRejection", broken);
@@ -226,13 +226,14 @@ class Server {
     const { tlsCa } = this.#values;
     const authorities = tlsCa === undefined ? undefined : await readAuthorities(tlsCa);
     const tls = certificate && { certificate, only: files?.only === true };
-    const frontEnd = await startFrontEnd(service, { ...this.#doorOptions(), tls, authorities });
-    if (files !== undefined && certificate !== undefined) this.#renewing(files, certificate, frontEnd);
+    const frontEnd = await startFrontEnd(service, { ...this.#frontEndOptions(), tls, authorities });
+    if (files !== undefined && certificate !== undefined)
+      this.#watchCertificate(files, certificate, frontEnd);
     return frontEnd;
   }
 
   /** Takes a new certificate over while the node runs. */
-  #renewing(files: CertificateFiles, current: Certificate, frontEnd: FrontEnd): void {
+  #watchCertificate(files: CertificateFiles, current: Certificate, frontEnd: FrontEnd): void {
     const log = this.#log;
     const url = this.#ownUrl();
     const warnIfMisnamed = (certificate: Certificate): void => {
@@ -242,10 +243,10 @@ class Server {
     warnIfMisnamed(current);
     watchCertificate(files, {
       current,
-      everyMs: CERTIFICATE_MS,
+      everyMs: CERTIFICATE_POLL_MS,
       onChange: (certificate) => {
         frontEnd.renew(certificate);
-        log.info({ ends: momentOf(certificate.expiresMs) }, "uses the new certificate");
+        log.info({ ends: formatTimestamp(certificate.expiresMs) }, "uses the new certificate");
         warnIfMisnamed(certificate);
       },
       onProblem: (reason) =>
@@ -254,12 +255,12 @@ class Server {
   }
 
   /** Follows the files with the secrets while the node runs. */
-  #secrets(frontEnd: FrontEnd): () => readonly string[] {
+  #watchSecrets(frontEnd: FrontEnd): () => readonly string[] {
     const { secret, nextSecret } = this.#config;
     const log = this.#log;
     return watchSecrets(this.#values, {
-      current: secretsAfter([], secret, nextSecret),
-      everyMs: SECRETS_MS,
+      current: acceptedSecrets([], secret, nextSecret),
+      everyMs: SECRETS_POLL_MS,
       onChange: (secrets) => {
         frontEnd.trust(secrets.map(operatorToken));
         const { length } = secrets;
@@ -269,7 +270,7 @@ class Server {
     });
   }
 
-  #doorOptions(): FrontEndOptions {
+  #frontEndOptions(): FrontEndOptions {
     const { writes, writeTimeout, badges, allowOrigin, rateLimit, exportCounters, httpThreads } =
       this.#values;
     const log = this.#log;
@@ -286,15 +287,15 @@ class Server {
       },
       server: this.#config.listen,
       redis: redisAddress(this.#values),
-      operatorTokens: secret === "" ? [] : secretsAfter([], secret, nextSecret).map(operatorToken),
+      operatorTokens: secret === "" ? [] : acceptedSecrets([], secret, nextSecret).map(operatorToken),
       threads: httpThreads,
       hooks: {
-        onFatal: (error) => this.#break(error),
+        onFatal: (error) => this.#fail(error),
         onError: (err, requestId) => {
           if (requestId === undefined) log.error({ err }, "listening");
           else log.error({ err, requestId }, "a request failed unexpectedly");
         },
-        onLeftOut: (counters) => log.warn({ counters }, LEFT_OUT),
+        onLeftOut: (counters) => log.warn({ counters }, EXPORT_LIMIT_WARNING),
         onNoRedis: (error) => {
           if (this.#values.listenRedis !== undefined) throw error;
           log.warn(
@@ -317,9 +318,9 @@ class Server {
     await listenForProbes(service, { ...listenProbes, silentMs: () => frontEnd.silentMs() });
   }
 
-  async #checkFounding(): Promise<void> {
-    const { idle } = await checkFounding(this.#config);
-    if (!idle) return;
+  async #checkBootstrap(): Promise<void> {
+    const { isFlagUnused } = await checkBootstrap(this.#config);
+    if (!isFlagUnused) return;
     this.#log.warn(
       "--new-cluster did nothing, because the data directory holds a node: leave it out from now on, so that this " +
         "node is refused and not begun anew if its disk is ever lost",
@@ -332,10 +333,11 @@ class Server {
     while (!isLoopback(host) && !this.#stopping.signal.aborted) {
       const result = await service.read({ kind: "settings" }, "linearizable");
       if (result.kind === "answer" && result.answer.kind === "settings") {
-        if (accessOf(result.answer.settings).anyone === undefined) this.#log.warn({ host }, OPEN);
+        if (accessOf(result.answer.settings).anyone === undefined)
+          this.#log.warn({ host }, OPEN_ACCESS_WARNING);
         return;
       }
-      await sleep(OPEN_LOOK_MS, undefined, { ref: false });
+      await sleep(ACCESS_POLL_MS, undefined, { ref: false });
     }
   }
 
@@ -353,7 +355,7 @@ class Server {
       directory: data,
       listenPeer,
       detours,
-      secret: this.#secrets(frontEnd),
+      secret: this.#watchSecrets(frontEnd),
       version: version(),
       settings: {
         raft: {
@@ -364,19 +366,19 @@ class Server {
         node: { writeMs: writeTimeout, readMs: readTimeout },
       },
       service,
-      onNotice: (notice) => this.#note(notice),
-      onFatal: (error) => this.#break(error),
+      onNotice: (notice) => this.#logNotice(notice),
+      onFatal: (error) => this.#fail(error),
       signal: this.#stopping.signal,
     };
     return startNode(this.#adapt(options));
   }
 
-  #break(error: unknown): void {
-    this.#broken ??= { error };
-    this.#end({ kind: "broken", error });
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+    this.#stop({ kind: "broken", error });
   }
 
-  #note({ level, event, detail, term }: NodeNotice): void {
+  #logNotice({ level, event, detail, term }: NodeNotice): void {
     this.#log[level](term === undefined ? { event } : { event, term }, detail);
   }
 
@@ -392,7 +394,7 @@ class Server {
     await node.drain(stopTimeout / 2);
     await api.close(stopTimeout / 4);
     await node.close();
-    if (this.#broken !== undefined) return await this.#breakDown(this.#broken.error, api);
+    if (this.#failure !== undefined) return await this.#crash(this.#failure.error, api);
     this.#log.info("stopped");
     return EXIT.done;
   }
@@ -405,18 +407,18 @@ class Server {
   }
 
   /** Does not clean up: the next start recovers from the disk anyway. */
-  async #breakDown(error: unknown, api: FrontEnd | undefined): Promise<number> {
+  async #crash(error: unknown, api: FrontEnd | undefined): Promise<number> {
     const err = error instanceof Error ? error : new Error(String(error));
     // A removed node has no defect: one sentence, no stack.
-    if (isFarewell(err)) this.#log.warn(err.message);
+    if (isRemoval(err)) this.#log.warn(err.message);
     else this.#log.fatal({ err }, err.message);
     // The rest of the node goes on for a moment, and the last line shall say why it ended.
     this.#log.level = "silent";
     sendReport({ kind: "stopping", sentence: err.message });
     // The waiting requests were answered with "unknown"; that needs a moment to leave.
-    await api?.close(BREAKDOWN_GRACE_MS);
-    if (isFarewell(err)) this.#terminal.error(`raftally: ${err.message}`);
-    process.exit(isFarewell(err) ? EXIT.refused : EXIT.failed);
+    await api?.close(CRASH_GRACE_MS);
+    if (isRemoval(err)) this.#terminal.error(`raftally: ${err.message}`);
+    process.exit(isRemoval(err) ? EXIT.refused : EXIT.failed);
   }
 
   #exitNow(signal: string): void {
@@ -431,14 +433,14 @@ class Server {
 }
 
 /** How often the files of the certificate are read. */
-const CERTIFICATE_MS = 5_000;
+const CERTIFICATE_POLL_MS = 5_000;
 /** How often the files of the secrets are read. */
-const SECRETS_MS = 2_000;
-const BREAKDOWN_GRACE_MS = 200;
+const SECRETS_POLL_MS = 2_000;
+const CRASH_GRACE_MS = 200;
 /** Additional time for requests that are forwarded to the leader. */
 const FORWARD_GRACE_MS = 1_000;
 /** Said when Prometheus first asks for more counters than it is given. */
-const LEFT_OUT =
+const EXPORT_LIMIT_WARNING =
   "--export-counters gives the first 1,000 counters in order of key only; raftally_counters_left_out says how many there " +
   "are beyond";
 
@@ -457,7 +459,7 @@ function ticks(ms: number): number {
 }
 
 /** Returns true if the cluster has removed the node, so that it cannot start again. */
-function isFarewell(error: Error): boolean {
+function isRemoval(error: Error): boolean {
   return error.name === "RemovedFromCluster" || error.name === "RefusedByPeer";
 }
 
@@ -481,23 +483,23 @@ function isRefusal(error: unknown): error is Error {
 /**
  * A node that begins alone has nobody who could tell it that it was a member before. So a directory that holds nothing
  * may mean a first start or a lost disk, and only the operator knows which.
- * @returns `idle`: `--new-cluster` was said of a directory that holds a node already.
+ * @returns `isFlagUnused`: `--new-cluster` was said of a directory that holds a node already.
  * @throws {IdentityError} (rejects) the directory cannot be read.
  * @throws {StartRefusal} (rejects) it would begin alone, without --new-cluster.
  */
-export async function checkFounding(
+export async function checkBootstrap(
   config: Pick<ServeConfig, "id" | "data" | "join" | "members" | "newCluster">,
-): Promise<{ readonly idle: boolean }> {
+): Promise<{ readonly isFlagUnused: boolean }> {
   const { id, data, join, members, newCluster } = config;
   const isAlone = join === undefined && members.length === 1;
-  if (!isAlone) return { idle: false };
+  if (!isAlone) return { isFlagUnused: false };
   // An unreadable directory is refused later, by the first write.
-  if (newCluster) return { idle: !(await holdsNothing(data).catch(() => true)) };
-  if (await holdsNothing(data)) throw new StartRefusal(lostOrNew(id, data));
-  return { idle: false };
+  if (newCluster) return { isFlagUnused: !(await holdsNothing(data).catch(() => true)) };
+  if (await holdsNothing(data)) throw new StartRefusal(emptyDirectoryMessage(id, data));
+  return { isFlagUnused: false };
 }
 
-function lostOrNew(id: string, data: string): string {
+function emptyDirectoryMessage(id: string, data: string): string {
   return (
     `the data directory ${data} holds no node. If ${id} shall begin a new cluster of one, add --new-cluster this once; ` +
     `to join a running cluster, use --join. If ${id} was a member before, its disk is lost, or is not mounted: do not ` +

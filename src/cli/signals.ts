@@ -5,10 +5,10 @@ import { constants } from "node:os";
 import type { Parsed } from "./command.ts";
 
 /** The same signal again within this time is the same wish: npm passes on a Ctrl-C that the terminal sent already. */
-const SAME_WISH_MS = 400;
+const DUPLICATE_SIGNAL_MS = 400;
 
 /** Tells the processes that this one starts that they ignore SIGHUP too. */
-const IGNORED = "RAFTALLY_HUP";
+const HANGUP_VARIABLE = "RAFTALLY_HUP";
 
 /**
  * Whether this process was started with SIGHUP ignored, as by nohup(1). Node.js gives every signal its default action as
@@ -16,7 +16,8 @@ const IGNORED = "RAFTALLY_HUP";
  * that it runs in `_` (bash, "Special Parameters"), and a parent that ignores a signal hands that down (signal(7)).
  */
 function ignoresHangup(): boolean {
-  if (process.env[IGNORED] === "ignored" || /(?:^|\/)nohup$/.test(process.env["_"] ?? "")) return true;
+  if (process.env[HANGUP_VARIABLE] === "ignored" || /(?:^|\/)nohup$/.test(process.env["_"] ?? ""))
+    return true;
   try {
     const status = readFileSync(`/proc/${process.ppid}/status`, "latin1");
     const ignored = BigInt(`0x${/^SigIgn:\s*([0-9a-f]+)$/m.exec(status)?.[1] ?? "0"}`);
@@ -29,7 +30,7 @@ function ignoresHangup(): boolean {
 /** Goes on ignoring SIGHUP if this process was started so. */
 export function keepHangupIgnored(): void {
   if (!ignoresHangup()) return;
-  process.env[IGNORED] = "ignored";
+  process.env[HANGUP_VARIABLE] = "ignored";
   process.on("SIGHUP", () => undefined);
 }
 
@@ -38,19 +39,19 @@ export function keepHangupIgnored(): void {
  * that undoes it.
  */
 export function onStopSignal(stop: (signal: string) => void): () => void {
-  const isIgnored = process.env[IGNORED] === "ignored";
+  const isIgnored = process.env[HANGUP_VARIABLE] === "ignored";
   const names = ["SIGINT", "SIGTERM", ...(isIgnored ? [] : (["SIGHUP"] as const))] as const;
-  const heardMs = new Map<string, number>();
-  const hear = (signal: string): void => {
+  const lastSeenMs = new Map<string, number>();
+  const listener = (signal: string): void => {
     const now = performance.now();
-    const since = now - (heardMs.get(signal) ?? Number.NEGATIVE_INFINITY);
-    if (since < SAME_WISH_MS) return;
-    heardMs.set(signal, now);
+    const since = now - (lastSeenMs.get(signal) ?? Number.NEGATIVE_INFINITY);
+    if (since < DUPLICATE_SIGNAL_MS) return;
+    lastSeenMs.set(signal, now);
     stop(signal);
   };
-  for (const name of names) process.on(name, hear);
+  for (const name of names) process.on(name, listener);
   return () => {
-    for (const name of names) process.off(name, hear);
+    for (const name of names) process.off(name, listener);
   };
 }
 
@@ -58,9 +59,9 @@ export function onStopSignal(stop: (signal: string) => void): () => void {
  * Does `work`. What ends the process meanwhile, a signal or a reader that has seen enough, first has `clean` called, which removes
  * what would be left behind.
  */
-export async function cleaningUp<T>(clean: () => void, work: () => Promise<T>): Promise<T> {
-  const ignore = onStopSignal((signal) => {
-    ignore();
+export async function withCleanup<T>(clean: () => void, work: () => Promise<T>): Promise<T> {
+  const removeListeners = onStopSignal((signal) => {
+    removeListeners();
     clean();
     process.kill(process.pid, signal);
   });
@@ -69,27 +70,27 @@ export async function cleaningUp<T>(clean: () => void, work: () => Promise<T>): 
     return await work();
   } finally {
     process.off("exit", clean);
-    ignore();
+    removeListeners();
     clean();
   }
 }
 
 /* When a command ends that would go on for ever: with Ctrl-C, or when its --timeout is over. */
 
-export class Ending {
+export class StopCondition {
   readonly #controller = new AbortController();
-  readonly #ignoreSignals: () => void;
+  readonly #removeListeners: () => void;
   #timer: NodeJS.Timeout | undefined;
-  #isAnswered = false;
-  #isOver = false;
+  #isConnected = false;
+  #isTimedOut = false;
 
   /** Only a --timeout on the command line is meant for this very call; RAFTALLY_TIMEOUT is for each question in it. */
   constructor({ values, source }: Parsed<{ readonly timeout: number }>) {
-    this.#ignoreSignals = onStopSignal(() => this.#controller.abort());
+    this.#removeListeners = onStopSignal(() => this.#controller.abort());
     if (source("timeout") !== "flag") return;
     this.#timer = setTimeout(() => {
-      this.#isOver = true;
-      if (this.#isAnswered) this.#controller.abort();
+      this.#isTimedOut = true;
+      if (this.#isConnected) this.#controller.abort();
     }, values.timeout);
   }
 
@@ -98,19 +99,19 @@ export class Ending {
   }
 
   /** True after the timeout. */
-  get isOver(): boolean {
-    return this.#isOver;
+  get isTimedOut(): boolean {
+    return this.#isTimedOut;
   }
 
   /** Call this with the first answer. Without one the client gives up by itself, and says why. */
-  answered(): void {
-    this.#isAnswered = true;
-    if (this.#isOver) this.#controller.abort();
+  markConnected(): void {
+    this.#isConnected = true;
+    if (this.#isTimedOut) this.#controller.abort();
   }
 
   /** Call this at the end. */
   release(): void {
-    this.#ignoreSignals();
+    this.#removeListeners();
     clearTimeout(this.#timer);
   }
 }

@@ -7,13 +7,13 @@ import { EXIT, UsageError } from "./command.ts";
 import type { skipEntryCommand } from "./commands/data.ts";
 import { describeLoss } from "./failing-entry.ts";
 import { printable, type Terminal, wrap } from "./output.ts";
-import { leavingToOwner, namedData } from "./stopped-node.ts";
+import { preservingOwner, requireDataOption } from "./stopped-node.ts";
 
 export async function skipEntry(
   parsed: ParsedBy<typeof skipEntryCommand>,
   terminal: Terminal,
 ): Promise<number> {
-  const directory = namedData(parsed, "skip-entry");
+  const directory = requireDataOption(parsed, "skip-entry");
   const { index, chainHash: chain, force, json } = parsed.values;
   if (index === undefined || chain === undefined) {
     throw new UsageError(
@@ -21,7 +21,7 @@ export async function skipEntry(
       "skip-entry",
     );
   }
-  const result = await leavingToOwner(directory, () => skipInDirectory({ directory, index, chain, force }));
+  const result = await preservingOwner(directory, () => skipInDirectory({ directory, index, chain, force }));
   const { repeated, digest, commands, increments } = result;
   if (json) {
     const lost = {

@@ -8,14 +8,14 @@ import {
   RaftallyError,
   Refused,
 } from "../client/index.ts";
-import { given } from "./ask.ts";
 import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
-import { adviceOnAccess } from "./credentials.ts";
+import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
-import { showCatchUp, showChangeAndWayOut } from "./membership.ts";
+import { formatCatchUp, formatChangeWithAdvice } from "./membership.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { type Column, printExplanation, silenceAdvice, type Terminal, table } from "./output.ts";
+import { omitUndefined } from "./request.ts";
 
 /** One node's answer, or why there is none. */
 export type SurveyedNode =
@@ -35,7 +35,7 @@ export async function survey(
   token: string | undefined,
 ): Promise<readonly SurveyedNode[]> {
   const found = await askOnwards(urls, timeoutMs, {
-    ask: (url, ms) => look(url, ms, token),
+    ask: (url, ms) => queryNode(url, ms, token),
     named: ({ view }) => view?.peers.map((peer) => peer.api) ?? [],
   });
   const own = new Set(found.flatMap(({ view }) => (view === undefined ? [] : ownUrl(view))));
@@ -50,7 +50,7 @@ export async function survey(
 }
 
 /** Minimum timeout for a node that was named late, ms. */
-const NAMED_MS_MIN = 1_000;
+const DISCOVERED_TIMEOUT_MS_MIN = 1_000;
 
 /**
  * Asks all of `urls` at once, and each node that an answer names immediately: a silent node delays no other.
@@ -68,7 +68,7 @@ export async function askOnwards<T>(
   const asked = new Map<string, Promise<T>>();
   const begin = (url: string): void => {
     if (asked.has(url)) return;
-    const leftMs = Math.max(deadline - performance.now(), Math.min(timeoutMs, NAMED_MS_MIN));
+    const leftMs = Math.max(deadline - performance.now(), Math.min(timeoutMs, DISCOVERED_TIMEOUT_MS_MIN));
     const answer = how.ask(url, Math.ceil(leftMs)).then((got) => {
       for (const other of how.named(got)) begin(other);
       return got;
@@ -76,9 +76,9 @@ export async function askOnwards<T>(
     asked.set(url, answer);
   };
   for (const url of urls) begin(url);
-  let answers: readonly T[] = [];
-  while (answers.length < asked.size) answers = await Promise.all(asked.values());
-  return answers;
+  let responses: readonly T[] = [];
+  while (responses.length < asked.size) responses = await Promise.all(asked.values());
+  return responses;
 }
 
 /** The URL by which the other nodes know this one, if known; else the one that was asked. */
@@ -86,7 +86,7 @@ function ownUrl(view: NodeView): string {
   return view.leader?.id === view.id ? view.leader.url : view.url;
 }
 
-async function look(url: string, timeoutMs: number, token: string | undefined): Promise<SurveyedNode> {
+async function queryNode(url: string, timeoutMs: number, token: string | undefined): Promise<SurveyedNode> {
   try {
     // One attempt has all the time, and is the only one: the pause before another would be longer.
     const once = { attemptTimeoutMs: timeoutMs, backoffMsMin: 2 * timeoutMs, backoffMsMax: 2 * timeoutMs };
@@ -95,7 +95,7 @@ async function look(url: string, timeoutMs: number, token: string | undefined): 
       timeoutMs,
       discoverMs: 0,
       ...once,
-      ...given({ token }),
+      ...omitUndefined({ token }),
     });
     return { url, view: await client.status() };
   } catch (error) {
@@ -110,11 +110,11 @@ export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): 
   const { url, timeout, json, data = DEFAULT_DATA, token } = parsed.values;
   const seen = await survey(withLocalNodes(url, data), timeout, token);
   const views = seen.flatMap(({ view }) => view ?? []);
-  const led = views.some((view) => view.leader !== undefined);
+  const hasLeader = views.some((view) => view.leader !== undefined);
   if (json) terminal.out(printExact(seen.map(asJson), 2));
   else if (views.length > 0) {
     printStatus(seen, views, terminal);
-    for (const line of await changesOf(views, timeout, token)) terminal.out(line);
+    for (const line of await describeChanges(views, timeout, token)) terminal.out(line);
   }
   if (views.length === 0 && !json) {
     const attempts = seen.map((node) => ({
@@ -124,32 +124,32 @@ export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): 
     const why = attempts.map((each) => `${each.url}: ${each.result}`).join("; ");
     const refusal = seen.flatMap((node) => (node.view === undefined ? (node.refusal ?? []) : []))[0];
     const what = refusal === undefined ? "No node answered." : "No node says how it is.";
-    const advice = refusal && adviceOnAccess(parsed, refusal);
+    const advice = refusal && accessAdvice(parsed, refusal);
     const silence = silenceAdvice({ attempts });
     printExplanation(terminal, { what, why, try: advice ?? silence, exitCode: EXIT.failed });
   }
-  return led ? EXIT.done : EXIT.failed;
+  return hasLeader ? EXIT.done : EXIT.failed;
 }
 
 /** The change of the membership that is under way, from the leader, or without one from any node. */
-async function changesOf(
+async function describeChanges(
   views: readonly NodeView[],
   timeoutMs: number,
   token: string | undefined,
 ): Promise<readonly string[]> {
-  const led = views.some((view) => view.leader !== undefined);
+  const hasLeader = views.some((view) => view.leader !== undefined);
   const leader = views.find((view) => view.leader?.id === view.id);
-  const asked = led ? leader : views.find((view) => view.state === "running");
+  const asked = hasLeader ? leader : views.find((view) => view.state === "running");
   if (asked === undefined) return [];
   try {
-    const client = new RaftallyClient({ urls: [asked.url], timeoutMs, ...given({ token }) });
+    const client = new RaftallyClient({ urls: [asked.url], timeoutMs, ...omitUndefined({ token }) });
     const { members } = await client.members();
-    const changes = showChangeAndWayOut(members, led);
+    const changes = formatChangeWithAdvice(members, hasLeader);
     // Only a leader knows how far a newcomer is.
-    if (!led) return changes;
+    if (!hasLeader) return changes;
     return [
       ...changes,
-      ...members.flatMap((member) => (member.reachable ? (showCatchUp(member) ?? []) : [])),
+      ...members.flatMap((member) => (member.reachable ? (formatCatchUp(member) ?? []) : [])),
     ];
   } catch (error) {
     if (error instanceof RaftallyError) return [];
@@ -175,7 +175,7 @@ function printStatus(seen: readonly SurveyedNode[], views: readonly NodeView[], 
     const { id, state, term, applied, counters, uptimeMs } = node.view;
     const role = state === "running" ? node.view.role : state;
     const numbers = [term, applied, Math.max(0, commit - applied), counters].map(String);
-    return [id, role, node.url, ...numbers, showUptime(uptimeMs)];
+    return [id, role, node.url, ...numbers, formatUptime(uptimeMs)];
   });
   for (const line of table(COLUMNS, rows.toSorted(byFirstCell))) terminal.out(line);
   if (views.every((view) => view.leader === undefined)) {
@@ -191,7 +191,7 @@ function byFirstCell([a = ""]: readonly string[], [b = ""]: readonly string[]): 
   return a.localeCompare(b, "en", { numeric: true });
 }
 
-function showUptime(ms: number): string {
+function formatUptime(ms: number): string {
   const seconds = Math.floor(ms / 1_000);
   if (seconds < 120) return `${seconds}s`;
   const minutes = Math.floor(seconds / 60);

@@ -2,12 +2,12 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
-import { asking, clientFor, given } from "./ask.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
 import type { topCommand } from "./commands/counters.ts";
-import { type Column, explain, keyFor, printable, type Screen, type Terminal, table } from "./output.ts";
-import { Ending } from "./signals.ts";
+import { type Column, displayKey, explain, printable, type Screen, type Terminal, table } from "./output.ts";
+import { createClient, explainingErrors, omitUndefined } from "./request.ts";
+import { StopCondition } from "./signals.ts";
 
 /** The greatest counters at one moment, and the sum of all. */
 interface TopCounters {
@@ -28,14 +28,14 @@ const PAGE_MAX = 1_000;
 export async function top(parsed: ParsedBy<typeof topCommand>, terminal: Terminal): Promise<number> {
   const { justOnce, json, interval } = parsed.values;
   const screen = justOnce || json ? undefined : terminal.screen;
-  return asking(parsed, terminal, "read the greatest counters", async () => {
-    const client = clientFor(parsed.values);
+  return explainingErrors(parsed, terminal, "read the greatest counters", async () => {
+    const client = createClient(parsed.values);
     if (screen !== undefined) return refresh(parsed, client, screen);
     const before = await read(parsed, client);
     await sleep(interval);
     const now = await read(parsed, client);
     if (json) for (const line of jsonLines(now, before)) terminal.out(printExact(line));
-    else for (const line of picture(now, before, terminal)) terminal.out(line);
+    else for (const line of renderTable(now, before, terminal)) terminal.out(line);
     return EXIT.done;
   });
 }
@@ -46,15 +46,15 @@ async function refresh(
   client: RaftallyClient,
   screen: Screen,
 ): Promise<number> {
-  const ending = new Ending(parsed);
-  const { signal } = ending;
+  const stop = new StopCondition(parsed);
+  const { signal } = stop;
   let before: TopCounters | undefined;
   try {
     while (!signal.aborted) {
       try {
         const now = await read(parsed, client, signal);
-        ending.answered();
-        screen.show(picture(now, before, { screen }).slice(0, Math.max(3, screen.rows - 1)));
+        stop.markConnected();
+        screen.show(renderTable(now, before, { screen }).slice(0, Math.max(3, screen.rows - 1)));
         before = now;
       } catch (error) {
         if (signal.aborted) break;
@@ -67,7 +67,7 @@ async function refresh(
     }
     return EXIT.done;
   } finally {
-    ending.release();
+    stop.release();
   }
 }
 
@@ -77,10 +77,10 @@ async function read(
   signal?: AbortSignal,
 ): Promise<TopCounters> {
   const { prefix, match, limit = PAGE_MAX, consistency } = values;
-  const scope = { consistency, ...given({ prefix: prefix === "" ? undefined : prefix, signal }) };
+  const scope = { consistency, ...omitUndefined({ prefix: prefix === "" ? undefined : prefix, signal }) };
   const options = {
     ...scope,
-    ...given({ match }),
+    ...omitUndefined({ match }),
     order: "-value",
     limit: Math.min(limit, PAGE_MAX),
   } as const;
@@ -88,7 +88,7 @@ async function read(
   return { atMs: performance.now(), counters: page.counters, sum: total.sum, count: total.counters };
 }
 
-function rated(now: TopCounters, before: TopCounters | undefined): readonly Rated[] {
+function withRates(now: TopCounters, before: TopCounters | undefined): readonly Rated[] {
   const values = new Map(before?.counters.map(({ key, value }) => [key, value]));
   return now.counters.map((counter) => {
     const value = values.get(counter.key);
@@ -108,31 +108,31 @@ const COLUMNS: readonly Column[] = [
   { title: "per second", align: "right" },
 ];
 
-function picture(
+function renderTable(
   now: TopCounters,
   before: TopCounters | undefined,
   terminal: Pick<Terminal, "screen">,
 ): readonly string[] {
   if (now.count === 0) return ["There are no such counters yet."];
   const total = before === undefined ? undefined : rate(now.sum - before.sum, now, before);
-  const rows = rated(now, before).map(({ counter, perSecond }) => [
-    keyFor(terminal, counter.key),
+  const rows = withRates(now, before).map(({ counter, perSecond }) => [
+    displayKey(terminal, counter.key),
     String(counter.value),
-    showRate(perSecond),
+    formatGrowth(perSecond),
   ]);
   const counters = `${now.count.toLocaleString("en")} counter${now.count === 1 ? "" : "s"}`;
-  const growth = total === undefined ? "" : `, ${showRate(total)} a second`;
+  const growth = total === undefined ? "" : `, ${formatGrowth(total)} a second`;
   return [`${counters}, sum ${now.sum}${growth}`, "", ...table(COLUMNS, rows)];
 }
 
-function showRate(perSecond: number | undefined): string {
+function formatGrowth(perSecond: number | undefined): string {
   if (perSecond === undefined) return "-";
   const digits = perSecond === 0 || Math.abs(perSecond) >= 100 ? 0 : 1;
   return perSecond.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }
 
 function jsonLines(now: TopCounters, before: TopCounters): readonly Json[] {
-  return rated(now, before).map(({ counter: { key, value, revision }, perSecond }) => ({
+  return withRates(now, before).map(({ counter: { key, value, revision }, perSecond }) => ({
     key,
     value,
     revision,

@@ -7,22 +7,22 @@ import type { MemberAddress } from "../node/index.ts";
 import type { RateLimit } from "../service/index.ts";
 
 /** The value that a text stands for, or why it stands for none. */
-export type ValueResult<T> = { readonly ok: true; readonly value: T } | Misread;
+export type ValueResult<T> = { readonly ok: true; readonly value: T } | InvalidValue;
 
-interface Misread {
+interface InvalidValue {
   readonly ok: false;
   /** Completes the sentence "--port must be …". */
   readonly expected: string;
   /** What was probably meant, in the right form. */
-  readonly meant: string | undefined;
+  readonly suggestion: string | undefined;
 }
 
-export function good<T>(value: T): ValueResult<T> {
+export function valid<T>(value: T): ValueResult<T> {
   return { ok: true, value };
 }
 
-export function bad(expected: string, meant?: string): Misread {
-  return { ok: false, expected, meant };
+export function invalid(expected: string, suggestion?: string): InvalidValue {
+  return { ok: false, expected, suggestion };
 }
 
 /** White space, what cannot be seen, and a pair of quotes: `docker run --env-file` leaves them where they stand. */
@@ -30,26 +30,30 @@ const AROUND = /^[\s\p{C}]+|[\s\p{C}]+$/gu;
 const QUOTED = /^(?:"(.*)"|'(.*)'|[“„«](.*)[”“»]|[‘‚](.*)[’‘])$/su;
 
 /** `text` without what a Windows line end, an editor or a careful hand has put around it. */
-export function bare(text: string): string {
+export function unwrap(text: string): string {
   const inner = text.replace(AROUND, "");
   const quoted = QUOTED.exec(inner)
     ?.slice(1)
     .find((part) => part !== undefined);
-  return quoted === undefined ? inner : bare(quoted);
+  return quoted === undefined ? inner : unwrap(quoted);
 }
 
-/** Reads `text` as it stands or else {@link bare}, so that free text, such as a secret, keeps all that it has. */
+/** Reads `text` as it stands or else {@link unwrap}, so that free text, such as a secret, keeps all that it has. */
 export function readValue<T>(read: (text: string) => ValueResult<T>, text: string): ValueResult<T> {
-  const asItStands = read(text);
-  if (asItStands.ok) return asItStands;
-  const within = read(bare(text));
-  return within.ok || within.meant !== undefined ? within : asItStands;
+  const verbatim = read(text);
+  if (verbatim.ok) return verbatim;
+  const within = read(unwrap(text));
+  return within.ok || within.suggestion !== undefined ? within : verbatim;
 }
 
 /** The sentence on a value that could not be read. @param called the option, variable or argument. */
-export function misreadSentence(called: string, text: string, { expected, meant }: Misread): string {
+export function describeInvalid(
+  called: string,
+  text: string,
+  { expected, suggestion }: InvalidValue,
+): string {
   const found = text === "" ? "it is empty" : `it is "${visible(text)}"`;
-  return `${called} must be ${expected}; ${found}${meant === undefined ? "" : `; did you mean ${meant}?`}`;
+  return `${called} must be ${expected}; ${found}${suggestion === undefined ? "" : `; did you mean ${suggestion}?`}`;
 }
 
 /** A reader for whole numbers from `low` to `high`. */
@@ -60,8 +64,8 @@ export function wholeNumber(low: number, high: number): (text: string) => ValueR
   };
   return (text) => {
     const value = read(text);
-    if (value !== undefined) return good(value);
-    return bad(
+    if (value !== undefined) return valid(value);
+    return invalid(
       `a whole number from ${low} to ${high}`,
       plainNumber(text, (plain) => read(plain) !== undefined),
     );
@@ -69,11 +73,11 @@ export function wholeNumber(low: number, high: number): (text: string) => ValueR
 }
 
 /** A number as programs write it that people write with groups of digits, another minus or wide digits. */
-function plainNumber(text: string, isGood: (plain: string) => boolean): string | undefined {
+function plainNumber(text: string, isValid: (plain: string) => boolean): string | undefined {
   const signed = text.normalize("NFKC").replace(/^[\u2010-\u2015\u2212]/, "-");
   const isGrouped = /^[+-]?[0-9]{1,3}(?:([ .,'’_])[0-9]{3})(?:\1[0-9]{3})*$/.test(signed);
   const plain = isGrouped ? signed.replace(/[ .,'’_]/g, "") : signed;
-  return plain !== text && isGood(plain) ? plain : undefined;
+  return plain !== text && isValid(plain) ? plain : undefined;
 }
 
 const INT64_MIN: bigint = -(2n ** 63n);
@@ -81,9 +85,9 @@ const INT64_MAX: bigint = 2n ** 63n - 1n;
 
 export function int64(text: string): ValueResult<bigint> {
   const value = readInt64(text);
-  if (value !== undefined) return good(value);
-  const meant = plainNumber(text, (plain) => readInt64(plain) !== undefined);
-  return bad(`a whole number from ${INT64_MIN} to ${INT64_MAX}`, meant);
+  if (value !== undefined) return valid(value);
+  const suggestion = plainNumber(text, (plain) => readInt64(plain) !== undefined);
+  return invalid(`a whole number from ${INT64_MIN} to ${INT64_MAX}`, suggestion);
 }
 
 function readInt64(text: string): bigint | undefined {
@@ -94,18 +98,18 @@ function readInt64(text: string): bigint | undefined {
 
 /** Text of at least one character. */
 export function text(given: string): ValueResult<string> {
-  return given === "" ? bad("something, not empty") : good(given);
+  return given === "" ? invalid("something, not empty") : valid(given);
 }
 
 /** A path. What stands around it is left out, as of other values, unless there is a file of that very name. */
 export function path(given: string): ValueResult<string> {
-  const within = bare(given);
+  const within = unwrap(given);
   return text(within !== given && existsSync(given) ? given : within);
 }
 
 /** What may stand behind `Authorization: Bearer`. */
 export function bearerToken(given: string): ValueResult<string> {
-  return /^[A-Za-z0-9._~+/-]+=*$/.test(given) ? good(given) : bad("letters, digits and - . _ ~ + / =");
+  return /^[A-Za-z0-9._~+/-]+=*$/.test(given) ? valid(given) : invalid("letters, digits and - . _ ~ + / =");
 }
 
 /** A right, for keys that begin with `prefix`. */
@@ -114,20 +118,20 @@ export interface Grant {
   readonly prefix: string | undefined;
 }
 
-const RIGHT_WORDS: readonly Right[] = ["read", "count", "write", "operate"];
+const PERMISSIONS: readonly Right[] = ["read", "count", "write", "operate"];
 
 /** `read,count=stock:`. Spaces separate nothing, for a prefix that is cut short would allow more than was meant. */
 export function grants(given: string): ValueResult<readonly Grant[]> {
   const found = given.split(",").map((part): Grant | undefined => {
     const [, word, prefix] = /^([a-z]+)(?:=(\S.*))?$/s.exec(part) ?? [];
-    const right = RIGHT_WORDS.find((each) => each === word);
+    const right = PERMISSIONS.find((each) => each === word);
     const isWhole = right === "operate" && prefix !== undefined;
     return right === undefined || isWhole ? undefined : { right, prefix };
   });
   const all = found.filter((grant) => grant !== undefined);
-  if (all.length === found.length) return good(all);
-  const right = suggest(given.toLowerCase(), RIGHT_WORDS);
-  return bad(
+  if (all.length === found.length) return valid(all);
+  const right = suggest(given.toLowerCase(), PERMISSIONS);
+  return invalid(
     "read, count, write or operate, separated by commas, or RIGHT=PREFIX such as count=stock:",
     right,
   );
@@ -138,14 +142,14 @@ export function prefixes(given: string): ValueResult<readonly string[]> {
   const parts = given.split(",");
   const isClear = parts.every((part) => part !== "" && part.trim() === part);
   return isClear
-    ? good(parts)
-    : bad("what keys begin with, such as stock:, separated by commas without spaces");
+    ? valid(parts)
+    : invalid("what keys begin with, such as stock:, separated by commas without spaces");
 }
 
 /** A name that needs no quoting anywhere. */
 export function name(given: string): ValueResult<string> {
-  if (/^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?$/.test(given)) return good(given);
-  return bad("1 to 64 letters, digits or inner . _ -");
+  if (/^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?$/.test(given)) return valid(given);
+  return invalid("1 to 64 letters, digits or inner . _ -");
 }
 
 /** One of a few words. */
@@ -153,29 +157,29 @@ export function choice<T extends string>(...words: readonly T[]): (text: string)
   return (given) => {
     const small = given.toLowerCase();
     const found = words.find((word) => word === small);
-    if (found !== undefined) return good(found);
-    return bad(words.join(" or "), words.find((word) => small.startsWith(word)) ?? suggest(small, words));
+    if (found !== undefined) return valid(found);
+    return invalid(words.join(" or "), words.find((word) => small.startsWith(word)) ?? suggest(small, words));
   };
 }
 
 /** A duration such as `250ms`, `5s`, `2m` or `24h`, in ms, from `lowMs` to `highMs`. */
 export function duration(lowMs: number, highMs: number): (text: string) => ValueResult<number> {
-  const isGood = (ms: number): boolean => ms >= lowMs && ms <= highMs;
+  const isValid = (ms: number): boolean => ms >= lowMs && ms <= highMs;
   return (given) => {
     const ms = durationMs(given);
-    if (isGood(ms)) return good(ms);
+    if (isValid(ms)) return valid(ms);
     // Other programs take seconds for granted, and some ms: the larger the number, the more likely these.
     const units = Number(given) < 1_000 ? ["s", "ms"] : ["ms", "s"];
-    const meant = units.map((unit) => given + unit).find((text) => isGood(durationMs(text)));
-    return bad(
-      `a duration such as 250ms or 5s, from ${showDuration(lowMs)} to ${showDuration(highMs)}`,
-      meant,
+    const suggestion = units.map((unit) => given + unit).find((text) => isValid(durationMs(text)));
+    return invalid(
+      `a duration such as 250ms or 5s, from ${formatDuration(lowMs)} to ${formatDuration(highMs)}`,
+      suggestion,
     );
   };
 }
 
 /** A number of ms as {@link duration} reads it. */
-export function showDuration(ms: number): string {
+export function formatDuration(ms: number): string {
   if (ms >= 7_200_000 && ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
   return ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
 }
@@ -190,12 +194,12 @@ export function rate(text: string): ValueResult<RateLimit> {
   const requests = Number(count);
   const seconds = Number(times) * (UNIT_S[unit] ?? Number.NaN);
   const isRate = requests >= 1 && requests <= REQUESTS_MAX && seconds >= 1 && seconds <= SECONDS_MAX;
-  if (isRate) return good({ requests, seconds });
-  return bad(`requests per time, such as 100/10s or 5000/m: 1 to ${REQUESTS_MAX} in 1s to 24h`);
+  if (isRate) return valid({ requests, seconds });
+  return invalid(`requests per time, such as 100/10s or 5000/m: 1 to ${REQUESTS_MAX} in 1s to 24h`);
 }
 
 /** As {@link rate} reads it. */
-export function showRate({ requests, seconds }: RateLimit): string {
+export function formatRate({ requests, seconds }: RateLimit): string {
   return `${requests}/${seconds}s`;
 }
 
@@ -210,17 +214,21 @@ const HOST_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-
 const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 /** How people and other programs write something, and how it is written here. */
-type Habits = readonly (readonly [RegExp, string])[];
+type Corrections = readonly (readonly [RegExp, string])[];
 
 /** The first way of reading `text` by a habit that makes it good; undefined if there is none. */
-function meantBy(habits: Habits, text: string, isGood: (text: string) => boolean): string | undefined {
-  return habits
-    .map(([habit, right]) => text.replace(habit, right))
-    .find((each) => each !== text && isGood(each));
+function findCorrection(
+  corrections: Corrections,
+  text: string,
+  isValid: (text: string) => boolean,
+): string | undefined {
+  return corrections
+    .map(([pattern, right]) => text.replace(pattern, right))
+    .find((each) => each !== text && isValid(each));
 }
 
 const AN_ADDRESS = "host:port with a port from 1 to 65535, such as 127.0.0.1:4000 or [::1]:4000";
-const ADDRESS_HABITS: Habits = [
+const ADDRESS_CORRECTIONS: Corrections = [
   [/^([0-9]+)$/, "127.0.0.1:$1"],
   [/^\*?:([0-9]+)$/, "0.0.0.0:$1"],
   [/^([0-9a-f:]*:[0-9a-f:]*):([0-9]+)$/i, "[$1]:$2"],
@@ -229,15 +237,15 @@ const ADDRESS_HABITS: Habits = [
 /** `host:port`; an IPv6 host in brackets. */
 export function address(text: string): ValueResult<Address> {
   const found = hostPort(text);
-  if (found !== undefined) return good(found);
-  return bad(
+  if (found !== undefined) return valid(found);
+  return invalid(
     AN_ADDRESS,
-    meantBy(ADDRESS_HABITS, text, (each) => hostPort(each) !== undefined),
+    findCorrection(ADDRESS_CORRECTIONS, text, (each) => hostPort(each) !== undefined),
   );
 }
 
 export function addressOrOff(text: string): ValueResult<Address | "off"> {
-  return text === "off" ? good(text) : address(text);
+  return text === "off" ? valid(text) : address(text);
 }
 
 function hostPort(text: string): Address | undefined {
@@ -248,7 +256,7 @@ function hostPort(text: string): Address | undefined {
 }
 
 /** The parts of a list. A YAML file may fold it over several lines, and a comma at its end separates nothing. */
-function partsOf(text: string): readonly string[] {
+function splitList(text: string): readonly string[] {
   const parts = text.split(/[\s,]+/).filter((part) => part !== "");
   return parts.length === 0 ? [""] : parts;
 }
@@ -259,15 +267,18 @@ function list<T>(
   read: (part: string) => ValueResult<T>,
   expected: string,
 ): ValueResult<readonly T[]> {
-  const parts = partsOf(text);
+  const parts = splitList(text);
   const found: T[] = [];
   for (const [at, part] of parts.entries()) {
     const one = read(part);
     if (!one.ok)
-      return bad(expected, one.meant === undefined ? undefined : parts.with(at, one.meant).join(","));
+      return invalid(
+        expected,
+        one.suggestion === undefined ? undefined : parts.with(at, one.suggestion).join(","),
+      );
     found.push(one.value);
   }
-  return good(found);
+  return valid(found);
 }
 
 /** Addresses separated by commas. */
@@ -275,7 +286,7 @@ export function addresses(text: string): ValueResult<readonly Address[]> {
   return list(text, address, "host:port, separated by commas, such as 10.0.0.1:4100,10.0.0.2:4100");
 }
 
-export function showAddress({ host, port }: Address): string {
+export function formatAddress({ host, port }: Address): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
@@ -285,29 +296,31 @@ export function isLoopback(host: string): boolean {
 }
 
 /** Returns true for the address of all interfaces. Others cannot reach a node by it. */
-export function isEverywhere(host: string): boolean {
+export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
 export function id(text: string): ValueResult<string> {
-  if (NODE_ID.test(text)) return good(text);
+  if (NODE_ID.test(text)) return valid(text);
   const small = text.toLowerCase();
-  return bad("1 to 32 of a-z, 0-9 and - (not first or last)", NODE_ID.test(small) ? small : undefined);
+  return invalid("1 to 32 of a-z, 0-9 and - (not first or last)", NODE_ID.test(small) ? small : undefined);
 }
 
 /** `10.0.0.2:4100=192.0.2.1:9100,…`: where to connect instead of the address on the left. */
 export function detours(text: string): ValueResult<ReadonlyMap<string, string>> {
   const found = new Map<string, string>();
-  for (const part of partsOf(text)) {
+  for (const part of splitList(text)) {
     const [left, right] = part.split("=").map(address);
     if (left?.ok !== true || right?.ok !== true || part.split("=").length !== 2) {
-      return bad("ADDRESS=WAY, separated by commas, such as 10.0.0.2:4100=192.0.2.1:9100, each host:port");
+      return invalid(
+        "ADDRESS=WAY, separated by commas, such as 10.0.0.2:4100=192.0.2.1:9100, each host:port",
+      );
     }
-    const key = showAddress(left.value);
-    if (found.has(key)) return bad(`a list in which no address has two ways (${key} has)`);
-    found.set(key, showAddress(right.value));
+    const key = formatAddress(left.value);
+    if (found.has(key)) return invalid(`a list in which no address has two ways (${key} has)`);
+    found.set(key, formatAddress(right.value));
   }
-  return good(found);
+  return valid(found);
 }
 
 const A_URL = "a URL such as http://127.0.0.1:4000";
@@ -316,25 +329,26 @@ const A_URL = "a URL such as http://127.0.0.1:4000";
 export function url(text: string): ValueResult<string> {
   const where = hostPort(text);
   // 443 is where something in front of the nodes speaks HTTPS.
-  const base = where === undefined || where.port === 443 ? undefined : baseOf(`http://${showAddress(where)}`);
-  if (base !== undefined) return good(base);
-  return webAddress(text, NODE_HABITS);
+  const base =
+    where === undefined || where.port === 443 ? undefined : parseBaseUrl(`http://${formatAddress(where)}`);
+  if (base !== undefined) return valid(base);
+  return webAddress(text, NODE_URL_CORRECTIONS);
 }
 
-/** A URL with its scheme. @param habits how people write it otherwise. */
-function webAddress(text: string, habits: Habits): ValueResult<string> {
-  const found = baseOf(text);
-  if (found !== undefined) return good(found);
+/** A URL with its scheme. @param corrections how people write it otherwise. */
+function webAddress(text: string, corrections: Corrections): ValueResult<string> {
+  const found = parseBaseUrl(text);
+  if (found !== undefined) return valid(found);
   // What a browser shows after the path is part of no base.
   const path = text.replace(/\/*[?#].*$/s, "");
-  if (path !== text && baseOf(path) !== undefined) return bad(A_URL, path);
-  return bad(
+  if (path !== text && parseBaseUrl(path) !== undefined) return invalid(A_URL, path);
+  return invalid(
     A_URL,
-    meantBy(habits, path, (each) => baseOf(each) !== undefined),
+    findCorrection(corrections, path, (each) => parseBaseUrl(each) !== undefined),
   );
 }
 
-function baseOf(text: string): string | undefined {
+function parseBaseUrl(text: string): string | undefined {
   if (!URL.canParse(text)) return undefined;
   const { protocol, search, hash, username, password, href } = new URL(text);
   const web = protocol === "http:" || protocol === "https:";
@@ -342,7 +356,7 @@ function baseOf(text: string): string | undefined {
   return href.replace(/\/+$/, "");
 }
 
-const NODE_HABITS: Habits = [
+const NODE_URL_CORRECTIONS: Corrections = [
   [/^:?([0-9]+)$/, "http://127.0.0.1:$1"],
   [/^([^:/]+):443$/, "https://$1"],
   [/^([^:/]+)$/, "http://$1:4000"],
@@ -350,7 +364,7 @@ const NODE_HABITS: Habits = [
   [/^(?!https?:)([^/]+:[0-9]+\/.*)$/i, "http://$1"],
 ];
 /** A page may be served over HTTP or HTTPS, so the scheme cannot be guessed. */
-const PAGE_HABITS: Habits = [[/^([^:/]+(?::[0-9]+)?)$/, "https://$1"]];
+const PAGE_URL_CORRECTIONS: Corrections = [[/^([^:/]+(?::[0-9]+)?)$/, "https://$1"]];
 
 const SOME_URLS = "URLs separated by commas, such as http://127.0.0.1:4000,http://127.0.0.1:4001";
 
@@ -361,36 +375,36 @@ export function urls(text: string): ValueResult<readonly string[]> {
 
 /** URLs of pages separated by commas. */
 export function pages(text: string): ValueResult<readonly string[]> {
-  return list(text, (part) => webAddress(part, PAGE_HABITS), SOME_URLS);
+  return list(text, (part) => webAddress(part, PAGE_URL_CORRECTIONS), SOME_URLS);
 }
 
 /** `n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=…`: for each member its id, its peer address and its API URL. */
 export function members(text: string): ValueResult<readonly MemberAddress[]> {
   const found: MemberAddress[] = [];
-  for (const [at, part] of partsOf(text).entries()) {
+  for (const [at, part] of splitList(text).entries()) {
     const member = oneMember(part);
-    if (!member.ok) return bad(`${member.expected} (member ${at + 1} is "${visible(part)}")`);
+    if (!member.ok) return invalid(`${member.expected} (member ${at + 1} is "${visible(part)}")`);
     found.push(member.value);
   }
   const twice = firstRepeated(found);
-  return twice === undefined ? good(found) : bad(`a list in which nothing occurs twice (${twice} does)`);
+  return twice === undefined ? valid(found) : invalid(`a list in which nothing occurs twice (${twice} does)`);
 }
 
-export function showMembers(list: readonly MemberAddress[]): string {
+export function formatMembers(list: readonly MemberAddress[]): string {
   return list.map(({ id, peer, api }) => `${id}=${peer}@${api}`).join(",");
 }
 
 function oneMember(text: string): ValueResult<MemberAddress> {
   const match = /^([^=]*)=([^@]*)@(.*)$/.exec(text);
-  if (match === null) return bad("a list such as n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=…");
+  if (match === null) return invalid("a list such as n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=…");
   const [, name = "", peer = "", api = ""] = match;
   const readId = id(name);
-  if (!readId.ok) return bad(`a list whose ids are ${readId.expected}`);
+  if (!readId.ok) return invalid(`a list whose ids are ${readId.expected}`);
   const readPeer = address(peer);
-  if (!readPeer.ok) return bad(`a list whose peer addresses are ${readPeer.expected}`);
+  if (!readPeer.ok) return invalid(`a list whose peer addresses are ${readPeer.expected}`);
   const readApi = url(api);
-  if (!readApi.ok) return bad(`a list in which what follows @ is ${readApi.expected}`);
-  return good({ id: readId.value, peer: showAddress(readPeer.value), api: readApi.value });
+  if (!readApi.ok) return invalid(`a list in which what follows @ is ${readApi.expected}`);
+  return valid({ id: readId.value, peer: formatAddress(readPeer.value), api: readApi.value });
 }
 
 /** The first id, peer address or URL that two members share. */

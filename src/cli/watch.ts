@@ -1,12 +1,12 @@
 /** `raftally watch`: a line for each change, until it is told to end. */
 
 import { type Json, printExact, type WatchEvent } from "../client/index.ts";
-import { asking, clientFor, given } from "./ask.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
 import type { watchCommand } from "./commands/counters.ts";
-import { keyFor, printable, type Terminal } from "./output.ts";
-import { Ending } from "./signals.ts";
+import { displayKey, printable, type Terminal } from "./output.ts";
+import { createClient, explainingErrors, omitUndefined } from "./request.ts";
+import { StopCondition } from "./signals.ts";
 
 export async function watch(parsed: ParsedBy<typeof watchCommand>, terminal: Terminal): Promise<number> {
   const [key] = parsed.positionals;
@@ -15,31 +15,31 @@ export async function watch(parsed: ParsedBy<typeof watchCommand>, terminal: Ter
     throw new UsageError("give either KEY or --prefix, not both", "watch");
   }
   const subject = key !== undefined ? `"${key}"` : prefix === "" ? "all counters" : `"${prefix}…"`;
-  const ending = new Ending(parsed);
+  const stop = new StopCondition(parsed);
   try {
-    return await asking(parsed, terminal, `watch ${subject}`, async () => {
-      const events = clientFor(parsed.values).watch({
-        ...given({ key, prefix: prefix === "" ? undefined : prefix, after }),
+    return await explainingErrors(parsed, terminal, `watch ${subject}`, async () => {
+      const events = createClient(parsed.values).watch({
+        ...omitUndefined({ key, prefix: prefix === "" ? undefined : prefix, after }),
         consistency,
-        signal: ending.signal,
+        signal: stop.signal,
         onConnection: (connection) => {
-          if (connection.kind === "connected") ending.answered();
+          if (connection.kind === "connected") stop.markConnected();
           if (json || connection.kind === "connected") return;
           terminal.error(`(${connection.url} is lost: ${connection.reason}; going on at another node)`);
         },
       });
       let changes = 0;
       for await (const event of events) {
-        if (json) terminal.out(printExact(jsonOf(event)));
+        if (json) terminal.out(printExact(eventJson(event)));
         else print(event, key, terminal);
         if (event.kind === "change" && ++changes >= limit) return EXIT.done;
       }
       if (limit === Number.POSITIVE_INFINITY) return EXIT.done;
-      if (!json && ending.isOver) terminal.error(`(the time is over after ${changes} of ${limit} changes)`);
+      if (!json && stop.isTimedOut) terminal.error(`(the time is over after ${changes} of ${limit} changes)`);
       return EXIT.failed;
     });
   } finally {
-    ending.release();
+    stop.release();
   }
 }
 
@@ -55,12 +55,12 @@ function print(event: WatchEvent, key: string | undefined, terminal: Terminal): 
     case "change": {
       const value = event.expired === true ? "ended" : event.deleted ? "deleted" : String(event.value);
       // The value first, for it holds no spaces and a key may.
-      terminal.out(key === undefined ? `${value} ${printable(keyFor(terminal, event.key))}` : value);
+      terminal.out(key === undefined ? `${value} ${printable(displayKey(terminal, event.key))}` : value);
     }
   }
 }
 
-function jsonOf(event: WatchEvent): Json {
+function eventJson(event: WatchEvent): Json {
   if (event.kind !== "open") return { ...event };
   const { counter, ...rest } = event;
   return { ...rest, ...counter };

@@ -2,19 +2,25 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Exported, FORMATS, type Format, formatOf, linesOf } from "../../src/cli/formats.ts";
+import {
+  type ExportedCounter,
+  FORMATS,
+  type Format,
+  formatFromExtension,
+  formatLines,
+} from "../../src/cli/formats.ts";
 import { runCommandLine } from "../../src/cli/index.ts";
 import { oldBackup } from "../store/backup-source.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { raftally } from "./terminal.ts";
 
-async function textOf(rows: readonly Exported[], format: Format): Promise<string> {
+async function textOf(rows: readonly ExportedCounter[], format: Format): Promise<string> {
   const lines: string[] = [];
-  for await (const line of linesOf(rows, format)) lines.push(line);
+  for await (const line of formatLines(rows, format)) lines.push(line);
   return lines.join("\n");
 }
 
-const ROWS: readonly Exported[] = [
+const ROWS: readonly ExportedCounter[] = [
   { key: "=1+1", value: -5n },
   { key: "'@home", value: 9_223_372_036_854_775_807n },
   { key: "a;=1+1", value: 2n },
@@ -63,12 +69,12 @@ describe("a file", () => {
   });
 
   it("has the format that its name says", () => {
-    expect(FORMATS.map((format) => formatOf(`counts.${format}`))).toEqual(FORMATS);
-    expect([formatOf("a.NDJSON"), formatOf("a.txt"), formatOf("csv")]).toEqual([
-      "jsonl",
-      undefined,
-      undefined,
-    ]);
+    expect(FORMATS.map((format) => formatFromExtension(`counts.${format}`))).toEqual(FORMATS);
+    expect([
+      formatFromExtension("a.NDJSON"),
+      formatFromExtension("a.txt"),
+      formatFromExtension("csv"),
+    ]).toEqual(["jsonl", undefined, undefined]);
   });
 });
 

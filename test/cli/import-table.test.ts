@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { type Exported, linesOf } from "../../src/cli/formats.ts";
+import { type ExportedCounter, formatLines } from "../../src/cli/formats.ts";
 import { openSource } from "../../src/cli/import/source.ts";
 import { layoutOf, type Row } from "../../src/cli/import/table.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
@@ -56,8 +56,8 @@ it("the keys of an export come back, also with spaces around them", async () => 
   await fc.assert(
     fc.asyncProperty(fc.array(key, { minLength: 1 }), fc.constantFrom("csv", "tsv"), async (keys, format) => {
       const lines: string[] = [];
-      const counters: readonly Exported[] = keys.map((one) => ({ key: one, value: 1n }));
-      for await (const line of linesOf(counters, format)) lines.push(`${line}\n`);
+      const counters: readonly ExportedCounter[] = keys.map((one) => ({ key: one, value: 1n }));
+      for await (const line of formatLines(counters, format)) lines.push(`${line}\n`);
       expect((await rowsOf(lines.join(""))).map((row) => row.key)).toEqual(keys);
     }),
     { numRuns: cases(200) },

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type ChangeCalls, MemberChange } from "../../src/cli/member.ts";
+import { type ChangeCalls, MemberChange } from "../../src/cli/member-change.ts";
 import {
   type MembershipChange,
   type MemberView,
@@ -53,7 +53,10 @@ interface Played {
 
 function play(calls: ChangeCalls, timeoutMs = 5_000): Played {
   const said: string[] = [];
-  return { change: new MemberChange({ calls, timeoutMs, pollMs: 1, say: (line) => said.push(line) }), said };
+  return {
+    change: new MemberChange({ calls, timeoutMs, pollMs: 1, report: (line) => said.push(line) }),
+    said,
+  };
 }
 
 describe("a change of the membership", () => {
@@ -63,7 +66,7 @@ describe("a change of the membership", () => {
     const done = [...VOTERS, member("n4")];
     const script = new Script([joint, joint, done], [busy, busy, undefined]);
     const { change, said } = play(script);
-    await change.carryOut(PROMOTE, votes);
+    await change.apply(PROMOTE, votes);
     expect(script.changes).toBe(3);
     expect(said).toEqual(["A change of the voters is under way: n5 will vote."]);
   });
@@ -74,7 +77,7 @@ describe("a change of the membership", () => {
     const { change, said } = play(
       new Script([...pictures, [...VOTERS, member("n4")]], [behind, behind, undefined]),
     );
-    await change.carryOut(PROMOTE, votes);
+    await change.apply(PROMOTE, votes);
     expect(said).toEqual([
       "n4 is catching up, 20 %, about 4 s left",
       "n4 is catching up, 62 %, about 4 s left",
@@ -84,7 +87,7 @@ describe("a change of the membership", () => {
   it("is not asked for again when its answer was lost but it was made", async () => {
     const lost = new OutcomeUnknown(undefined, "no answer", []);
     const script = new Script([[...VOTERS, member("n4")]], [lost]);
-    await play(script).change.carryOut(PROMOTE, votes);
+    await play(script).change.apply(PROMOTE, votes);
     expect(script.changes).toBe(1);
   });
 
@@ -95,7 +98,7 @@ describe("a change of the membership", () => {
   ])("has an unknown outcome if an attempt without an answer is followed by $code", async (later) => {
     const lost = new OutcomeUnknown(undefined, "no answer", []);
     const script = new Script([learner(), new Unavailable("UNREACHABLE", "gone", [])], [lost, later]);
-    await expect(play(script).change.carryOut(PROMOTE, votes)).rejects.toMatchObject({
+    await expect(play(script).change.apply(PROMOTE, votes)).rejects.toMatchObject({
       outcome: "unknown",
       message: expect.stringContaining(later.message),
     });
@@ -105,27 +108,25 @@ describe("a change of the membership", () => {
     const down = new Unavailable("UNREACHABLE", "nothing listens there", []);
     const script = new Script([[...VOTERS, member("n4")], down]);
     const { change } = play(script);
-    await change.carryOut(PROMOTE, votes);
+    await change.apply(PROMOTE, votes);
     await expect(change.contact(() => script.members())).rejects.toThrow("The membership was changed");
   });
 
   it("ends at a refusal for good", async () => {
     const no = new Refused("WOULD_LOSE_QUORUM", "only 1 of 2 voters can be reached", []);
     const script = new Script([learner()], [no]);
-    await expect(play(script).change.carryOut(PROMOTE, votes)).rejects.toBe(no);
+    await expect(play(script).change.apply(PROMOTE, votes)).rejects.toBe(no);
     expect(script.changes).toBe(1);
   });
 
   it("ends at once where nobody answers", async () => {
     const down = new Unavailable("UNREACHABLE", "nothing listens there", []);
-    await expect(play(new Script([down], [down])).change.carryOut(PROMOTE, votes)).rejects.toBe(down);
+    await expect(play(new Script([down], [down])).change.apply(PROMOTE, votes)).rejects.toBe(down);
   });
 
   it("ends with the last reason when the time is over", async () => {
     const busy = new Unavailable("ALREADY_CHANGING", "a change is under way", []);
-    await expect(play(new Script([learner()], [busy]), 20).change.carryOut(PROMOTE, votes)).rejects.toBe(
-      busy,
-    );
+    await expect(play(new Script([learner()], [busy]), 20).change.apply(PROMOTE, votes)).rejects.toBe(busy);
   });
 });
 
@@ -134,15 +135,15 @@ describe("waiting for a newcomer", () => {
     const behind = learner({ catchUp: { percent: 20, msLeft: 4_000 } });
     const leaderless = VOTERS.map((each) => ({ ...each, leads: false }));
     const lagging = [behind, VOTERS, VOTERS, ...Array.from({ length: 20 }, () => leaderless)];
-    await play(new Script([...lagging, learner({ match: 9 })])).change.caughtUp("n4");
-    await expect(play(new Script([behind, VOTERS])).change.caughtUp("n4")).rejects.toThrow(
+    await play(new Script([...lagging, learner({ match: 9 })])).change.waitForCatchUp("n4");
+    await expect(play(new Script([behind, VOTERS])).change.waitForCatchUp("n4")).rejects.toThrow(
       "n4 is no member any more: somebody has removed it meanwhile.",
     );
   });
 
   it("lasts until it is a member, and says how to start it", async () => {
     const { change, said } = play(new Script([VOTERS, VOTERS, learner()]));
-    expect((await change.joined("n4")).role).toBe("learner");
+    expect((await change.waitForJoin("n4")).role).toBe("learner");
     expect(said).toEqual([
       "waiting for n4 to join: start it with raftally serve --id n4 --join and an empty directory",
     ]);
@@ -153,20 +154,20 @@ describe("waiting for a newcomer", () => {
     const catching = learner({ catchUp: { percent: 50, msLeft: undefined } });
     const script = new Script([catching, new Unavailable("NO_LEADER", "no leader", []), electing, learner()]);
     const { change, said } = play(script);
-    await change.caughtUp("n4");
+    await change.waitForCatchUp("n4");
     expect(said).toEqual(["n4 is catching up, 50 %", "no leader tells how far n4 is; waiting"]);
   });
 
   it("ends when the time is over, and says that the newcomer goes on by itself", async () => {
     const catching = learner({ catchUp: { percent: 50, msLeft: 60_000 } });
-    await expect(play(new Script([catching]), 20).change.caughtUp("n4")).rejects.toMatchObject({
+    await expect(play(new Script([catching]), 20).change.waitForCatchUp("n4")).rejects.toMatchObject({
       name: "GaveUp",
       explanation: {
         what: "n4 has not caught up within 0.02 s (--timeout).",
         why: "it is a member and goes on by itself (n4 is catching up, 50 %, about 60 s left)",
       },
     });
-    await expect(play(new Script([VOTERS]), 20).change.joined("n4")).rejects.toMatchObject({
+    await expect(play(new Script([VOTERS]), 20).change.waitForJoin("n4")).rejects.toMatchObject({
       name: "GaveUp",
     });
   });

@@ -8,7 +8,7 @@ import type { Parsed } from "../../src/cli/command.ts";
 import { serveCommand } from "../../src/cli/commands/nodes.ts";
 import { COMMANDS, OPTIONS, parseCommandLine, UsageError } from "../../src/cli/index.ts";
 import { SHARED } from "../../src/cli/options.ts";
-import { lineMeant } from "../../src/cli/parse.ts";
+import { suggestedLine } from "../../src/cli/parse.ts";
 import { emptyVariables, strayVariables } from "../../src/cli/run.ts";
 import { parseAs } from "./arguments.ts";
 
@@ -311,7 +311,7 @@ describe("what users of other programs type", () => {
     try {
       run(line);
     } catch (error) {
-      if (error instanceof UsageError) return lineMeant(error, {})?.join(" ");
+      if (error instanceof UsageError) return suggestedLine(error, {})?.join(" ");
       throw error;
     }
     return "it was accepted";

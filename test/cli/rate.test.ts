@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { parseCommandLine } from "../../src/cli/index.ts";
-import { rate, showRate } from "../../src/cli/values.ts";
+import { formatRate, rate } from "../../src/cli/values.ts";
 
 describe("--rate-limit", () => {
   it.each([
@@ -10,7 +10,7 @@ describe("--rate-limit", () => {
     ["1000000/24h", { requests: 1_000_000, seconds: 86_400 }],
   ])("takes %s, and shows it so that it is read the same", (text, value) => {
     expect(rate(text)).toEqual({ ok: true, value });
-    expect(rate(showRate(value))).toEqual({ ok: true, value });
+    expect(rate(formatRate(value))).toEqual({ ok: true, value });
   });
 
   it.each([

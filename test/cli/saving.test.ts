@@ -17,7 +17,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePortRange, type Running } from "../../chaos/index.ts";
-import { startLines, whereReached } from "../../src/cli/restore.ts";
+import { flagsFromAddresses, startLines } from "../../src/cli/restore.ts";
 import { recoverDirectory } from "../../src/store/index.ts";
 import { deadUrl, fakeNode, json, problem } from "../client/fake-node.ts";
 import { oldBackup } from "../store/backup-source.ts";
@@ -275,7 +275,7 @@ describe("the line that starts what was made", () => {
   const line = (peer: string, api: string): string =>
     startLines(
       { data: "d", clusterId: "c", self: { id: "n1", peer, api } },
-      whereReached({ id: "n1", peer, api }),
+      flagsFromAddresses({ id: "n1", peer, api }),
     ).join("\n");
 
   it("listens where the node was reached, if that is an IP address", () => {

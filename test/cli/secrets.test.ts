@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { secretsAfter, watchSecrets } from "../../src/cli/secrets.ts";
+import { acceptedSecrets, watchSecrets } from "../../src/cli/secrets.ts";
 import { until } from "../support/until.ts";
 
 const OLD = "the-secret-of-today";
@@ -16,10 +16,10 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 describe("the secrets that count", () => {
   it("are all that have counted, while there is a next one", () => {
-    const both = secretsAfter([OLD], OLD, NEW);
+    const both = acceptedSecrets([OLD], OLD, NEW);
     expect(both).toEqual([OLD, NEW]);
-    expect(secretsAfter(both, NEW, NEW)).toEqual([NEW, OLD]);
-    expect(secretsAfter([NEW, OLD], NEW, undefined)).toEqual([NEW]);
+    expect(acceptedSecrets(both, NEW, NEW)).toEqual([NEW, OLD]);
+    expect(acceptedSecrets([NEW, OLD], NEW, undefined)).toEqual([NEW]);
   });
 
   it("follow their files, and stay as they are while a file cannot be used", async () => {

@@ -60,7 +60,7 @@ export const EXCEPTIONS: readonly Exception[] = [
     "needs a bug; test/e2e/skip-entry.test.ts injects one and follows the runbook",
     ["log entry 5120", "raftally skip-entry"],
   ),
-  ...all("docs/operations.md", "has no end; test/cli/backups.test.ts runs it", [
+  ...all("docs/operations.md", "has no end; test/cli/scheduled-backups.test.ts runs it", [
     "raftally backup /var/backups/raftally --every",
   ]),
   ...all("docs/operations.md", "test/node/notices.test.ts holds the sentence", [

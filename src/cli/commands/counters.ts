@@ -2,7 +2,6 @@
 
 import { visible } from "../../base/index.ts";
 import { type Counter, type Incremented, printExact } from "../../client/index.ts";
-import { asking, clientFor, given } from "../ask.ts";
 import {
   type Command,
   command,
@@ -14,9 +13,10 @@ import {
   UsageError,
   WRITE_EXITS,
 } from "../command.ts";
-import { CLIENT_OPTIONS, type ClientValues, defaulted, off, optional, SHARED } from "../options.ts";
-import { type Column, keyFor, printExplanation, type Terminal, table } from "../output.ts";
-import { choice, duration, int64, misreadSentence, readValue, text, wholeNumber } from "../values.ts";
+import { CLIENT_OPTIONS, type ClientValues, defaulted, optional, SHARED, toggle } from "../options.ts";
+import { type Column, displayKey, printExplanation, type Terminal, table } from "../output.ts";
+import { createClient, explainingErrors, omitUndefined } from "../request.ts";
+import { choice, describeInvalid, duration, int64, readValue, text, wholeNumber } from "../values.ts";
 
 const incr = command({
   name: "incr",
@@ -32,7 +32,7 @@ const incr = command({
   options: {
     by: defaulted("by", 1n, {
       placeholder: "N",
-      shown: "1",
+      fallbackLabel: "1",
       help: "How much to add; negative to subtract.",
       read: int64,
     }),
@@ -40,7 +40,7 @@ const incr = command({
     max: SHARED.max,
     onLimit: defaulted("on-limit", "reject", {
       placeholder: "WHAT",
-      shown: "reject",
+      fallbackLabel: "reject",
       help: "What --min and --max do. reject: refuse. saturate: add only as much as they allow.",
       read: choice("reject", "saturate"),
     }),
@@ -55,24 +55,27 @@ const incr = command({
       help: "With --once: take back then what this adds, unless raftally confirm keeps it. WHEN is as for --expires.",
       read: text,
     }),
-    renew: off("renew", "With --expires or --hold: replace the end that is there."),
+    renew: toggle("renew", "With --expires or --hold: replace the end that is there."),
     per: SHARED.per,
     zone: SHARED.zone,
     idempotencyKey: SHARED.idempotencyKey,
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { does: "one more visit", line: "raftally incr visits" },
-    { does: "sell two, never more than there are", line: "raftally incr stock:apples --by -2 --min 0" },
+    { description: "one more visit", line: "raftally incr visits" },
     {
-      does: "give back as many as were taken, at most 100 in all",
+      description: "sell two, never more than there are",
+      line: "raftally incr stock:apples --by -2 --min 0",
+    },
+    {
+      description: "give back as many as were taken, at most 100 in all",
       line: "raftally incr stock:apples --by 2 --max 100 --on-limit saturate",
     },
-    { does: "count each visitor once", line: "raftally incr visitors:today --once 203.0.113.7" },
-    { does: "at most 100 calls a minute", line: "raftally incr calls:ann --max 100 --expires 1m" },
-    { does: "count each day by itself", line: "raftally incr visits --per day --zone Europe/Berlin" },
+    { description: "count each visitor once", line: "raftally incr visitors:today --once 203.0.113.7" },
+    { description: "at most 100 calls a minute", line: "raftally incr calls:ann --max 100 --expires 1m" },
+    { description: "count each day by itself", line: "raftally incr visits --per day --zone Europe/Berlin" },
     {
-      does: "reserve two for a quarter of an hour",
+      description: "reserve two for a quarter of an hour",
       line: "raftally incr stock:apples --by -2 --min 0 --once order-17 --hold 15m",
     },
   ],
@@ -87,12 +90,16 @@ const incr = command({
       throw new UsageError("--hold needs --once, the member that holds", "incr");
     if (zone !== undefined && per === undefined)
       throw new UsageError("--zone needs --per, the period", "incr");
-    const doing = by < 0n ? `take ${-by} from "${key}"` : `add ${by} to "${key}"`;
-    return asking(parsed, terminal, doing, async () => {
+    const operation = by < 0n ? `take ${-by} from "${key}"` : `add ${by} to "${key}"`;
+    return explainingErrors(parsed, terminal, operation, async () => {
       const saturates = onLimit === "saturate" ? onLimit : undefined;
-      const end = { expires, hold, renew: renew ? renew : undefined };
-      const change = { by, ...given({ min, max, once, onLimit: saturates, ...end, per, zone }) };
-      const result = await clientFor(parsed.values).increment(key, change, given({ idempotencyKey }));
+      const expiry = { expires, hold, renew: renew ? renew : undefined };
+      const change = { by, ...omitUndefined({ min, max, once, onLimit: saturates, ...expiry, per, zone }) };
+      const result = await createClient(parsed.values).increment(
+        key,
+        change,
+        omitUndefined({ idempotencyKey }),
+      );
       if (json) terminal.out(printExact({ ...result }));
       else terminal.out(String(result.value));
       if (!json && result.replayed)
@@ -119,10 +126,10 @@ const get = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { does: "the value, with every write that was acknowledged", line: "raftally get visits" },
-    { does: "what was counted today", line: "raftally get visits --per day --zone Europe/Berlin" },
+    { description: "the value, with every write that was acknowledged", line: "raftally get visits" },
+    { description: "what was counted today", line: "raftally get visits --per day --zone Europe/Berlin" },
     {
-      does: "whatever the node has, even without a majority",
+      description: "whatever the node has, even without a majority",
       line: "raftally get visits --consistency stale",
     },
   ],
@@ -132,9 +139,9 @@ const get = command({
     const { consistency, minIndex, per, zone, json } = parsed.values;
     if (zone !== undefined && per === undefined)
       throw new UsageError("--zone needs --per, the period", "get");
-    return asking(parsed, terminal, `read "${key}"`, async () => {
-      const options = { consistency, ...given({ minIndex, per, zone }) };
-      const reading = await clientFor(parsed.values).get(key, options);
+    return explainingErrors(parsed, terminal, `read "${key}"`, async () => {
+      const options = { consistency, ...omitUndefined({ minIndex, per, zone }) };
+      const reading = await createClient(parsed.values).get(key, options);
       if (reading === undefined) {
         if (json) terminal.error(printExact({ code: "COUNTER_NOT_FOUND", outcome: "not-applied" }));
         else {
@@ -175,7 +182,7 @@ const list = command({
     match: SHARED.match,
     order: defaulted("order", "key", {
       placeholder: "ORDER",
-      shown: "key",
+      fallbackLabel: "key",
       help: "key: by the bytes of the keys. value: the least first. -value: the greatest first.",
       read: choice("key", "value", "-value"),
     }),
@@ -185,25 +192,25 @@ const list = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { does: "all counters of a group", line: "raftally list --prefix stock:" },
+    { description: "all counters of a group", line: "raftally list --prefix stock:" },
     {
-      does: "the ten most visited pages",
+      description: "the ten most visited pages",
       line: "raftally list --match visits:*:page --order -value --limit 10",
     },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     const { prefix, match, order, limit, consistency, minIndex, json } = parsed.values;
-    return asking(parsed, terminal, "list counters", async () => {
+    return explainingErrors(parsed, terminal, "list counters", async () => {
       const wanted = limit ?? Number.POSITIVE_INFINITY;
       const options = {
         ...(prefix === "" ? {} : { prefix }),
-        ...given({ match, minIndex, order: order === "key" ? undefined : order }),
+        ...omitUndefined({ match, minIndex, order: order === "key" ? undefined : order }),
         limit: Math.min(wanted, PAGE_MAX),
         consistency,
       };
       const found: Counter[] = [];
-      for await (const counter of clientFor(parsed.values).counters(options)) {
+      for await (const counter of createClient(parsed.values).counters(options)) {
         found.push(counter);
         if (found.length >= wanted) break;
       }
@@ -213,7 +220,7 @@ const list = command({
         const none = prefix === "" ? "There are no counters yet." : `No key begins with "${prefix}".`;
         terminal.error(match === undefined ? none : `No key matches "${match}".`);
       } else {
-        const rows = found.map(({ key, value }) => [keyFor(terminal, key), String(value)]);
+        const rows = found.map(({ key, value }) => [displayKey(terminal, key), String(value)]);
         const columns = [
           { title: "key", widthMax: KEY_WIDTH_MAX },
           { title: "value", align: "right" },
@@ -243,25 +250,25 @@ const set = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { does: "begin again", line: "raftally set visits 0" },
+    { description: "begin again", line: "raftally set visits 0" },
     {
-      does: "only if nobody changed it since revision 12",
+      description: "only if nobody changed it since revision 12",
       line: "raftally set price 499 --if-revision 12",
     },
-    { does: "only if it is new", line: "raftally set stock:apples 100 --if-absent" },
+    { description: "only if it is new", line: "raftally set stock:apples 100 --if-absent" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = "", text = ""] = parsed.positionals;
-    const value = numberOf(parsed, "VALUE", text);
+    const value = parseInt64Argument(parsed, "VALUE", text);
     const { ifRevision, ifAbsent, ifExists, expires, idempotencyKey } = parsed.values;
     if ([ifRevision !== undefined, ifAbsent, ifExists].filter((is) => is).length > 1) {
       throw new UsageError("give one of --if-revision, --if-absent and --if-exists, not several", "set");
     }
-    return asking(parsed, terminal, `set "${key}" to ${value}`, async () => {
-      const condition = ifAbsent ? { ifAbsent } : ifExists ? { ifExists } : given({ ifRevision });
-      const options = { ...condition, ...given({ expires, idempotencyKey }) };
-      const result = await clientFor(parsed.values).set(key, value, options);
+    return explainingErrors(parsed, terminal, `set "${key}" to ${value}`, async () => {
+      const condition = ifAbsent ? { ifAbsent } : ifExists ? { ifExists } : omitUndefined({ ifRevision });
+      const options = { ...condition, ...omitUndefined({ expires, idempotencyKey }) };
+      const result = await createClient(parsed.values).set(key, value, options);
       return printChanged(parsed, terminal, result);
     });
   },
@@ -278,15 +285,19 @@ const expire = command({
   positionals: ["KEY", "WHEN"],
   options: { ifRevision: SHARED.ifRevision, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
   examples: [
-    { does: "gone in an hour", line: "raftally expire visits 1h" },
-    { does: "to stay", line: "raftally expire visits never" },
+    { description: "gone in an hour", line: "raftally expire visits 1h" },
+    { description: "to stay", line: "raftally expire visits never" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = "", when = ""] = parsed.positionals;
     const { ifRevision, idempotencyKey, json } = parsed.values;
-    return asking(parsed, terminal, `let "${key}" end (${when})`, async () => {
-      const result = await clientFor(parsed.values).expire(key, when, given({ ifRevision, idempotencyKey }));
+    return explainingErrors(parsed, terminal, `let "${key}" end (${when})`, async () => {
+      const result = await createClient(parsed.values).expire(
+        key,
+        when,
+        omitUndefined({ ifRevision, idempotencyKey }),
+      );
       terminal.out(json ? printExact({ ...result }) : (result.expiresAt ?? "never"));
       return EXIT.done;
     });
@@ -301,10 +312,10 @@ const confirm = command({
   ],
   positionals: ["KEY", "MEMBER"],
   options: { idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
-  examples: [{ does: "the order is paid", line: "raftally confirm stock:apples order-17" }],
+  examples: [{ description: "the order is paid", line: "raftally confirm stock:apples order-17" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
-    return settle(parsed, terminal, "confirm");
+    return resolveHold(parsed, terminal, "confirm");
   },
 });
 
@@ -314,22 +325,22 @@ const release = command({
   about: ["Prints the value. What raftally incr --hold has added for MEMBER is taken back before its time."],
   positionals: ["KEY", "MEMBER"],
   options: { idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
-  examples: [{ does: "the order is cancelled", line: "raftally release stock:apples order-17" }],
+  examples: [{ description: "the order is cancelled", line: "raftally release stock:apples order-17" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
-    return settle(parsed, terminal, "release");
+    return resolveHold(parsed, terminal, "release");
   },
 });
 
-async function settle(
+async function resolveHold(
   parsed: Parsed<ClientValues & { readonly idempotencyKey: string | undefined }>,
   terminal: Terminal,
-  how: "confirm" | "release",
+  action: "confirm" | "release",
 ): Promise<number> {
   const [key = "", member = ""] = parsed.positionals;
-  return asking(parsed, terminal, `${how} what "${member}" holds of "${key}"`, async () => {
-    const options = given({ idempotencyKey: parsed.values.idempotencyKey });
-    return printChanged(parsed, terminal, await clientFor(parsed.values)[how](key, member, options));
+  return explainingErrors(parsed, terminal, `${action} what "${member}" holds of "${key}"`, async () => {
+    const options = omitUndefined({ idempotencyKey: parsed.values.idempotencyKey });
+    return printChanged(parsed, terminal, await createClient(parsed.values)[action](key, member, options));
   });
 }
 
@@ -353,18 +364,18 @@ export const deleteCommand = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { does: "visits is gone", line: "raftally delete visits" },
-    { does: "see how many a pattern matches", line: "raftally delete --match 'test:*' --dry-run" },
-    { does: "all below a prefix", line: "raftally delete --prefix test: --yes" },
+    { description: "visits is gone", line: "raftally delete visits" },
+    { description: "see how many a pattern matches", line: "raftally delete --match 'test:*' --dry-run" },
+    { description: "all below a prefix", line: "raftally delete --prefix test: --yes" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal): Promise<number> {
-    if (parsed.positionals.length > 0) return removeOne(parsed, terminal);
-    return (await import("../delete-many.ts")).removeMany(parsed, terminal);
+    if (parsed.positionals.length > 0) return deleteOne(parsed, terminal);
+    return (await import("../delete-many.ts")).deleteMany(parsed, terminal);
   },
 });
 
-async function removeOne(parsed: ParsedBy<typeof deleteCommand>, terminal: Terminal): Promise<number> {
+async function deleteOne(parsed: ParsedBy<typeof deleteCommand>, terminal: Terminal): Promise<number> {
   const [key = ""] = parsed.positionals;
   const { ifRevision, ifExists, idempotencyKey, prefix, match, dryRun } = parsed.values;
   if (dryRun || prefix !== "" || match !== undefined) {
@@ -376,9 +387,9 @@ async function removeOne(parsed: ParsedBy<typeof deleteCommand>, terminal: Termi
   if (ifRevision === 0) {
     throw new UsageError("--if-revision must be at least 1: what does not exist cannot be deleted", "delete");
   }
-  return asking(parsed, terminal, `delete "${key}"`, async () => {
-    const options = { ...(ifExists ? { ifExists } : {}), ...given({ ifRevision, idempotencyKey }) };
-    const result = await clientFor(parsed.values).delete(key, options);
+  return explainingErrors(parsed, terminal, `delete "${key}"`, async () => {
+    const options = { ...(ifExists ? { ifExists } : {}), ...omitUndefined({ ifRevision, idempotencyKey }) };
+    const result = await createClient(parsed.values).delete(key, options);
     return printChanged(parsed, terminal, result);
   });
 }
@@ -404,14 +415,18 @@ const allocate = command({
   ],
   positionals: ["KEY", "COUNT"],
   options: { max: SHARED.max, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
-  examples: [{ does: "a hundred order numbers", line: "raftally allocate orders 100" }],
+  examples: [{ description: "a hundred order numbers", line: "raftally allocate orders 100" }],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = "", text = ""] = parsed.positionals;
-    const count = numberOf(parsed, "COUNT", text);
+    const count = parseInt64Argument(parsed, "COUNT", text);
     const { max, idempotencyKey, json } = parsed.values;
-    return asking(parsed, terminal, `take ${count} numbers of "${key}"`, async () => {
-      const result = await clientFor(parsed.values).allocate(key, count, given({ max, idempotencyKey }));
+    return explainingErrors(parsed, terminal, `take ${count} numbers of "${key}"`, async () => {
+      const result = await createClient(parsed.values).allocate(
+        key,
+        count,
+        omitUndefined({ max, idempotencyKey }),
+      );
       terminal.out(json ? printExact({ ...result }) : `${result.from} ${result.to}`);
       if (!json && result.replayed)
         terminal.error("(taken before: this is the outcome of the first attempt)");
@@ -420,10 +435,10 @@ const allocate = command({
   },
 });
 
-function numberOf(parsed: Parsed, word: string, text: string): bigint {
+function parseInt64Argument(parsed: Parsed, word: string, text: string): bigint {
   const read = readValue(int64, text);
   if (read.ok) return read.value;
-  throw new UsageError(misreadSentence(word, text, read), parsed.command.name);
+  throw new UsageError(describeInvalid(word, text, read), parsed.command.name);
 }
 
 const COLUMNS: readonly Column[] = [
@@ -443,7 +458,7 @@ const sum = command({
   options: {
     depth: defaulted("depth", 0, {
       placeholder: "N",
-      shown: "0",
+      fallbackLabel: "0",
       help: "Group by the next N segments of the keys, separated by colons; 0 to 8.",
       read: wholeNumber(0, 8),
     }),
@@ -452,17 +467,17 @@ const sum = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { does: "all visits", line: "raftally sum visits:" },
-    { does: "by site", line: "raftally sum visits: --depth 1" },
+    { description: "all visits", line: "raftally sum visits:" },
+    { description: "by site", line: "raftally sum visits: --depth 1" },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     const [prefix = ""] = parsed.positionals;
     const { depth, consistency, minIndex, json } = parsed.values;
-    return asking(parsed, terminal, "sum up counters", async () => {
+    return explainingErrors(parsed, terminal, "sum up counters", async () => {
       const scope = { prefix: prefix === "" ? undefined : prefix, depth: depth === 0 ? undefined : depth };
-      const asked = { consistency, ...given({ ...scope, minIndex }) };
-      const found = await clientFor(parsed.values).sum(asked);
+      const options = { consistency, ...omitUndefined({ ...scope, minIndex }) };
+      const found = await createClient(parsed.values).sum(options);
       if (json) {
         terminal.out(printExact({ ...found, groups: found.groups.map((group) => ({ ...group })) }));
         return EXIT.done;
@@ -470,7 +485,7 @@ const sum = command({
       if (depth === 0) terminal.out(String(found.sum));
       else {
         const groups = found.groups.map((group) => [
-          keyFor(terminal, group.prefix),
+          displayKey(terminal, group.prefix),
           String(group.sum),
           group.counters.toLocaleString("en"),
         ]);
@@ -509,9 +524,9 @@ export const watchCommand = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { does: "one counter", line: "raftally watch visits" },
+    { description: "one counter", line: "raftally watch visits" },
     {
-      does: "the next ten changes of a group, for a program",
+      description: "the next ten changes of a group, for a program",
       line: "raftally watch --prefix stock: --limit 10 --json",
     },
   ],
@@ -534,19 +549,19 @@ export const topCommand = command({
     limit: SHARED.limit,
     interval: defaulted("interval", 1_000, {
       placeholder: "TIME",
-      shown: "1s",
+      fallbackLabel: "1s",
       help: "The time between two readings, from which the rates are computed.",
       read: duration(100, 3_600_000),
     }),
-    justOnce: off("once", "Print once and end. This is the default if the output is no terminal."),
+    justOnce: toggle("once", "Print once and end. This is the default if the output is no terminal."),
     consistency: SHARED.consistency,
     ...CLIENT_OPTIONS,
   },
   defaults: { limit: "20" },
   examples: [
-    { does: "all counters", line: "raftally top" },
+    { description: "all counters", line: "raftally top" },
     {
-      does: "the five most visited, for a program",
+      description: "the five most visited, for a program",
       line: "raftally top --prefix visits: --limit 5 --once --json",
     },
   ],

@@ -1,8 +1,8 @@
 /** The commands that copy data into or out of a cluster, or repair a data directory. */
 
-import { type Command, command, LONG_TIMEOUT, USUAL_EXITS } from "../command.ts";
+import { type Command, command, LONG_TIMEOUT_DEFAULTS, USUAL_EXITS } from "../command.ts";
 import { FORMATS } from "../formats.ts";
-import { CLIENT_OPTIONS, off, optional, SHARED } from "../options.ts";
+import { CLIENT_OPTIONS, optional, SHARED, toggle } from "../options.ts";
 import { choice, duration, path, text, wholeNumber } from "../values.ts";
 
 export const importCommand = command({
@@ -18,7 +18,7 @@ export const importCommand = command({
   ],
   positionals: ["FILE"],
   options: {
-    add: off("add", "Add to the counters, in place of setting them."),
+    add: toggle("add", "Add to the counters, in place of setting them."),
     ifAbsent: SHARED.ifAbsent,
     keyColumn: optional("key-column", {
       placeholder: "NAME",
@@ -40,15 +40,15 @@ export const importCommand = command({
     yes: SHARED.yes,
     ...CLIENT_OPTIONS,
   },
-  defaults: LONG_TIMEOUT,
+  defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { does: "give counters the values of a spreadsheet", line: "raftally import stock.csv" },
+    { description: "give counters the values of a spreadsheet", line: "raftally import stock.csv" },
     {
-      does: "copy the counters of a Redis",
+      description: "copy the counters of a Redis",
       line: "raftally import redis://127.0.0.1:6379 --match 'visits:*'",
     },
     {
-      does: "add what another program has counted",
+      description: "add what another program has counted",
       line: "raftally import views.csv --add --key-column page --value-column views",
     },
   ],
@@ -81,11 +81,11 @@ export const exportCommand = command({
     }),
     ...CLIENT_OPTIONS,
   },
-  defaults: LONG_TIMEOUT,
+  defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { does: "a file for a spreadsheet", line: "raftally export stock.csv --prefix stock:" },
+    { description: "a file for a spreadsheet", line: "raftally export stock.csv --prefix stock:" },
     {
-      does: "single counters out of a backup",
+      description: "single counters out of a backup",
       line: "raftally export --from-backup counts.backup --match 'visits:*' --format jsonl",
     },
   ],
@@ -116,26 +116,26 @@ export const backupCommand = command({
       help: "How many backups to keep, 28 if you do not say; older ones are deleted.",
       read: wholeNumber(1, 100_000),
     }),
-    handOn: optional("then", {
+    postCommand: optional("then", {
       placeholder: "COMMAND",
       help: 'Run this in a shell for each backup, whose file is "$1".',
       read: text,
     }),
     ...CLIENT_OPTIONS,
   },
-  defaults: LONG_TIMEOUT,
+  defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { does: "the local cluster", line: "raftally backup counts.backup" },
+    { description: "the local cluster", line: "raftally backup counts.backup" },
     {
-      does: "four a day, kept for a week",
+      description: "four a day, kept for a week",
       line: "raftally backup /var/backups/raftally --every 6h --keep 28",
     },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal): Promise<number> {
-    const { every, keep, handOn } = parsed.values;
-    const isScheduled = [every, keep, handOn].some((value) => value !== undefined);
-    if (isScheduled) return (await import("../backups.ts")).backupOften(parsed, terminal);
+    const { every, keep, postCommand } = parsed.values;
+    const isScheduled = [every, keep, postCommand].some((value) => value !== undefined);
+    if (isScheduled) return (await import("../scheduled-backups.ts")).runScheduledBackups(parsed, terminal);
     return (await import("../backup.ts")).backup(parsed, terminal);
   },
 });
@@ -158,7 +158,7 @@ export const restoreCommand = command({
     listenPeer: SHARED.listenPeer,
     advertise: SHARED.advertise,
     advertisePeer: SHARED.advertisePeer,
-    withoutTokens: off(
+    withoutTokens: toggle(
       "without-tokens",
       "Leave out the access tokens. Create new ones with raftally token create.",
     ),
@@ -166,7 +166,7 @@ export const restoreCommand = command({
   },
   examples: [
     {
-      does: "the first node of a new cluster, with every count of the backup",
+      description: "the first node of a new cluster, with every count of the backup",
       line:
         "raftally restore counts.backup --data ./restored --id r1 --cluster-id shop-2\n" +
         "raftally serve --data ./restored --id r1 --cluster-id shop-2",
@@ -195,10 +195,10 @@ export const recoverCommand = command({
   options: {
     data: SHARED.data,
     clusterId: SHARED.clusterId,
-    yesLoseData: off("yes-lose-data", "Do it without asking. See above for what may be lost."),
+    yesLoseData: toggle("yes-lose-data", "Do it without asking. See above for what may be lost."),
     json: SHARED.json,
   },
-  examples: [{ does: "asks, and then does it", line: "raftally recover --data /var/lib/raftally" }],
+  examples: [{ description: "asks, and then does it", line: "raftally recover --data /var/lib/raftally" }],
   exits: USUAL_EXITS,
   run: async (parsed, terminal): Promise<number> => (await import("../restore.ts")).recover(parsed, terminal),
 });
@@ -226,7 +226,7 @@ export const skipEntryCommand = command({
       help: "The chain hash of the log entry, as printed by the node or by raftally doctor --data.",
       read: wholeNumber(0, Number.MAX_SAFE_INTEGER),
     }),
-    force: off(
+    force: toggle(
       "force",
       "Skip the entry even if this version can apply it, as when other nodes have already skipped it.",
     ),
@@ -234,7 +234,7 @@ export const skipEntryCommand = command({
   },
   examples: [
     {
-      does: "skip entry 5120",
+      description: "skip entry 5120",
       line: "raftally skip-entry --data /var/lib/raftally --index 5120 --chain-hash 2740581193046712",
     },
   ],

@@ -2,7 +2,7 @@
 
 import { NodeClient, NoResponse } from "../../client/index.ts";
 import { type Command, command, EXIT, USUAL_EXITS } from "../command.ts";
-import { CLIENT_OPTIONS, off, SHARED } from "../options.ts";
+import { CLIENT_OPTIONS, SHARED, toggle } from "../options.ts";
 import { systemReason } from "../output.ts";
 
 const statusCommand = command({
@@ -12,7 +12,7 @@ const statusCommand = command({
   positionals: [],
   unflagged: ["url"],
   options: CLIENT_OPTIONS,
-  examples: [{ does: "the local cluster", line: "raftally status" }],
+  examples: [{ description: "the local cluster", line: "raftally status" }],
   exits: USUAL_EXITS,
   run: async (parsed, terminal): Promise<number> => (await import("../status.ts")).status(parsed, terminal),
 });
@@ -24,14 +24,14 @@ export const healthCommand = command({
   positionals: [],
   unflagged: ["url"],
   options: {
-    live: off("live", "Ask only whether the process runs, not whether it can serve."),
+    live: toggle("live", "Ask only whether the process runs, not whether it can serve."),
     url: SHARED.url,
     tlsCa: SHARED.tlsCa,
     timeout: SHARED.timeout,
   },
   examples: [
-    { does: "can it serve?", line: "raftally health" },
-    { does: "does the process run?", line: "raftally health --live" },
+    { description: "can it serve?", line: "raftally health" },
+    { description: "does the process run?", line: "raftally health --live" },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
@@ -75,13 +75,13 @@ export const doctorCommand = command({
   unflagged: ["url"],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
   examples: [
-    { does: "the local cluster", line: "raftally doctor" },
+    { description: "the local cluster", line: "raftally doctor" },
     {
-      does: "a cluster, and the directory of the node on this machine",
+      description: "a cluster, and the directory of the node on this machine",
       line: "raftally doctor --url http://10.0.0.1:4000 --data /var/lib/raftally",
     },
     {
-      does: "only a directory, of a node that does not start",
+      description: "only a directory, of a node that does not start",
       line: "raftally doctor --data /var/lib/raftally",
     },
   ],

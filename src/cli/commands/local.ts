@@ -1,7 +1,7 @@
 /** `raftally local`: injects faults into a cluster on this machine. */
 
 import { type Command, type CommandGroup, command, USUAL_EXITS } from "../command.ts";
-import { off, SHARED } from "../options.ts";
+import { SHARED, toggle } from "../options.ts";
 
 export const LOCAL_GROUP: CommandGroup = {
   name: "local",
@@ -24,7 +24,7 @@ const status = command({
     "Shows the launcher's view of its processes. raftally status shows the nodes' view of the cluster.",
   ],
   positionals: [],
-  examples: [{ does: "which are up?", line: "raftally local status" }],
+  examples: [{ description: "which are up?", line: "raftally local status" }],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
   run: async (parsed, terminal) => (await launcher()).localStatus(parsed, terminal),
@@ -37,8 +37,8 @@ const kill = command({
     "Uses SIGKILL. The launcher starts the node again after 10 s, or at once with raftally local start.",
   ],
   examples: [
-    { does: "another node leads within a second", line: "raftally local kill leader" },
-    { does: "kill n2", line: "raftally local kill n2" },
+    { description: "another node leads within a second", line: "raftally local kill leader" },
+    { description: "kill n2", line: "raftally local kill n2" },
   ],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
@@ -53,7 +53,7 @@ const pause = command({
     "Uses SIGSTOP. A paused leader still believes that it leads when it resumes, until it hears of a " +
       "newer term.",
   ],
-  examples: [{ does: "a leader that hangs", line: "raftally local pause leader" }],
+  examples: [{ description: "a leader that hangs", line: "raftally local pause leader" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -64,7 +64,7 @@ const resume = command({
   name: "local resume",
   summary: "resume a paused node",
   about: ["Uses SIGCONT."],
-  examples: [{ does: "n2 goes on", line: "raftally local resume n2" }],
+  examples: [{ description: "n2 goes on", line: "raftally local resume n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -77,7 +77,7 @@ const restart = command({
   about: [
     "It hands leadership over first. raftally rolling-restart does this to all of them, one after the other.",
   ],
-  examples: [{ does: "restart n2", line: "raftally local restart n2" }],
+  examples: [{ description: "restart n2", line: "raftally local restart n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -88,7 +88,7 @@ const start = command({
   name: "local start",
   summary: "start a node that was killed, before the launcher does",
   about: ["Refused if it runs."],
-  examples: [{ does: "n2 comes back", line: "raftally local start n2" }],
+  examples: [{ description: "n2 comes back", line: "raftally local start n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -103,7 +103,7 @@ const wipe = command({
       "new node joins, copies everything, and gets the vote of the old one. Prints the new id; raftally " +
       "local status shows its progress. Refused if the other nodes are too few to hold every count.",
   ],
-  examples: [{ does: "the disk of n2 is lost", line: "raftally local wipe n2" }],
+  examples: [{ description: "the disk of n2 is lost", line: "raftally local wipe n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -120,12 +120,15 @@ const cut = command({
   ],
   positionals: ["GROUP", "[GROUP]", "[GROUP]"],
   options: {
-    oneWay: off("one-way", "Cut only the direction from each group to later groups."),
+    oneWay: toggle("one-way", "Cut only the direction from each group to later groups."),
     ...LOCAL_OPTIONS,
   },
   examples: [
-    { does: "n1 on one side, the other two on the other", line: "raftally local cut n1 n2,n3" },
-    { does: "n1 hears the others, but they do not hear n1", line: "raftally local cut n1 n2,n3 --one-way" },
+    { description: "n1 on one side, the other two on the other", line: "raftally local cut n1 n2,n3" },
+    {
+      description: "n1 hears the others, but they do not hear n1",
+      line: "raftally local cut n1 n2,n3 --one-way",
+    },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
@@ -139,7 +142,7 @@ const heal = command({
   summary: "make every link whole again",
   about: ["Undoes every cut."],
   positionals: [],
-  examples: [{ does: "no link is cut", line: "raftally local heal" }],
+  examples: [{ description: "no link is cut", line: "raftally local heal" }],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
   run: async (parsed, terminal) => (await launcher()).putLinks({ groups: [] }, parsed, terminal),

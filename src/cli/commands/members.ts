@@ -1,21 +1,21 @@
 /** `raftally member`: lists and changes the members of a running cluster. */
 
 import { type MembershipChange, printExact } from "../../client/index.ts";
-import { asking, clientFor } from "../ask.ts";
 import {
   type Command,
   type CommandGroup,
   command,
   EXIT,
-  LONG_TIMEOUT,
+  LONG_TIMEOUT_DEFAULTS,
   type Parsed,
   USUAL_EXITS,
   WRITE_EXITS,
 } from "../command.ts";
-import type { MemberCommand } from "../member.ts";
-import { membershipJson, roleOf, showMembership } from "../membership.ts";
+import type { MemberSession } from "../member-change.ts";
+import { formatMembership, membershipJson, roleOf } from "../membership.ts";
 import { CLIENT_OPTIONS, type ClientValues, SHARED } from "../options.ts";
 import type { Terminal } from "../output.ts";
+import { createClient, explainingErrors } from "../request.ts";
 import { url as readUrl } from "../values.ts";
 
 export const MEMBER_GROUP: CommandGroup = {
@@ -44,13 +44,13 @@ const memberList = command({
   positionals: [],
   unflagged: ["url"],
   options: CLIENT_OPTIONS,
-  examples: [{ does: "the members of the local cluster", line: "raftally member list" }],
+  examples: [{ description: "the members of the local cluster", line: "raftally member list" }],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
-    return asking(parsed, terminal, "list the members", async () => {
-      const { members } = await clientFor(parsed.values).members();
+    return explainingErrors(parsed, terminal, "list the members", async () => {
+      const { members } = await createClient(parsed.values).members();
       if (parsed.values.json) terminal.out(printExact(membershipJson(members), 2));
-      else for (const line of showMembership(members)) terminal.out(line);
+      else for (const line of formatMembership(members)) terminal.out(line);
       return EXIT.done;
     });
   },
@@ -67,28 +67,28 @@ const memberAdd = command({
   ],
   positionals: ["URL"],
   options: CHANGE_OPTIONS,
-  defaults: LONG_TIMEOUT,
+  defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     {
-      does: "start a fourth node, which waits, and add it from another terminal",
+      description: "start a fourth node, which waits, and add it from another terminal",
       line:
         "raftally serve --id n4 --join 10.0.0.1:4100 --join-as wait --listen 10.0.0.4:4000 --listen-peer 10.0.0.4:4100\n" +
         "raftally member add http://10.0.0.4:4000 --url http://10.0.0.1:4000",
     },
-    { does: "what it would mean", line: "raftally member add http://10.0.0.4:4000 --dry-run" },
+    { description: "what it would mean", line: "raftally member add http://10.0.0.4:4000 --dry-run" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [url = ""] = parsed.positionals;
-    return asking(parsed, terminal, `add the node at ${url}`, async () => {
-      const work = await beginChange(parsed, terminal);
-      const member = await work.waitingNode(url);
+    return explainingErrors(parsed, terminal, `add the node at ${url}`, async () => {
+      const session = await beginChange(parsed, terminal);
+      const member = await session.waitingNode(url);
       const request: MembershipChange = { kind: "add", member };
-      if (parsed.values.dryRun) return work.plan(request);
-      const members = await work.add(member);
+      if (parsed.values.dryRun) return session.plan(request);
+      const members = await session.add(member);
       const role = members.find(({ id }) => id === member.id)?.role;
       const vote = `It has no vote: raftally member promote ${member.id} gives it one.`;
-      return work.done(request, [
+      return session.done(request, [
         `${member.id} is a ${role ?? "learner"} and has caught up.`,
         ...(role === "learner" ? [vote] : []),
       ]);
@@ -105,20 +105,20 @@ const memberPromote = command({
   ],
   positionals: ["ID"],
   options: CHANGE_OPTIONS,
-  defaults: LONG_TIMEOUT,
-  examples: [{ does: "n4 gets a vote", line: "raftally member promote n4" }],
+  defaults: LONG_TIMEOUT_DEFAULTS,
+  examples: [{ description: "n4 gets a vote", line: "raftally member promote n4" }],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [id = ""] = parsed.positionals;
-    return asking(parsed, terminal, `give ${id} a vote`, async () => {
-      const work = await beginChange(parsed, terminal);
+    return explainingErrors(parsed, terminal, `give ${id} a vote`, async () => {
+      const session = await beginChange(parsed, terminal);
       const request: MembershipChange = { kind: "promote", id };
-      if (parsed.values.dryRun) return work.plan(request);
-      const before = await work.members();
-      if (roleOf(before, id) === "voter") return work.done(request, [`${id} has a vote already.`]);
-      if (roleOf(before, id) === "learner") await work.change.caughtUp(id);
-      await work.change.carryOut(request, (members) => roleOf(members, id) === "voter");
-      return work.done(request, [`${id} votes now.`]);
+      if (parsed.values.dryRun) return session.plan(request);
+      const before = await session.members();
+      if (roleOf(before, id) === "voter") return session.done(request, [`${id} has a vote already.`]);
+      if (roleOf(before, id) === "learner") await session.change.waitForCatchUp(id);
+      await session.change.apply(request, (members) => roleOf(members, id) === "voter");
+      return session.done(request, [`${id} votes now.`]);
     });
   },
 });
@@ -134,26 +134,26 @@ const memberRemove = command({
   ],
   positionals: ["ID"],
   options: CHANGE_OPTIONS,
-  defaults: LONG_TIMEOUT,
+  defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { does: "what it would mean", line: "raftally member remove n2 --dry-run" },
-    { does: "n2 leaves", line: "raftally member remove n2" },
+    { description: "what it would mean", line: "raftally member remove n2 --dry-run" },
+    { description: "n2 leaves", line: "raftally member remove n2" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [id = ""] = parsed.positionals;
-    return asking(parsed, terminal, `remove ${id}`, async () => {
-      const work = await beginChange(parsed, terminal);
+    return explainingErrors(parsed, terminal, `remove ${id}`, async () => {
+      const session = await beginChange(parsed, terminal);
       const request: MembershipChange = { kind: "remove", id };
-      if (parsed.values.dryRun) return work.plan(request);
-      await work.remove(request);
-      return work.done(request, [`${id} was removed.`, FAREWELL]);
+      if (parsed.values.dryRun) return session.plan(request);
+      await session.remove(request);
+      return session.done(request, [`${id} was removed.`, REMOVAL_NOTE]);
     });
   },
 });
 
 /** Follows each removal. */
-const FAREWELL =
+const REMOVAL_NOTE =
   "If it runs it stops by itself. Its id and its data directory never come back; the directory can be deleted.";
 
 const memberReplace = command({
@@ -166,10 +166,10 @@ const memberReplace = command({
   ],
   positionals: ["OLD", "NEW"],
   options: CHANGE_OPTIONS,
-  defaults: LONG_TIMEOUT,
+  defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     {
-      does: "the disk of n2 is lost: start n4 on a new one, and put it in the place of n2",
+      description: "the disk of n2 is lost: start n4 on a new one, and put it in the place of n2",
       line:
         "raftally serve --id n4 --join 10.0.0.1:4100 --listen 10.0.0.2:4000 --listen-peer 10.0.0.2:4100\n" +
         "raftally member replace n2 n4 --url http://10.0.0.1:4000",
@@ -178,22 +178,22 @@ const memberReplace = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [old = "", given = ""] = parsed.positionals;
-    return asking(parsed, terminal, `replace ${old} by ${given}`, async () => {
-      const work = await beginChange(parsed, terminal);
-      const waiting = readUrl(given).ok ? await work.waitingNode(given) : undefined;
+    return explainingErrors(parsed, terminal, `replace ${old} by ${given}`, async () => {
+      const session = await beginChange(parsed, terminal);
+      const waiting = readUrl(given).ok ? await session.waitingNode(given) : undefined;
       const by = waiting?.id ?? given;
       const request: MembershipChange = { kind: "replace", id: old, by };
-      if (parsed.values.dryRun) return work.plan(request);
-      if (waiting !== undefined) await work.add(waiting);
-      await work.change.joined(by);
-      await work.change.caughtUp(by);
-      work.say(`${by} takes the place of ${old}`);
-      await work.change.carryOut(
+      if (parsed.values.dryRun) return session.plan(request);
+      if (waiting !== undefined) await session.add(waiting);
+      await session.change.waitForJoin(by);
+      await session.change.waitForCatchUp(by);
+      session.report(`${by} takes the place of ${old}`);
+      await session.change.apply(
         request,
         (members) => roleOf(members, old) === undefined && roleOf(members, by) === "voter",
       );
-      const lines = [`${by} has taken the place of ${old}, which may be switched off.`, FAREWELL];
-      return work.done(request, lines);
+      const lines = [`${by} has taken the place of ${old}, which may be switched off.`, REMOVAL_NOTE];
+      return session.done(request, lines);
     });
   },
 });
@@ -209,15 +209,15 @@ const memberTransfer = command({
   options: CLIENT_OPTIONS,
   defaults: { timeout: "30s" },
   examples: [
-    { does: "any other voter", line: "raftally member transfer" },
-    { does: "n2", line: "raftally member transfer n2" },
+    { description: "any other voter", line: "raftally member transfer" },
+    { description: "n2", line: "raftally member transfer n2" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [to] = parsed.positionals;
-    const doing = to === undefined ? "hand leadership over" : `hand leadership to ${to}`;
-    return asking(parsed, terminal, doing, async () => {
-      const leader = await clientFor(parsed.values).transfer(to);
+    const operation = to === undefined ? "hand leadership over" : `hand leadership to ${to}`;
+    return explainingErrors(parsed, terminal, operation, async () => {
+      const leader = await createClient(parsed.values).transfer(to);
       if (parsed.values.json) terminal.out(printExact({ leader: { ...leader } }));
       else terminal.out(`${leader.id} leads now.`);
       return EXIT.done;
@@ -225,9 +225,9 @@ const memberTransfer = command({
   },
 });
 
-async function beginChange(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<MemberCommand> {
-  const { MemberCommand } = await import("../member.ts");
-  return new MemberCommand(parsed, terminal);
+async function beginChange(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<MemberSession> {
+  const { MemberSession } = await import("../member-change.ts");
+  return new MemberSession(parsed, terminal);
 }
 
 export const MEMBER_COMMANDS: readonly Command[] = [

@@ -1,6 +1,6 @@
 import { type Command, command, USUAL_EXITS } from "../command.ts";
 import { dnsName } from "../discovery.ts";
-import { defaulted, off, optional, SHARED, time, type Values } from "../options.ts";
+import { defaulted, durationOption, optional, SHARED, toggle, type Values } from "../options.ts";
 import {
   address,
   addresses,
@@ -17,7 +17,7 @@ import {
 export type JoinAs = "wait" | "learner" | "voter";
 
 /** Running members dial missing ones at least once a second (`reconnectMsMax` of src/transport). */
-const FOUNDING_WAIT_MS = 2_000;
+const BOOTSTRAP_WAIT_MS = 2_000;
 
 export const clusterCommand = command({
   name: "cluster",
@@ -33,7 +33,7 @@ export const clusterCommand = command({
     nodes: defaulted("nodes", 3, {
       env: "RAFTALLY_NODES",
       placeholder: "N",
-      shown: "3",
+      fallbackLabel: "3",
       help: "How many nodes to run, 1 to 9. Odd numbers make sense: 3 nodes can lose 1, 5 can lose 2.",
       read: wholeNumber(1, 9),
     }),
@@ -41,7 +41,7 @@ export const clusterCommand = command({
     port: defaulted("port", 4000, {
       env: "RAFTALLY_PORT",
       placeholder: "PORT",
-      shown: "4000",
+      fallbackLabel: "4000",
       help: "The port of the first node; the others use the next ones. Peer ports are 100 higher.",
       read: wholeNumber(1, 65_400),
     }),
@@ -49,17 +49,20 @@ export const clusterCommand = command({
     badges: SHARED.badges,
     allowOrigin: SHARED.allowOrigin,
     rateLimit: SHARED.rateLimit,
-    chaos: off(
+    chaos: toggle(
       "chaos",
       "Allow raftally local, and the page that the nodes serve to this machine, to kill, pause, wipe and " +
         "cut off nodes. Their links then run through proxies in the launcher.",
     ),
   },
   examples: [
-    { does: "three nodes on ports 4000 to 4002", line: "raftally cluster" },
-    { does: "three that raftally local may break, as npm start does", line: "raftally cluster --chaos" },
+    { description: "three nodes on ports 4000 to 4002", line: "raftally cluster" },
     {
-      does: "five of them, elsewhere",
+      description: "three that raftally local may break, as npm start does",
+      line: "raftally cluster --chaos",
+    },
+    {
+      description: "five of them, elsewhere",
       line: "raftally cluster --nodes 5 --port 7000 --data /var/tmp/five",
     },
   ],
@@ -80,7 +83,7 @@ const rollingRestartCommand = command({
   ],
   positionals: [],
   options: { data: SHARED.data },
-  examples: [{ does: "after npm install brought a new version", line: "raftally rolling-restart" }],
+  examples: [{ description: "after npm install brought a new version", line: "raftally rolling-restart" }],
   exits: USUAL_EXITS,
   run: async (parsed, terminal): Promise<number> =>
     (await import("../local/ask.ts")).rollingRestart(parsed, terminal),
@@ -112,16 +115,16 @@ export const serveCommand = command({
       read: members,
       isList: true,
     }),
-    newCluster: off(
+    newCluster: toggle(
       "new-cluster",
       "Form a new cluster with this node as its only member. Give it once, at the first start, and never " +
         "in a unit file: without it, a node that lost its disk is refused instead of starting with no " +
         "counts. So it has no variable, and does nothing if the directory holds a node.",
     ),
-    foundingWait: defaulted("founding-wait", FOUNDING_WAIT_MS, {
+    foundingWait: defaulted("founding-wait", BOOTSTRAP_WAIT_MS, {
       env: "RAFTALLY_FOUNDING_WAIT",
       placeholder: "TIME",
-      shown: "2s",
+      fallbackLabel: "2s",
       help:
         "How long the first start looks for members of an older cluster of the same name before it forms a " +
         "new one. If the founders have lost their disks, this keeps them from counting from zero.",
@@ -148,7 +151,7 @@ export const serveCommand = command({
     httpThreads: defaulted("http-threads", 1, {
       env: "RAFTALLY_HTTP_THREADS",
       placeholder: "N",
-      shown: "1",
+      fallbackLabel: "1",
       help:
         "Threads that answer clients, 1 to 16. One answers some 25,000 increments a second and leaves a core to the " +
         "rest of the node; more help where there are more cores. Needs Linux or FreeBSD.",
@@ -169,7 +172,7 @@ export const serveCommand = command({
       read: path,
     }),
     tlsOnly: {
-      ...off(
+      ...toggle(
         "tls-only",
         "Redirect http to https, and refuse Redis clients without TLS. Only /livez and /readyz still answer http, for health " +
           "checks.",
@@ -208,7 +211,7 @@ export const serveCommand = command({
     joinAs: defaulted("join-as", "learner", {
       env: "RAFTALLY_JOIN_AS",
       placeholder: "WHAT",
-      shown: "learner",
+      fallbackLabel: "learner",
       help:
         "wait: join only after raftally member add. learner: join at once, without a vote. voter: join as a " +
         "learner, and get a vote after catching up.",
@@ -226,14 +229,14 @@ export const serveCommand = command({
     wantedVoters: defaulted("wanted-voters", 3, {
       env: "RAFTALLY_WANTED_VOTERS",
       placeholder: "N",
-      shown: "3",
+      fallbackLabel: "3",
       help: "Minimum number of voters that --autoremove-after leaves, 1 to 9.",
       read: wholeNumber(1, 9),
     }),
     catchUpLogMb: defaulted("catch-up-log-mb", 1_024, {
       env: "RAFTALLY_CATCH_UP_LOG_MB",
       placeholder: "MIB",
-      shown: "1024",
+      fallbackLabel: "1024",
       help:
         "How many MiB of compacted log a leader may keep on disk for followers that are catching up; 0 for none. " +
         "It must hold the writes that arrive while a follower loads a snapshot.",
@@ -244,7 +247,7 @@ export const serveCommand = command({
     allowOrigin: SHARED.allowOrigin,
     rateLimit: SHARED.rateLimit,
     exportCounters: {
-      ...off(
+      ...toggle(
         "export-counters",
         "Also export the values of the first 1,000 counters, in order of key, to Prometheus, as " +
           "raftally_counter{key=...}.",
@@ -262,21 +265,31 @@ export const serveCommand = command({
         "empty, and is read again when it changes.",
       read: path,
     }),
-    heartbeatInterval: time(
+    heartbeatInterval: durationOption(
       "heartbeat-interval",
       50,
       [10, 5_000],
       "Time between heartbeats of a leader. Increase it for nodes far apart.",
     ),
-    electionTimeout: time(
+    electionTimeout: durationOption(
       "election-timeout",
       300,
       [30, 60_000],
       "Followers replace a leader that was silent for one to two times this long. At least 3 heartbeats.",
     ),
-    writeTimeout: time("write-timeout", 5_000, [100, 60_000], "Maximum wait for the outcome of a write."),
-    readTimeout: time("read-timeout", 3_000, [100, 60_000], "Maximum wait for the confirmation of a read."),
-    stopTimeout: time(
+    writeTimeout: durationOption(
+      "write-timeout",
+      5_000,
+      [100, 60_000],
+      "Maximum wait for the outcome of a write.",
+    ),
+    readTimeout: durationOption(
+      "read-timeout",
+      3_000,
+      [100, 60_000],
+      "Maximum wait for the confirmation of a read.",
+    ),
+    stopTimeout: durationOption(
       "stop-timeout",
       8_000,
       [500, 300_000],
@@ -285,25 +298,25 @@ export const serveCommand = command({
     logLevel: defaulted("log-level", "info", {
       env: "RAFTALLY_LOG_LEVEL",
       placeholder: "LEVEL",
-      shown: "info",
+      fallbackLabel: "info",
       help: "The lowest level that is logged: debug, info, warn or error.",
       read: choice("debug", "info", "warn", "error"),
     }),
     logFormat: defaulted("log-format", "auto", {
       env: "RAFTALLY_LOG_FORMAT",
       placeholder: "FORMAT",
-      shown: "auto",
+      fallbackLabel: "auto",
       help: "json, text, or auto: text on a terminal, JSON lines elsewhere.",
       read: choice("auto", "json", "text"),
     }),
   },
   examples: [
     {
-      does: "a cluster of one node, for the first time",
+      description: "a cluster of one node, for the first time",
       line: "raftally serve --id n1 --cluster-id shop --new-cluster",
     },
     {
-      does: "the first of three machines (with the same RAFTALLY_SECRET on each)",
+      description: "the first of three machines (with the same RAFTALLY_SECRET on each)",
       line:
         "export RAFTALLY_MEMBERS=n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=10.0.0.2:4100@http://10.0.0.2:4000," +
         "n3=10.0.0.3:4100@http://10.0.0.3:4000\n" +
@@ -311,7 +324,7 @@ export const serveCommand = command({
         "  --listen 10.0.0.1:4000 --listen-peer 10.0.0.1:4100",
     },
     {
-      does: "a fourth one, which joins them, copies everything, and gets a vote",
+      description: "a fourth one, which joins them, copies everything, and gets a vote",
       line:
         "raftally serve --id n4 --join 10.0.0.1:4100,10.0.0.2:4100 --join-as voter --data /var/lib/raftally \\\n" +
         "  --listen 10.0.0.4:4000 --listen-peer 10.0.0.4:4100",

@@ -11,7 +11,6 @@ import {
   type Tokens,
   type TokenView,
 } from "../../client/index.ts";
-import { asking, clientFor, given } from "../ask.ts";
 import {
   type Command,
   type CommandGroup,
@@ -22,9 +21,10 @@ import {
   UsageError,
   WRITE_EXITS,
 } from "../command.ts";
-import { secretKnownTo } from "../credentials.ts";
+import { findSecret } from "../credentials.ts";
 import { CLIENT_OPTIONS, type ClientValues, optional, SHARED } from "../options.ts";
 import { type Column, printable, type Terminal, table } from "../output.ts";
+import { createClient, explainingErrors, omitUndefined } from "../request.ts";
 import { type Grant, grants, text } from "../values.ts";
 
 export const TOKEN_GROUP: CommandGroup = {
@@ -80,11 +80,11 @@ const tokenCreate = command({
   defaults: TOKEN_DEFAULTS,
   examples: [
     {
-      does: "may count in keys that begin with stock:",
+      description: "may count in keys that begin with stock:",
       line: "raftally token create shop --may count --prefix stock:",
     },
     {
-      does: "may also read everything, for 90 days",
+      description: "may also read everything, for 90 days",
       line: "raftally token create till --may read,count=stock: --expires 90d",
     },
   ],
@@ -93,30 +93,32 @@ const tokenCreate = command({
     const [name = ""] = parsed.positionals;
     const { may, prefixes, tokenExpires: expires, json } = parsed.values;
     if (may === undefined) throw new UsageError("--may is needed: what the token allows", "token create");
-    const rights = rightsOf(may, prefixes, "token create");
-    return asking(parsed, terminal, `make the token ${name}`, async () => {
-      const client = clientFor(parsed.values);
-      const made = await client.createToken(name, rights, given({ expires }));
-      terminal.out(json ? printExact(made as unknown as Json) : made.token);
+    const permissions = buildPermissions(may, prefixes, "token create");
+    return explainingErrors(parsed, terminal, `make the token ${name}`, async () => {
+      const client = createClient(parsed.values);
+      const created = await client.createToken(name, permissions, omitUndefined({ expires }));
+      terminal.out(json ? printExact(created as unknown as Json) : created.token);
       if (json) return EXIT.done;
-      const ends = made.expiresAt === undefined ? "" : ` until ${minute(made.expiresAt)} UTC`;
-      terminal.error(`(${name} may ${printable(rightsText(made.may))}${ends}; the token is not shown again)`);
-      const anyone = await client.tokens({ timeoutMs: HINT_MS }).catch(() => undefined);
-      if (anyone?.anyone === "everything") terminal.error(`(${ANYTHING_GOES})`);
+      const until = created.expiresAt === undefined ? "" : ` until ${formatToMinute(created.expiresAt)} UTC`;
+      terminal.error(
+        `(${name} may ${printable(formatPermissions(created.may))}${until}; the token is not shown again)`,
+      );
+      const anyone = await client.tokens({ timeoutMs: HINT_TIMEOUT_MS }).catch(() => undefined);
+      if (anyone?.anyone === "everything") terminal.error(`(${OPEN_ACCESS_NOTE})`);
       return EXIT.done;
     });
   },
 });
 
 /** A hint is not worth a longer wait, ms. */
-const HINT_MS = 1_000;
-const ANYTHING_GOES = "everything is allowed without a token, until raftally access require";
+const HINT_TIMEOUT_MS = 1_000;
+const OPEN_ACCESS_NOTE = "everything is allowed without a token, until raftally access require";
 
 /**
  * @param prefixes for the permissions that have no prefix of their own.
  * @throws {UsageError} if they would apply to operate.
  */
-function rightsOf(
+function buildPermissions(
   grants: readonly Grant[],
   prefixes: readonly string[] | undefined,
   command: "token create" | "access require",
@@ -125,12 +127,12 @@ function rightsOf(
     const advice = "leave out operate, or limit only the other permissions, as in operate,count=stock:";
     throw new UsageError(`--prefix cannot limit operate, which covers the whole cluster; ${advice}`, command);
   }
-  const rights: { -readonly [Name in keyof Rights]: readonly string[] } = {};
+  const permissions: { -readonly [Name in keyof Rights]: readonly string[] } = {};
   for (const { right, prefix } of grants) {
     const own = prefix === undefined ? (prefixes ?? [""]) : [prefix];
-    rights[right] = [...new Set([...(rights[right] ?? []), ...own])];
+    permissions[right] = [...new Set([...(permissions[right] ?? []), ...own])];
   }
-  return rights;
+  return permissions;
 }
 
 const COLUMNS: readonly Column[] = [
@@ -151,24 +153,24 @@ const tokenList = command({
   positionals: [],
   unflagged: ["url"],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
-  examples: [{ does: "the tokens of the local cluster", line: "raftally token list" }],
+  examples: [{ description: "the tokens of the local cluster", line: "raftally token list" }],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
-    return asking(parsed, terminal, "list the tokens", async () => {
-      const { tokens, anyone, silent } = await tokensOfAll(parsed);
+    return explainingErrors(parsed, terminal, "list the tokens", async () => {
+      const { tokens, anyone, silent } = await collectTokens(parsed);
       if (parsed.values.json) {
         terminal.out(printExact({ tokens, anyone } as unknown as Json, 2));
         return EXIT.done;
       }
       const rows = tokens.map(({ name, may, created, expiresAt, lastUsed }) => [
         name,
-        rightsText(may),
-        minute(created),
-        expiresAt === undefined ? "never" : endText(expiresAt),
-        lastUsed === undefined ? "" : minute(lastUsed),
+        formatPermissions(may),
+        formatToMinute(created),
+        expiresAt === undefined ? "never" : formatExpiry(expiresAt),
+        lastUsed === undefined ? "" : formatToMinute(lastUsed),
       ]);
       if (rows.length > 0) for (const line of [...table(COLUMNS, rows), ""]) terminal.out(line);
-      terminal.out(anyoneText(anyone));
+      terminal.out(formatAnonymousAccess(anyone));
       if (rows.length === 0) terminal.error("There are no tokens yet: raftally token create makes one.");
       if (silent.length > 0)
         terminal.error(`(${silent.join(", ")} may know of later uses, and did not answer)`);
@@ -178,22 +180,22 @@ const tokenList = command({
 });
 
 /** For the last use of each token, which only the node knows that saw it, ms. */
-const MEMBER_MS = 2_000;
+const MEMBER_TIMEOUT_MS = 2_000;
 
 /** The tokens, each with the latest use that any member knows, and the members that did not say. */
-async function tokensOfAll({
+async function collectTokens({
   values,
 }: Parsed<ClientValues>): Promise<Tokens & { readonly silent: readonly string[] }> {
-  const client = clientFor(values);
+  const client = createClient(values);
   const { tokens, anyone } = await client.tokens();
   const { members } = await client.members();
-  const timeout = Math.min(values.timeout, MEMBER_MS);
+  const timeout = Math.min(values.timeout, MEMBER_TIMEOUT_MS);
   const seen = new Map<string, string>();
   const silent: string[] = [];
-  const look = async ({ id, api }: { readonly id: string; readonly api: string }): Promise<void> => {
+  const queryMember = async ({ id, api }: { readonly id: string; readonly api: string }): Promise<void> => {
     try {
       // As a stale read: no other node answers in its place.
-      const own = clientFor({ ...values, url: [api], timeout, consistency: "stale" });
+      const own = createClient({ ...values, url: [api], timeout, consistency: "stale" });
       for (const { name, lastUsed = "" } of (await own.tokens()).tokens) {
         if (lastUsed > (seen.get(name) ?? "")) seen.set(name, lastUsed);
       }
@@ -202,7 +204,7 @@ async function tokensOfAll({
       silent.push(id);
     }
   };
-  await Promise.all(members.map(look));
+  await Promise.all(members.map(queryMember));
   const latest = ({ lastUsed, ...token }: TokenView): TokenView => {
     const used = [lastUsed ?? "", seen.get(token.name) ?? ""].toSorted()[1];
     return used === undefined || used === "" ? token : { ...token, lastUsed: used };
@@ -211,7 +213,7 @@ async function tokensOfAll({
 }
 
 /** Each node looks this often at what has changed, ms. What a command says then holds everywhere. */
-const NOTICED_MS = 1_000;
+const PROPAGATION_MS = 1_000;
 
 const tokenRevoke = command({
   name: "token revoke",
@@ -221,13 +223,13 @@ const tokenRevoke = command({
   positionals: ["NAME"],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
   defaults: TOKEN_DEFAULTS,
-  examples: [{ does: "shop has to ask for another one", line: "raftally token revoke shop" }],
+  examples: [{ description: "shop has to ask for another one", line: "raftally token revoke shop" }],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
-    return asking(parsed, terminal, `revoke the token ${name}`, async () => {
-      await clientFor(parsed.values).revokeToken(name);
-      await sleep(NOTICED_MS);
+    return explainingErrors(parsed, terminal, `revoke the token ${name}`, async () => {
+      await createClient(parsed.values).revokeToken(name);
+      await sleep(PROPAGATION_MS);
       terminal.out(parsed.values.json ? printExact({ revoked: name }) : `${name} was revoked.`);
       return EXIT.done;
     });
@@ -244,12 +246,12 @@ const tokenOperator = command({
   positionals: [],
   options: { data: SHARED.data, secretFile: SHARED.secretFile, secret: SHARED.secret },
   examples: [
-    { does: "of the local cluster", line: "raftally token operator" },
-    { does: "of another one", line: "raftally token operator --secret-file /etc/raftally.secret" },
+    { description: "of the local cluster", line: "raftally token operator" },
+    { description: "of another one", line: "raftally token operator --secret-file /etc/raftally.secret" },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
-    const secret = secretKnownTo(parsed);
+    const secret = findSecret(parsed);
     if (secret === undefined) {
       const why = "the operator's token follows from the secret of the cluster";
       throw new UsageError(`${why}: give --secret-file`, "token operator");
@@ -280,9 +282,9 @@ const accessRequire = command({
   },
   defaults: TOKEN_DEFAULTS,
   examples: [
-    { does: "nothing without a token", line: "raftally access require" },
+    { description: "nothing without a token", line: "raftally access require" },
     {
-      does: "except to count page views",
+      description: "except to count page views",
       line: "raftally access require --anyone-may count --prefix views:",
     },
   ],
@@ -291,7 +293,7 @@ const accessRequire = command({
     const { anyoneMay = [], prefixes } = parsed.values;
     if (anyoneMay.length === 0 && prefixes !== undefined)
       throw new UsageError("--prefix needs --anyone-may, the right", "access require");
-    return setAccess(parsed, terminal, rightsOf(anyoneMay, prefixes, "access require"));
+    return setAccess(parsed, terminal, buildPermissions(anyoneMay, prefixes, "access require"));
   },
 });
 
@@ -302,7 +304,7 @@ const accessOpen = command({
   positionals: [],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
   defaults: TOKEN_DEFAULTS,
-  examples: [{ does: "as at the beginning", line: "raftally access open" }],
+  examples: [{ description: "as at the beginning", line: "raftally access open" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     return setAccess(parsed, terminal, "everything");
@@ -310,24 +312,26 @@ const accessOpen = command({
 });
 
 function setAccess(parsed: Parsed<ClientValues>, terminal: Terminal, wanted: Anyone): Promise<number> {
-  const doing = wanted === "everything" ? "open the access" : "require tokens";
-  return asking(parsed, terminal, doing, async () => {
-    const anyone = await clientFor(parsed.values).setAccess(wanted);
-    await sleep(NOTICED_MS);
-    terminal.out(parsed.values.json ? printExact({ anyone } as unknown as Json) : anyoneText(anyone));
+  const operation = wanted === "everything" ? "open the access" : "require tokens";
+  return explainingErrors(parsed, terminal, operation, async () => {
+    const anyone = await createClient(parsed.values).setAccess(wanted);
+    await sleep(PROPAGATION_MS);
+    terminal.out(
+      parsed.values.json ? printExact({ anyone } as unknown as Json) : formatAnonymousAccess(anyone),
+    );
     return EXIT.done;
   });
 }
 
-function anyoneText(anyone: Anyone): string {
-  if (anyone === "everything") return `Access is open: ${ANYTHING_GOES}.`;
-  const rest = rightsText(anyone);
+function formatAnonymousAccess(anyone: Anyone): string {
+  if (anyone === "everything") return `Access is open: ${OPEN_ACCESS_NOTE}.`;
+  const rest = formatPermissions(anyone);
   return `Access is required: without a token, ${rest === "" ? "nothing is allowed" : `clients may only ${rest}`}.`;
 }
 
 /** `read, count stock:* sale:*`; without a pattern for every key. */
-function rightsText(rights: Rights): string {
-  const parts = Object.entries(rights).flatMap(([right, prefixes]) => {
+function formatPermissions(permissions: Rights): string {
+  const parts = Object.entries(permissions).flatMap(([right, prefixes]) => {
     if (prefixes.length === 0) return [];
     // Older tokens may have a prefix for operate, which never limited it.
     return right === "operate" || prefixes.includes("")
@@ -337,12 +341,12 @@ function rightsText(rights: Rights): string {
   return parts.join(", ");
 }
 
-function endText(moment: string): string {
-  return Date.parse(moment) > Date.now() ? minute(moment) : "has ended";
+function formatExpiry(timestamp: string): string {
+  return Date.parse(timestamp) > Date.now() ? formatToMinute(timestamp) : "has ended";
 }
 
 /** A moment of the API, to the minute. */
-function minute(text: string): string {
+function formatToMinute(text: string): string {
   return text.replace(/^(.{10})T(.{5}).*$/, "$1 $2");
 }
 

@@ -3,13 +3,13 @@
 import { createHash } from "node:crypto";
 import { visible } from "../../base/index.ts";
 import { printExact, type RaftallyClient, RaftallyError, Unavailable } from "../../client/index.ts";
-import { asking, clientFor } from "../ask.ts";
-import { failed } from "../backup.ts";
+import { commandFailure } from "../backup.ts";
 import type { ParsedBy } from "../command.ts";
 import { EXIT, UsageError } from "../command.ts";
 import type { importCommand } from "../commands/data.ts";
 import type { ClientValues } from "../options.ts";
 import { systemReason, type Terminal, table } from "../output.ts";
+import { createClient, explainingErrors } from "../request.ts";
 import { onStopSignal } from "../signals.ts";
 import { type Checked, check, entriesOf } from "./check.ts";
 import { type Manner, send } from "./send.ts";
@@ -27,7 +27,7 @@ export async function importCounters(
   if (match !== undefined)
     throw new UsageError("--match is for redis://: a file is imported as a whole", "import");
   const manner: Manner = add ? "add" : ifAbsent ? "absent" : "set";
-  return asking(parsed, terminal, `import ${file}`, async () => {
+  return explainingErrors(parsed, terminal, `import ${file}`, async () => {
     const source = await opened(file);
     try {
       const layout = await layoutOf(source, {
@@ -44,7 +44,7 @@ export async function importCounters(
       return EXIT.done;
     } catch (error) {
       if (!(error instanceof ImportError)) throw error;
-      throw failed(`${file} was not imported.`, error.message, error.advice);
+      throw commandFailure(`${file} was not imported.`, error.message, error.advice);
     } finally {
       source.close();
     }
@@ -61,7 +61,7 @@ async function importRedis(
   if (add || ifAbsent)
     throw new UsageError("--add and --if-absent are for files: a Redis is copied as it is", "import");
   const { copyIntegers, withRedis } = await import("./redis.ts");
-  return asking(parsed, terminal, "import the integers of Redis", () =>
+  return explainingErrors(parsed, terminal, "import the integers of Redis", () =>
     withRedis(url, timeout, async (redis) => {
       const size = await redis.dbsize();
       terminal.error(
@@ -92,20 +92,24 @@ const FIRST_ANSWER_MS = 5_000;
 
 /** An import waits for a cluster that is away for a while, but not for one that was never there. */
 async function reached(values: ClientValues): Promise<RaftallyClient> {
-  const first = clientFor({ ...values, timeout: Math.min(values.timeout, FIRST_ANSWER_MS) });
+  const first = createClient({ ...values, timeout: Math.min(values.timeout, FIRST_ANSWER_MS) });
   try {
     await first.get("raftally-import");
   } catch (error) {
     if (error instanceof Unavailable) throw error;
   }
-  return clientFor(values);
+  return createClient(values);
 }
 
 async function opened(file: string): Promise<Source> {
   try {
     return await openSource(file);
   } catch (error) {
-    throw failed(`${file} cannot be read.`, systemReason(error), "another file, or - for standard input");
+    throw commandFailure(
+      `${file} cannot be read.`,
+      systemReason(error),
+      "another file, or - for standard input",
+    );
   }
 }
 
@@ -186,7 +190,7 @@ async function write(
     .catch((error: unknown) => {
       if (!(error instanceof RaftallyError) || written === 0) throw error;
       const advice = "the same command with the same file: it goes on from there, and counts nothing twice";
-      throw failed("Only a part was imported.", error.message, advice);
+      throw commandFailure("Only a part was imported.", error.message, advice);
     })
     .finally(() => {
       ignoreSignals();

@@ -4,7 +4,7 @@ import { Redis } from "ioredis";
 import { visible } from "../../base/index.ts";
 import type { Operation, RaftallyClient } from "../../client/index.ts";
 import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
-import { failed } from "../backup.ts";
+import { commandFailure } from "../backup.ts";
 import { knownCounters } from "./known.ts";
 
 /** Keys that are asked for together. */
@@ -51,7 +51,7 @@ function parseRedisUrl(text: string): { readonly host: string; readonly password
   } catch {
     // Reported below, without the URL.
   }
-  throw failed(
+  throw commandFailure(
     "The Redis URL is not valid.",
     "It must have the form redis://user:password@host:port, with the user and password percent-encoded.",
     "%23 for #, %2F for /, %3F for ? and %25 for % in the password",
@@ -81,7 +81,7 @@ export async function withRedis<T>(
   } catch (error) {
     if (!(error instanceof Error) || !isOfRedis(error)) throw error;
     const { message } = why ?? error;
-    throw failed(
+    throw commandFailure(
       `Redis at ${host} cannot be read.`,
       // A server that does not know AUTH or HELLO quotes their arguments.
       password === ""

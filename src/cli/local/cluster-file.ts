@@ -19,7 +19,7 @@ import type { ParsedBy } from "../command.ts";
 import type { clusterCommand } from "../commands/nodes.ts";
 import { makeDataDirectory } from "../data-directory.ts";
 import { StartRefusal, systemReason } from "../output.ts";
-import { id, members, showMembers } from "../values.ts";
+import { formatMembers, id, members } from "../values.ts";
 
 export interface ClusterPlan {
   readonly clusterId: string;
@@ -202,7 +202,7 @@ function checkMembers(list: readonly unknown[]): readonly MemberAddress[] | unde
     if (typeof name !== "string" || typeof peer !== "string" || typeof api !== "string") return undefined;
     rows.push({ id: name, peer, api });
   }
-  const text = showMembers(rows);
+  const text = formatMembers(rows);
   const read = members(text);
   return read.ok && read.value.every((member) => id(member.id).ok) ? read.value : undefined;
 }

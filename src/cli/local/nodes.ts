@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { operatorToken } from "../../access/index.ts";
 import { LOST_ADVICE, type MemberAddress } from "../../node/index.ts";
 import type { ServeValues } from "../commands/nodes.ts";
-import { showMembers, showRate } from "../values.ts";
+import { formatMembers, formatRate } from "../values.ts";
 import { ChildNode } from "./child-node.ts";
 import { type ClusterPlan, type Newcomer, savePlan } from "./cluster-file.ts";
 
@@ -155,13 +155,13 @@ export class LocalNodes {
       firstArgs: founding ? foundingArgs(members.length) : [],
       args: [
         ...["--id", id, "--cluster-id", clusterId],
-        ...(newcomer === undefined ? ["--members", showMembers(members)] : joiningArgs(member, members)),
+        ...(newcomer === undefined ? ["--members", formatMembers(members)] : joiningArgs(member, members)),
         ...["--listen", new URL(api).host, "--listen-peer", peer, "--data", join(data, id)],
         ...(dial === undefined ? [] : ["--dial", dial]),
         ...["--writes", writes],
         ...(badges ? ["--badges"] : []),
         ...(allowOrigin === undefined ? [] : ["--allow-origin", allowOrigin.join(",")]),
-        ...(rateLimit === undefined ? [] : ["--rate-limit", showRate(rateLimit)]),
+        ...(rateLimit === undefined ? [] : ["--rate-limit", formatRate(rateLimit)]),
         // Ctrl-C gives them 2.2 s in all.
         ...["--stop-timeout", "2s", "--log-format", "text"],
       ],

@@ -10,7 +10,7 @@ import {
   RaftallyClient,
   RaftallyError,
 } from "../../client/index.ts";
-import { showCatchUp } from "../membership.ts";
+import { formatCatchUp } from "../membership.ts";
 import { StartRefusal } from "../output.ts";
 import type { LocalNodes } from "./nodes.ts";
 
@@ -85,7 +85,7 @@ function nextStep(
   if (newcomer === undefined) return `${by} is asking to be let in`;
   if (newcomer.role === "joining" || leaver?.role === "leaving") return `${by} is about to vote`;
   if (newcomer.role === "voter") return leaver === undefined ? "done" : { kind: "remove", id: old };
-  const waits = showCatchUp(newcomer);
+  const waits = formatCatchUp(newcomer);
   if (waits !== undefined) return waits;
   if (newcomer.match === undefined) return `no leader tells how far ${by} is`;
   // The old node may have been removed by hand.

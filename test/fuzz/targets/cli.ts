@@ -10,7 +10,7 @@ import type { ServeValues } from "../../../src/cli/commands/nodes.ts";
 import { COMMANDS, OPTIONS } from "../../../src/cli/commands.ts";
 import { savePlan, storedPlan } from "../../../src/cli/local/cluster-file.ts";
 import { StartRefusal } from "../../../src/cli/output.ts";
-import { lineMeant, parseCommandLine } from "../../../src/cli/parse.ts";
+import { parseCommandLine, suggestedLine } from "../../../src/cli/parse.ts";
 import { strayVariables } from "../../../src/cli/run.ts";
 import { serveConfig } from "../../../src/cli/serve-config.ts";
 import { isNodeId } from "../../../src/raft/index.ts";
@@ -137,7 +137,7 @@ function feed(input: Buffer): Verdict {
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
     demand(error.message.length > 10, "refusal: it does not say what is wrong");
-    const meant = lineMeant(error, environment);
+    const meant = suggestedLine(error, environment);
     demand(!isDeepStrictEqual(meant, argv), "refusal: it advises the line that it refuses");
     return refused(error.message.replace(/(is none|there is no command) .*/, "$1"));
   }

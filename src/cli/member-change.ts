@@ -11,25 +11,25 @@ import {
   RaftallyError,
   Refused,
 } from "../client/index.ts";
-import { clientFor, given } from "./ask.ts";
 import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
-import { GaveUp } from "./gave-up.ts";
+import { CommandFailure } from "./command-failure.ts";
 import {
+  faultTolerance,
+  formatCatchUp,
+  formatChange,
+  formatPlan,
+  formatTolerance,
   membershipJson,
   roleOf,
-  showCatchUp,
-  showChange,
-  showPlan,
-  showTolerance,
-  toleranceOf,
 } from "./membership.ts";
 import type { ClientValues } from "./options.ts";
-import { isSilence, printable, type Terminal } from "./output.ts";
+import { hasTimedOut, printable, type Terminal } from "./output.ts";
+import { createClient, omitUndefined } from "./request.ts";
 import { url as readUrl } from "./values.ts";
 
 /** What the changing commands share. */
-export class MemberCommand {
+export class MemberSession {
   readonly change: MemberChange;
   readonly #client: RaftallyClient;
   readonly #parsed: Parsed<ClientValues>;
@@ -38,13 +38,13 @@ export class MemberCommand {
   constructor(parsed: Parsed<ClientValues>, terminal: Terminal) {
     this.#parsed = parsed;
     this.#terminal = terminal;
-    this.#client = clientFor(parsed.values);
-    const say = (line: string): void => this.say(line);
-    this.change = new MemberChange({ calls: this.#client, timeoutMs: parsed.values.timeout, say });
+    this.#client = createClient(parsed.values);
+    const report = (line: string): void => this.report(line);
+    this.change = new MemberChange({ calls: this.#client, timeoutMs: parsed.values.timeout, report });
   }
 
   /** A line on how far it is; nothing for programs. */
-  say(line: string): void {
+  report(line: string): void {
     if (!this.#parsed.values.json) this.#terminal.error(printable(line));
   }
 
@@ -54,24 +54,23 @@ export class MemberCommand {
 
   /**
    * The node that waits at `url` to be added.
-   * @throws {GaveUp} it is no node that could be let in.
+   * @throws {CommandFailure} it is no node that could be let in.
    */
   async waitingNode(url: string): Promise<NewMember> {
     const read = readUrl(url);
-    if (!read.ok) throw noNewcomer(url, `a node is named by ${read.expected}`);
+    if (!read.ok) throw cannotAdd(url, `a node is named by ${read.expected}`);
     const { token } = this.#parsed.values;
-    const node = new RaftallyClient({ urls: [read.value], discoverMs: 0, ...given({ token }) });
+    const node = new RaftallyClient({ urls: [read.value], discoverMs: 0, ...omitUndefined({ token }) });
     const found = await this.change.contact((wait) => node.status(wait));
     const { state, id, incarnation, peerAddress: peer, apiUrl: api } = found;
     if (incarnation === undefined || peer === undefined || api === undefined) {
-      throw noNewcomer(url, `${id} has not said yet who it is; try again in a moment`);
+      throw cannotAdd(url, `${id} has not said yet who it is; try again in a moment`);
     }
     const isKnown = async (): Promise<boolean> =>
       (await this.members()).some((member) => member.id === id && member.incarnation === incarnation);
-    if (state === "forming")
-      throw noNewcomer(url, `${id} waits for the other members of a new cluster there`);
+    if (state === "forming") throw cannotAdd(url, `${id} waits for the other members of a new cluster there`);
     if (state === "running" && !(await isKnown())) {
-      throw noNewcomer(url, `${id} belongs to the cluster "${found.clusterId}" already`);
+      throw cannotAdd(url, `${id} belongs to the cluster "${found.clusterId}" already`);
     }
     return { id, incarnation, peer, api };
   }
@@ -81,10 +80,10 @@ export class MemberCommand {
     const isIn = (members: readonly MemberView[]): boolean =>
       members.some(({ id, incarnation }) => id === member.id && incarnation === member.incarnation);
     if (!isIn(await this.members())) {
-      await this.change.carryOut({ kind: "add", member }, isIn);
-      this.say(`${member.id} is a learner now`);
+      await this.change.apply({ kind: "add", member }, isIn);
+      this.report(`${member.id} is a learner now`);
     }
-    await this.change.caughtUp(member.id);
+    await this.change.waitForCatchUp(member.id);
     return this.members();
   }
 
@@ -94,7 +93,7 @@ export class MemberCommand {
       await this.change.contact((wait) => this.#client.change(request, wait));
       return;
     }
-    await this.change.carryOut(request, (members) => roleOf(members, request.id) === undefined);
+    await this.change.apply(request, (members) => roleOf(members, request.id) === undefined);
   }
 
   /** `--dry-run`. */
@@ -105,7 +104,7 @@ export class MemberCommand {
       const no = refusal === undefined ? null : { ...refusal };
       out(printExact({ before: { ...before }, after: { ...after }, refusal: no }));
     } else {
-      for (const line of showPlan(before, after)) out(line);
+      for (const line of formatPlan(before, after)) out(line);
       if (refusal !== undefined)
         error(`It would be refused now (${refusal.code}): ${printable(refusal.detail)}`);
     }
@@ -118,13 +117,13 @@ export class MemberCommand {
     const { out } = this.#terminal;
     if (this.#parsed.values.json)
       out(printExact({ done: request.kind, ...(membershipJson(members) as object) }));
-    else for (const line of [...lines, `${showTolerance(toleranceOf(members))}.`]) out(line);
+    else for (const line of [...lines, `${formatTolerance(faultTolerance(members))}.`]) out(line);
     return EXIT.done;
   }
 }
 
-function noNewcomer(url: string, why: string): GaveUp {
-  return new GaveUp({
+function cannotAdd(url: string, why: string): CommandFailure {
+  return new CommandFailure({
     what: `The node at ${url} cannot be added.`,
     why,
     try: "start the new node with an empty data directory and --join with the peer address of a member",
@@ -145,7 +144,7 @@ export interface ChangeOptions {
   /** For everything together, ms. */
   readonly timeoutMs: number;
   /** A line on how far it is. */
-  readonly say: (line: string) => void;
+  readonly report: (line: string) => void;
   /** Between two looks, ms. */
   readonly pollMs?: number;
 }
@@ -156,28 +155,28 @@ const POLL_MS = 250;
  * leader (3 s), so that its answer arrives.
  */
 const ATTEMPT_MS = 3_800;
-const LOOK_MS = 2_000;
+const POLL_TIMEOUT_MS = 2_000;
 /** For a single question. A mistyped URL must not be tried for minutes. */
 const CONTACT_MS = 5_000;
 const LINK_MS = 2_000;
 /** After this many looks in a row at which the leader does not know a member, it counts as removed. */
-const MISSING_LOOKS = 8;
+const MISSING_POLLS = 8;
 
 export class MemberChange {
   readonly #calls: ChangeCalls;
   readonly #deadline: number;
   readonly #timeoutMs: number;
-  readonly #say: (line: string) => void;
+  readonly #report: (line: string) => void;
   readonly #pollMs: number;
   #last = "";
   /** Whether this command has changed the membership. From then on no error may say that nothing has changed. */
   #hasChanged = false;
 
-  constructor({ calls, timeoutMs, say, pollMs = POLL_MS }: ChangeOptions) {
+  constructor({ calls, timeoutMs, report, pollMs = POLL_MS }: ChangeOptions) {
     this.#calls = calls;
     this.#deadline = performance.now() + timeoutMs;
     this.#timeoutMs = timeoutMs;
-    this.#say = say;
+    this.#report = report;
     this.#pollMs = pollMs;
   }
 
@@ -190,12 +189,12 @@ export class MemberChange {
    * left.
    * @throws {RaftallyError} there is no answer, or a refusal; {GaveUp} instead after a change was carried out.
    */
-  async contact<T>(ask: (wait: CallOptions) => Promise<T>): Promise<T> {
+  async contact<T>(send: (wait: CallOptions) => Promise<T>): Promise<T> {
     try {
-      return await this.#askPatiently(ask);
+      return await this.#sendWithRetry(send);
     } catch (error) {
       if (!this.#hasChanged || !(error instanceof RaftallyError)) throw error;
-      throw new GaveUp({
+      throw new CommandFailure({
         what: "The membership was changed, but a later request of this command failed.",
         why: error.message,
         try: "raftally member list shows who belongs to the cluster",
@@ -204,13 +203,13 @@ export class MemberChange {
     }
   }
 
-  async #askPatiently<T>(ask: (wait: CallOptions) => Promise<T>): Promise<T> {
+  async #sendWithRetry<T>(send: (wait: CallOptions) => Promise<T>): Promise<T> {
     try {
-      return await ask({ timeoutMs: CONTACT_MS });
+      return await send({ timeoutMs: CONTACT_MS });
     } catch (error) {
-      if (!(error instanceof RaftallyError) || !isSilence(error) || this.#isLate()) throw error;
-      this.#tell(`waiting: ${error.message}`);
-      return await ask({ timeoutMs: Math.max(CONTACT_MS, this.#leftMs) });
+      if (!(error instanceof RaftallyError) || !hasTimedOut(error) || this.#isPastDeadline()) throw error;
+      this.#reportOnce(`waiting: ${error.message}`);
+      return await send({ timeoutMs: Math.max(CONTACT_MS, this.#leftMs) });
     }
   }
 
@@ -220,7 +219,7 @@ export class MemberChange {
    * @throws {RaftallyError} the refusal, or what kept it from happening until the time was over.
    *   `OutcomeUnknown` if any attempt may still take effect.
    */
-  async carryOut(
+  async apply(
     request: MembershipChange,
     done: (members: readonly MemberView[]) => boolean,
   ): Promise<readonly MemberView[]> {
@@ -237,84 +236,84 @@ export class MemberChange {
     for (;;) {
       try {
         await this.#calls.change(request, { timeoutMs: Math.min(ATTEMPT_MS, this.#leftMs) });
-        return await this.#settled(done);
+        return await this.#waitUntil(done);
       } catch (error) {
         if (!(error instanceof RaftallyError)) throw error;
-        const members = await this.#look();
+        const members = await this.#fetchMembers();
         if (members !== undefined && done(members)) return members;
         // If nothing listens there, the URL was probably mistyped: do not retry for minutes.
-        const isNobodyThere = members === undefined && !isSilence(error);
+        const isUnreachable = members === undefined && !hasTimedOut(error);
         isUnknown ||= error instanceof OutcomeUnknown;
-        if (error instanceof Refused || isNobodyThere || this.#isLate())
+        if (error instanceof Refused || isUnreachable || this.#isPastDeadline())
           throw isUnknown ? asUnknown(error) : error;
-        this.#tell(reasonToWait(error, members ?? [], request));
+        this.#reportOnce(reasonToWait(error, members ?? [], request));
       }
       await this.#pause();
     }
   }
 
   /** The members once `done` holds of them: another node may answer than the one that made the change. */
-  async #settled(done: (members: readonly MemberView[]) => boolean): Promise<readonly MemberView[]> {
+  async #waitUntil(done: (members: readonly MemberView[]) => boolean): Promise<readonly MemberView[]> {
     for (;;) {
-      const members = await this.#look();
+      const members = await this.#fetchMembers();
       if (members !== undefined && done(members)) return members;
-      if (this.#isLate()) return members ?? [];
+      if (this.#isPastDeadline()) return members ?? [];
       await this.#pause();
     }
   }
 
   /**
    * Waits until `id` belongs to the cluster.
-   * @throws {GaveUp} the time was over.
+   * @throws {CommandFailure} the time was over.
    */
-  async joined(id: string): Promise<MemberView> {
+  async waitForJoin(id: string): Promise<MemberView> {
     const line = `waiting for ${id} to join: start it with raftally serve --id ${id} --join and an empty directory`;
     for (;;) {
       const { members } = await this.contact((wait) => this.#calls.members(wait));
       const found = members.find((member) => member.id === id);
       if (found !== undefined) return found;
-      if (this.#isLate()) {
-        throw this.#gaveUp(
+      if (this.#isPastDeadline()) {
+        throw this.#timeoutError(
           `${id} has not joined the cluster`,
           "nothing has changed",
           "start it, then try again",
         );
       }
-      this.#tell(line);
+      this.#reportOnce(line);
       await this.#pause();
     }
   }
 
   /**
    * Waits until a member holds what the leader holds, and reports its progress.
-   * @throws {GaveUp} after the timeout, while the member continues by itself; or if it was removed.
+   * @throws {CommandFailure} after the timeout, while the member continues by itself; or if it was removed.
    */
-  async caughtUp(id: string): Promise<void> {
-    const began = performance.now();
+  async waitForCatchUp(id: string): Promise<void> {
+    const startedMs = performance.now();
     let missing = 0;
     for (;;) {
-      const members = (await this.#look()) ?? [];
+      const members = (await this.#fetchMembers()) ?? [];
       const member = members.find((each) => each.id === id);
       // A leader that does not know yet that there is another one may lag for a moment.
       missing = member === undefined && members.some(({ leads }) => leads) ? missing + 1 : 0;
-      if (missing >= MISSING_LOOKS) throw this.#removed(id);
-      const line = member === undefined ? `no leader tells how far ${id} is; waiting` : showCatchUp(member);
+      if (missing >= MISSING_POLLS) throw this.#removedError(id);
+      const line = member === undefined ? `no leader tells how far ${id} is; waiting` : formatCatchUp(member);
       // Only a leader knows how far it is.
       if (member?.role === "voter" || (line === undefined && member?.match !== undefined)) return;
       // The first link to a newcomer takes a moment, which is nothing to speak of.
-      const linking = member?.reachable === false && performance.now() - began < LINK_MS;
-      if (line !== undefined && !linking) this.#tell(line);
-      if (this.#isLate()) {
+      const linking = member?.reachable === false && performance.now() - startedMs < LINK_MS;
+      if (line !== undefined && !linking) this.#reportOnce(line);
+      if (this.#isPastDeadline()) {
         const why = `it is a member and goes on by itself (${line ?? "no leader tells how far it is"})`;
-        throw this.#gaveUp(`${id} has not caught up`, why, "raftally member list shows how far it is");
+        throw this.#timeoutError(`${id} has not caught up`, why, "raftally member list shows how far it is");
       }
       await this.#pause();
     }
   }
 
-  #removed(id: string): GaveUp {
+  #removedError(id: string): CommandFailure {
     const what = `${id} is no member any more: somebody has removed it meanwhile.`;
-    return new GaveUp({
+    return new CommandFailure({
       what,
       why: "it will not catch up",
       try: "raftally member list shows who belongs to the cluster",
@@ -322,14 +321,14 @@ export class MemberChange {
     });
   }
 
-  #gaveUp(what: string, why: string, advice: string): GaveUp {
+  #timeoutError(what: string, why: string, advice: string): CommandFailure {
     const within = `within ${this.#timeoutMs / 1_000} s (--timeout)`;
-    return new GaveUp({ what: `${what} ${within}.`, why, try: advice, exitCode: 1 });
+    return new CommandFailure({ what: `${what} ${within}.`, why, try: advice, exitCode: 1 });
   }
 
-  async #look(): Promise<readonly MemberView[] | undefined> {
+  async #fetchMembers(): Promise<readonly MemberView[] | undefined> {
     try {
-      const timeoutMs = Math.min(LOOK_MS, Math.max(LOOK_MS / 4, this.#leftMs));
+      const timeoutMs = Math.min(POLL_TIMEOUT_MS, Math.max(POLL_TIMEOUT_MS / 4, this.#leftMs));
       return (await this.#calls.members({ timeoutMs })).members;
     } catch (error) {
       if (error instanceof RaftallyError) return undefined;
@@ -338,13 +337,13 @@ export class MemberChange {
   }
 
   /** Does not repeat the last line. */
-  #tell(line: string): void {
+  #reportOnce(line: string): void {
     if (line === this.#last) return;
     this.#last = line;
-    this.#say(line);
+    this.#report(line);
   }
 
-  #isLate(): boolean {
+  #isPastDeadline(): boolean {
     return performance.now() >= this.#deadline;
   }
 
@@ -365,11 +364,12 @@ function reasonToWait(
   members: readonly MemberView[],
   request: MembershipChange,
 ): string {
-  if (error.code === "ALREADY_CHANGING") return showChange(members) ?? "another change is under way; waiting";
+  if (error.code === "ALREADY_CHANGING")
+    return formatChange(members) ?? "another change is under way; waiting";
   if (error.code === "NOT_CAUGHT_UP") {
     const id = request.kind === "replace" ? request.by : "id" in request ? request.id : request.member.id;
-    const newcomer = members.find((member) => member.id === id);
-    const line = newcomer === undefined ? undefined : showCatchUp(newcomer);
+    const learner = members.find((member) => member.id === id);
+    const line = learner === undefined ? undefined : formatCatchUp(learner);
     if (line !== undefined) return line;
   }
   return `waiting: ${error.message}`;

@@ -2,13 +2,13 @@
 
 import { type Json, printExact, RaftallyClient, Refused } from "../client/index.ts";
 import type { Parsed } from "./command.ts";
-import { adviceOnAccess } from "./credentials.ts";
-import { GaveUp } from "./gave-up.ts";
+import { CommandFailure } from "./command-failure.ts";
+import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { explain, printExplanation, type Terminal } from "./output.ts";
 
-export function clientFor({
+export function createClient({
   url,
   timeout,
   token,
@@ -17,27 +17,27 @@ export function clientFor({
 }: ClientValues): RaftallyClient {
   // A stale read asks what these nodes have: another one must not answer in their place.
   const urls = consistency === "stale" ? url : withLocalNodes(url, data);
-  return new RaftallyClient({ urls, timeoutMs: timeout, ...given({ token }) });
+  return new RaftallyClient({ urls, timeoutMs: timeout, ...omitUndefined({ token }) });
 }
 
 /** Runs `action`; a failure is explained, in JSON where JSON was asked for. */
-export async function asking(
+export async function explainingErrors(
   parsed: Parsed<ClientValues>,
   terminal: Terminal,
-  doing: string,
+  operation: string,
   action: () => Promise<number>,
 ): Promise<number> {
   try {
     return await action();
   } catch (error) {
-    if (error instanceof GaveUp) {
+    if (error instanceof CommandFailure) {
       const { what: detail } = error.explanation;
       if (parsed.values.json)
         terminal.error(printExact({ code: "GAVE_UP", detail, why: error.explanation.why }));
       else printExplanation(terminal, error.explanation);
       return error.explanation.exitCode;
     }
-    const explanation = explain(doing, error, (failure) => adviceOnAccess(parsed, failure));
+    const explanation = explain(operation, error, (failure) => accessAdvice(parsed, failure));
     if (parsed.values.json) terminal.error(printExact(errorAsJson(error)));
     else printExplanation(terminal, explanation);
     return explanation.exitCode;
@@ -54,7 +54,9 @@ function errorAsJson(error: unknown): Json {
 }
 
 /** Without the fields that are undefined: an optional field is absent, not undefined. */
-export function given<T extends object>(fields: T): { [Name in keyof T]?: Exclude<T[Name], undefined> } {
+export function omitUndefined<T extends object>(
+  fields: T,
+): { [Name in keyof T]?: Exclude<T[Name], undefined> } {
   const present = Object.entries(fields).filter(([, value]) => value !== undefined);
   return Object.fromEntries(present) as { [Name in keyof T]?: Exclude<T[Name], undefined> };
 }

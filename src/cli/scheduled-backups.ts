@@ -7,25 +7,25 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { BadResponse, NodeClient } from "../client/index.ts";
 import { restoreBackup } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
-import { asking } from "./ask.ts";
-import { copyState, failed, giveName, refusalOf, tellOf } from "./backup.ts";
+import { commandFailure, copyState, explainBackupError, printManifest, publishFile } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
 import type { backupCommand } from "./commands/data.ts";
 import { systemReason, type Terminal } from "./output.ts";
+import { explainingErrors } from "./request.ts";
 import { onStopSignal } from "./signals.ts";
 
 /** By name the oldest come first. */
-const NAME = /^raftally-([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z\.backup$/;
+const BACKUP_NAME = /^raftally-([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z\.backup$/;
 
-const KEEP = 28;
+const DEFAULT_KEEP = 28;
 /** A failed attempt is repeated this soon, ms, or after `--every` if that is sooner. */
-const AGAIN_MS = 60_000;
+const RETRY_MS = 60_000;
 /** The alert comes if the next backup is later than this beyond its time. */
-const LATE_MS = 600_000;
+const ALERT_GRACE_MS = 600_000;
 
 /** Runs until it is told to stop, and goes on with the schedule of an earlier run. */
-export async function backupOften(
+export async function runScheduledBackups(
   parsed: ParsedBy<typeof backupCommand>,
   terminal: Terminal,
 ): Promise<number> {
@@ -40,33 +40,33 @@ export async function backupOften(
     return EXIT.failed;
   }
   const stop = new AbortController();
-  const ignore = onStopSignal(() => stop.abort());
+  const removeListeners = onStopSignal(() => stop.abort());
   try {
     removeLeftovers(folder, terminal);
-    let waitMs = Math.max(0, (lastOf(folder) ?? Number.NEGATIVE_INFINITY) + every - Date.now());
+    let waitMs = Math.max(0, (latestBackupTime(folder) ?? Number.NEGATIVE_INFINITY) + every - Date.now());
     if (waitMs > 0) {
       const next = new Date(Date.now() + waitMs).toISOString().slice(0, 19);
       terminal.error(`${folder} has a recent backup. The next one is made at ${next}Z.`);
     }
-    while (await isOver(waitMs, stop.signal)) {
-      const beganMs = performance.now();
-      let isMade = false;
-      await asking(parsed, terminal, `back the cluster up to ${folder}`, () =>
+    while (await sleepUnlessAborted(waitMs, stop.signal)) {
+      const startedMs = performance.now();
+      let isSaved = false;
+      await explainingErrors(parsed, terminal, `back the cluster up to ${folder}`, () =>
         backupNow(parsed, terminal, {
           folder,
           stop: stop.signal,
           // One that is made and was not handed on is there all the same.
-          onMade: () => {
-            isMade = true;
+          onSaved: () => {
+            isSaved = true;
           },
         }),
       );
-      const nextMs = isMade ? every : Math.min(every, AGAIN_MS);
-      waitMs = Math.max(0, beganMs + nextMs - performance.now());
+      const nextMs = isSaved ? every : Math.min(every, RETRY_MS);
+      waitMs = Math.max(0, startedMs + nextMs - performance.now());
     }
     return EXIT.done;
   } finally {
-    ignore();
+    removeListeners();
   }
 }
 
@@ -74,41 +74,44 @@ export async function backupOften(
 const TIMER_MS_MAX = 2_147_483_647;
 
 /** False if it was interrupted. */
-async function isOver(ms: number, signal: AbortSignal): Promise<boolean> {
+async function sleepUnlessAborted(ms: number, signal: AbortSignal): Promise<boolean> {
   if (ms > TIMER_MS_MAX)
-    return (await isOver(TIMER_MS_MAX, signal)) && (await isOver(ms - TIMER_MS_MAX, signal));
+    return (
+      (await sleepUnlessAborted(TIMER_MS_MAX, signal)) &&
+      (await sleepUnlessAborted(ms - TIMER_MS_MAX, signal))
+    );
   return await sleep(ms, true, { signal }).catch(() => false);
 }
 
 /** Oldest first. Those that a wrong clock has dated in the future are nobody's: the schedule and `--keep` pass them over. */
-function backupsIn(folder: string): readonly string[] {
+function listBackups(folder: string): readonly string[] {
   const now = Date.now();
   return readdirSync(folder)
-    .filter((name) => (momentOf(name) ?? Number.POSITIVE_INFINITY) <= now)
+    .filter((name) => (parseBackupTime(name) ?? Number.POSITIVE_INFINITY) <= now)
     .sort();
 }
 
 /** When a backup of this name was taken, Unix ms; undefined for other files. */
-function momentOf(name: string): number | undefined {
-  const [, hour, minute, second] = NAME.exec(name) ?? [];
+function parseBackupTime(name: string): number | undefined {
+  const [, hour, minute, second] = BACKUP_NAME.exec(name) ?? [];
   return hour === undefined ? undefined : Date.parse(`${hour}:${minute}:${second}Z`);
 }
 
 /** When the latest backup was taken, Unix ms. */
-function lastOf(folder: string): number | undefined {
-  return momentOf(backupsIn(folder).at(-1) ?? "");
+function latestBackupTime(folder: string): number | undefined {
+  return parseBackupTime(listBackups(folder).at(-1) ?? "");
 }
 
 const LEFTOVER = /^(?:raftally-.+Z\.backup\.part|\.raftally-trial-.+)$/;
 /** What is younger may belong to another process, ms. */
-const LEFTOVER_MS = 86_400_000;
+const LEFTOVER_AGE_MS = 86_400_000;
 
 /** What a process left that was killed while it made a backup. Each is as large as the state. */
 function removeLeftovers(folder: string, terminal: Terminal): void {
   for (const name of readdirSync(folder).filter((one) => LEFTOVER.test(one))) {
     const path = join(folder, name);
     const { mtimeMs = Number.POSITIVE_INFINITY } = statSync(path, { throwIfNoEntry: false }) ?? {};
-    if (Date.now() - mtimeMs <= LEFTOVER_MS) continue;
+    if (Date.now() - mtimeMs <= LEFTOVER_AGE_MS) continue;
     try {
       rmSync(path, { recursive: true, force: true });
     } catch (error) {
@@ -117,39 +120,39 @@ function removeLeftovers(folder: string, terminal: Terminal): void {
   }
 }
 
-interface Making {
+interface BackupRun {
   readonly folder: string;
   readonly stop: AbortSignal;
   /** The backup has its name. */
-  readonly onMade: () => void;
+  readonly onSaved: () => void;
 }
 
 async function backupNow(
   parsed: ParsedBy<typeof backupCommand>,
   terminal: Terminal,
-  { folder, stop, onMade }: Making,
+  { folder, stop, onSaved }: BackupRun,
 ): Promise<number> {
-  const { keep = KEEP, handOn: command, json } = parsed.values;
+  const { keep = DEFAULT_KEEP, postCommand: command, json } = parsed.values;
   const name = `raftally-${new Date().toISOString().slice(0, 19).replaceAll(":", "-")}Z.backup`;
   const file = join(folder, name);
   const part = `${file}.part`;
   try {
     await copyState(parsed, part, { terminal, stop });
-    const { backup } = await tried(part, folder);
-    giveName(part, file);
-    onMade();
-    tellOf(backup, file, { json, terminal });
+    const { backup } = await testRestore(part, folder);
+    publishFile(part, file);
+    onSaved();
+    printManifest(backup, file, { json, terminal });
   } finally {
     rmSync(part, { force: true });
   }
-  for (const old of backupsIn(folder).slice(0, -keep)) rmSync(join(folder, old));
-  if (command !== undefined) await handOn(file, command, stop);
+  for (const old of listBackups(folder).slice(0, -keep)) rmSync(join(folder, old));
+  if (command !== undefined) await runPostCommand(file, command, stop);
   await announce(parsed, terminal);
   return EXIT.done;
 }
 
 /** Restores the backup to a directory that is thrown away: what was never restored is a hope. */
-async function tried(part: string, folder: string): ReturnType<typeof restoreBackup> {
+async function testRestore(part: string, folder: string): ReturnType<typeof restoreBackup> {
   let scratch: string | undefined;
   try {
     scratch = mkdtempSync(join(folder, ".raftally-trial-"));
@@ -163,29 +166,29 @@ async function tried(part: string, folder: string): ReturnType<typeof restoreBac
       withoutSettings: undefined,
     });
   } catch (error) {
-    const refusal = refusalOf(error);
-    const isOfDisk = error instanceof Error && (error.name === "StorageFailure" || "code" in error);
-    if (refusal !== undefined || !isOfDisk) throw refusal ?? error;
+    const refusal = explainBackupError(error);
+    const isDiskError = error instanceof Error && (error.name === "StorageFailure" || "code" in error);
+    if (refusal !== undefined || !isDiskError) throw refusal ?? error;
     const room = "room for the backup and a node with its state";
-    throw failed("The backup could not be tried, and was deleted.", systemReason(error), room);
+    throw commandFailure("The backup could not be tried, and was deleted.", systemReason(error), room);
   } finally {
     if (scratch !== undefined) rmSync(scratch, { recursive: true, force: true });
   }
 }
 
 /** The time that a command has to end once this program is told to stop, ms. */
-const HAND_ON_MS = 8_000;
+const POST_COMMAND_GRACE_MS = 8_000;
 
 /** The name of the file is an argument, and never part of the command. */
-function handOn(file: string, command: string, signal: AbortSignal): Promise<void> {
+function runPostCommand(file: string, command: string, signal: AbortSignal): Promise<void> {
   return new Promise((done, reject) => {
     const child = spawn("sh", ["-c", command, "sh", file], { stdio: ["ignore", "inherit", "inherit"] });
-    const end = (): void => void setTimeout(() => child.kill(), HAND_ON_MS).unref();
-    if (signal.aborted) end();
-    else signal.addEventListener("abort", end);
-    child.on("close", () => signal.removeEventListener("abort", end));
+    const killLater = (): void => void setTimeout(() => child.kill(), POST_COMMAND_GRACE_MS).unref();
+    if (signal.aborted) killLater();
+    else signal.addEventListener("abort", killLater);
+    child.on("close", () => signal.removeEventListener("abort", killLater));
     const fail = (why: string): void =>
-      reject(failed(`${file} was not handed on.`, why, "the command of --then by hand"));
+      reject(commandFailure(`${file} was not handed on.`, why, "the command of --then by hand"));
     child.on("error", (error) => fail(error.message));
     child.on("close", (code, signal) =>
       code === 0 ? done() : fail(`the command of --then ended with ${signal ?? `exit code ${code}`}`),
@@ -198,7 +201,7 @@ async function announce(
   { values: { url, token, every = 0 } }: ParsedBy<typeof backupCommand>,
   terminal: Terminal,
 ): Promise<void> {
-  const next = `${Math.ceil((every + LATE_MS) / 1_000)}s`;
+  const next = `${Math.ceil((every + ALERT_GRACE_MS) / 1_000)}s`;
   const reasons: string[] = [];
   for (const node of url) {
     try {

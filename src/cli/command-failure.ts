@@ -2,7 +2,7 @@
 
 import type { Explanation } from "./output.ts";
 
-export class GaveUp extends Error {
+export class CommandFailure extends Error {
   override readonly name: string = "GaveUp";
   readonly explanation: Explanation;
 
