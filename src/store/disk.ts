@@ -110,7 +110,7 @@ export async function writeFile(disk: Disk, path: string, content: Uint8Array): 
 }
 
 /** The length of a file in bytes; undefined if there is none. */
-export async function sizeOf(path: string): Promise<number | undefined> {
+export async function fileSize(path: string): Promise<number | undefined> {
   return (await unlessMissing(fs.promises.stat(path)))?.size;
 }
 
@@ -125,9 +125,9 @@ export function syncNow(path: string): void {
 }
 
 /** `wanted`, or undefined if the system says that there is no such file. */
-async function unlessMissing<T>(wanted: Promise<T>): Promise<T | undefined> {
+async function unlessMissing<T>(operation: Promise<T>): Promise<T | undefined> {
   try {
-    return await wanted;
+    return await operation;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
     throw error;

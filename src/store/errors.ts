@@ -37,8 +37,8 @@ export class CorruptionError extends Error {
   readonly found: string;
 
   constructor({ file, offset, found, advice = CORRUPTION_ADVICE, cause }: CorruptionDetails) {
-    const place = offset === undefined ? file : `${file} at byte ${offset}`;
-    super(`${place}: ${found}; ${advice}.`, cause === undefined ? {} : { cause });
+    const location = offset === undefined ? file : `${file} at byte ${offset}`;
+    super(`${location}: ${found}; ${advice}.`, cause === undefined ? {} : { cause });
     this.file = file;
     this.offset = offset;
     this.found = found;
@@ -84,10 +84,10 @@ export interface Room {
 export class StorageFailure extends Error {
   override readonly name: string = "StorageFailure";
 
-  /** @param doing what was attempted, as in "write log/00000000000000000001.wal". */
-  constructor(doing: string, cause: unknown) {
+  /** @param action what was attempted, as in "write log/00000000000000000001.wal". */
+  constructor(action: string, cause: unknown) {
     const reason = cause instanceof Error ? cause.message : String(cause);
-    super(`could not ${doing} (${reason}); the process must exit, and a restart reads what is on disk.`, {
+    super(`could not ${action} (${reason}); the process must exit, and a restart reads what is on disk.`, {
       cause,
     });
   }
@@ -113,8 +113,8 @@ export class IdentityError extends Error {
   override readonly name: string = "IdentityError";
   readonly code: IdentityCode;
 
-  constructor(code: IdentityCode, sentence: string, cause?: unknown) {
-    super(sentence, cause === undefined ? {} : { cause });
+  constructor(code: IdentityCode, message: string, cause?: unknown) {
+    super(message, cause === undefined ? {} : { cause });
     this.code = code;
   }
 }
@@ -127,14 +127,14 @@ export class BackupError extends Error {
   override readonly name: string = "BackupError";
   readonly code: BackupCode;
 
-  constructor(code: BackupCode, sentence: string, cause?: unknown) {
-    super(sentence, cause === undefined ? {} : { cause });
+  constructor(code: BackupCode, message: string, cause?: unknown) {
+    super(message, cause === undefined ? {} : { cause });
     this.code = code;
   }
 }
 
 /** `error` if it is one of the store's own, and otherwise a {@link StorageFailure} because of it. */
-export function failureOf(doing: string, error: unknown): Error {
+export function toStoreError(action: string, error: unknown): Error {
   const own = [
     BackupError,
     CorruptionError,
@@ -145,7 +145,7 @@ export function failureOf(doing: string, error: unknown): Error {
     StorageFailure,
   ];
   for (const kind of own) if (error instanceof kind) return error;
-  return new StorageFailure(doing, error);
+  return new StorageFailure(action, error);
 }
 
 /** What to do about damage in state.db, which holds nothing that is not also elsewhere. */
@@ -159,9 +159,9 @@ export function stateDamage(file: string, found: string, cause?: unknown): Corru
 }
 
 /** The store's own error for whatever went wrong with state.db. */
-export function stateFailure(path: string, doing: string, error: unknown): Error {
+export function stateFailure(path: string, action: string, error: unknown): Error {
   if (error instanceof Error && "code" in error && /^SQLITE_(CORRUPT|NOTADB)/.test(String(error.code))) {
     return stateDamage(path, `SQLite finds it damaged (${error.message})`, error);
   }
-  return failureOf(doing, error);
+  return toStoreError(action, error);
 }

@@ -16,18 +16,18 @@ export function closeToOthers(directory: string): void {
 }
 
 function restrict(path: string): void {
-  const stats = unlessRefused(() => lstatSync(path));
+  const stats = ignoreSystemError(() => lstatSync(path));
   if (stats === undefined || stats.isSymbolicLink()) return;
-  if ((stats.mode & OTHERS) !== 0) unlessRefused(() => chmodSync(path, stats.mode & 0o7777 & ~OTHERS));
+  if ((stats.mode & OTHERS) !== 0) ignoreSystemError(() => chmodSync(path, stats.mode & 0o7777 & ~OTHERS));
   if (!stats.isDirectory()) return;
-  for (const name of unlessRefused(() => readdirSync(path)) ?? []) restrict(join(path, name));
+  for (const name of ignoreSystemError(() => readdirSync(path)) ?? []) restrict(join(path, name));
 }
 
 /**
  * A node must still start where it cannot change a mode: the root of a mounted volume and its lost+found often belong
  * to root, and some file systems have no modes.
  */
-function unlessRefused<T>(call: () => T): T | undefined {
+function ignoreSystemError<T>(call: () => T): T | undefined {
   try {
     return call();
   } catch (error) {

@@ -26,28 +26,28 @@ export function configurationText(configuration: Configuration): string {
 }
 
 /** @throws {MalformedJson} */
-export function configurationOf(value: unknown): Configuration {
-  const fields = fieldsOf(value, "configuration");
-  const version = fields.has("version") ? { version: countOf(fields, "version") } : {};
+export function parseConfiguration(value: unknown): Configuration {
+  const fields = parseObject(value, "configuration");
+  const version = fields.has("version") ? { version: countField(fields, "version") } : {};
   return {
-    voters: namesOf(fields, "voters"),
-    outgoing: namesOf(fields, "outgoing"),
-    learners: namesOf(fields, "learners"),
-    members: listOf(fields, "members").map(memberOf),
-    removed: listOf(fields, "removed").map(removedOf),
+    voters: nodeIdsField(fields, "voters"),
+    outgoing: nodeIdsField(fields, "outgoing"),
+    learners: nodeIdsField(fields, "learners"),
+    members: listField(fields, "members").map(parseMember),
+    removed: listField(fields, "removed").map(parseRemovedMember),
     ...version,
   };
 }
 
 /** @throws {MalformedJson} */
-export function positionOf(value: unknown): SnapshotMeta {
-  const fields = fieldsOf(value, "meta");
+export function parsePosition(value: unknown): SnapshotMeta {
+  const fields = parseObject(value, "meta");
   return {
-    index: index(countOf(fields, "index")),
-    term: term(countOf(fields, "term")),
-    chain: countOf(fields, "chain"),
-    configuration: configurationOf(fields.get("configuration")),
-    configurationIndex: index(countOf(fields, "configurationIndex")),
+    index: index(countField(fields, "index")),
+    term: term(countField(fields, "term")),
+    chain: countField(fields, "chain"),
+    configuration: parseConfiguration(fields.get("configuration")),
+    configurationIndex: index(countField(fields, "configurationIndex")),
   };
 }
 
@@ -63,7 +63,7 @@ export function samePosition(a: SnapshotMeta, b: SnapshotMeta): boolean {
 }
 
 /** The value that `text` is the JSON of. @throws {MalformedJson} */
-export function jsonOf(text: string): unknown {
+export function parseJsonText(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
@@ -72,7 +72,7 @@ export function jsonOf(text: string): unknown {
 }
 
 /** The fields of an object. @throws {MalformedJson} */
-export function fieldsOf(value: unknown, name: string): ReadonlyMap<string, unknown> {
+export function parseObject(value: unknown, name: string): ReadonlyMap<string, unknown> {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new MalformedJson(`${name} is not an object`);
   }
@@ -80,7 +80,7 @@ export function fieldsOf(value: unknown, name: string): ReadonlyMap<string, unkn
 }
 
 /** @throws {MalformedJson} unless the field is a safe whole number of at least 0. */
-export function countOf(fields: ReadonlyMap<string, unknown>, name: string): number {
+export function countField(fields: ReadonlyMap<string, unknown>, name: string): number {
   const value = fields.get(name);
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
     throw new MalformedJson(`${name} is not a whole number of at least 0`);
@@ -89,38 +89,38 @@ export function countOf(fields: ReadonlyMap<string, unknown>, name: string): num
 }
 
 /** @throws {MalformedJson} unless the field is a string. */
-export function stringOf(fields: ReadonlyMap<string, unknown>, name: string): string {
+export function stringField(fields: ReadonlyMap<string, unknown>, name: string): string {
   const value = fields.get(name);
   if (typeof value !== "string") throw new MalformedJson(`${name} is not a string`);
   return value;
 }
 
-function listOf(fields: ReadonlyMap<string, unknown>, name: string): readonly unknown[] {
+function listField(fields: ReadonlyMap<string, unknown>, name: string): readonly unknown[] {
   const value = fields.get(name);
   if (!Array.isArray(value)) throw new MalformedJson(`${name} is not a list`);
   return value;
 }
 
-function nameOf(value: unknown): NodeId {
+function parseNodeId(value: unknown): NodeId {
   if (typeof value !== "string" || !isNodeId(value)) throw new MalformedJson("a node id is not valid");
   return nodeId(value);
 }
 
-function namesOf(fields: ReadonlyMap<string, unknown>, name: string): NodeId[] {
-  return listOf(fields, name).map(nameOf);
+function nodeIdsField(fields: ReadonlyMap<string, unknown>, name: string): NodeId[] {
+  return listField(fields, name).map(parseNodeId);
 }
 
-function removedOf(value: unknown): RemovedMember {
-  const fields = fieldsOf(value, "removed");
-  return { id: nameOf(fields.get("id")), incarnation: stringOf(fields, "incarnation") };
+function parseRemovedMember(value: unknown): RemovedMember {
+  const fields = parseObject(value, "removed");
+  return { id: parseNodeId(fields.get("id")), incarnation: stringField(fields, "incarnation") };
 }
 
-function memberOf(value: unknown): Member {
-  const fields = fieldsOf(value, "member");
+function parseMember(value: unknown): Member {
+  const fields = parseObject(value, "member");
   return {
-    id: nameOf(fields.get("id")),
-    incarnation: stringOf(fields, "incarnation"),
-    peer: stringOf(fields, "peer"),
-    api: stringOf(fields, "api"),
+    id: parseNodeId(fields.get("id")),
+    incarnation: stringField(fields, "incarnation"),
+    peer: stringField(fields, "peer"),
+    api: stringField(fields, "api"),
   };
 }

@@ -43,7 +43,7 @@ import {
   type WriteResult,
 } from "../../src/service/index.ts";
 import type { Applied, Query, StateDigest } from "../../src/store/index.ts";
-import { answerScan, isScanQuery } from "../../src/store/state/scan.ts";
+import { isScanQuery, runScan } from "../../src/store/state/scan.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { memorySource } from "../store/memory-source.ts";
 
@@ -314,8 +314,7 @@ export class Cluster {
       const jobs = ticket === LOOK_TICKET ? member.looks : member.machine;
       jobs.push(() => {
         const answers = asked.map((query) => {
-          if (isScanQuery(query))
-            return answerScan(query, memorySource(member.table.counters()), () => false);
+          if (isScanQuery(query)) return runScan(query, memorySource(member.table.counters()), () => false);
           if (query.kind === "getMany") {
             const rows = query.keys.map((key) => member.table.read(key));
             const [values, revisions] = [

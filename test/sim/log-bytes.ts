@@ -12,7 +12,7 @@ import {
   minIndex,
   type SnapshotMeta,
 } from "../../src/raft/index.ts";
-import { encodeAppend, encodeSegment, recordsOf } from "../../src/store/log/wal.ts";
+import { encodeAppend, encodeSegment, toRecords } from "../../src/store/log/wal.ts";
 import type { WalOwner } from "../../src/store/log/wal-format.ts";
 import { type LogOnDisk, LogReader } from "../../src/store/log/wal-read.ts";
 import { RetainedSegments, readEntries } from "../../src/store/log/wal-retained.ts";
@@ -78,7 +78,7 @@ export class LogBytes {
 
   /** Begins to write one append with all `writes`. It is not durable before {@link end}. */
   begin(writes: readonly LogWrite[]): void {
-    const records = writes.flatMap(recordsOf);
+    const records = writes.flatMap(toRecords);
     let append = encodeAppend(records, this.#nextAppend, this.#seed);
     const used = this.#last.length;
     if (used > this.#openingBytes && used + append.length > this.#options.segmentBytes) {
@@ -91,8 +91,8 @@ export class LogBytes {
 
   #take(write: LogWrite): void {
     const { segment } = this.#last;
-    for (const record of recordsOf(write)) this.#judge(this.#shape.take(record, segment));
-    this.#judge(this.#shape.complaint());
+    for (const record of toRecords(write)) this.#judge(this.#shape.take(record, segment));
+    this.#judge(this.#shape.violation());
   }
 
   #judge(complaint: string | undefined): void {

@@ -6,7 +6,7 @@ import Sqlite, { type Database } from "better-sqlite3";
 import type { CounterRow, Table, Totals } from "../../src/counter/index.ts";
 import type { SnapshotMeta } from "../../src/raft/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
-import { answerScan, isScanQuery, type RowSource } from "../../src/store/state/scan.ts";
+import { isScanQuery, type RowSource, runScan } from "../../src/store/state/scan.ts";
 import { createState, MetaWriter, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
@@ -42,7 +42,7 @@ export class MemoryState implements StateTable {
 
   answer(query: Query): QueryAnswer {
     if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };
-    if (isScanQuery(query)) return answerScan(query, memorySource(this.#table.shown()), () => false);
+    if (isScanQuery(query)) return runScan(query, memorySource(this.#table.shown()), () => false);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settings() };
     if (query.kind === "getMany") return answerMany(query.keys, (key) => this.#table.read(key));
     if (query.kind !== "list") throw new Error(`nobody asks for ${query.kind} in the simulated world`);
@@ -128,7 +128,7 @@ export class SqliteState implements StateTable {
         row: (key) => table.read(key),
         rows: (prefix, after) => table.list(prefix, after, Number.MAX_SAFE_INTEGER),
       };
-      return answerScan(query, source, () => false);
+      return runScan(query, source, () => false);
     }
     if (query.kind === "getMany") return answerMany(query.keys, (key) => table.read(key));
     const { prefix, after, limit } = query;

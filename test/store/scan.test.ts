@@ -4,7 +4,7 @@ import { compileGlob } from "../../src/base/index.ts";
 import type { CounterRow } from "../../src/counter/index.ts";
 import type { QueryAnswer } from "../../src/store/index.ts";
 import { ChangeHistory } from "../../src/store/state/change-history.ts";
-import { answerScan } from "../../src/store/state/scan.ts";
+import { runScan } from "../../src/store/state/scan.ts";
 import type { CounterChange, ScanQuery } from "../../src/store/types.ts";
 import { cases } from "../support/cases.ts";
 import { memorySource } from "./memory-source.ts";
@@ -14,7 +14,7 @@ function never(): boolean {
 }
 
 function scan(rows: readonly CounterRow[], query: ScanQuery): QueryAnswer {
-  return answerScan(query, memorySource(rows), never);
+  return runScan(query, memorySource(rows), never);
 }
 
 function row(key: string, value: bigint, revision: number = 1): CounterRow {
@@ -127,14 +127,14 @@ describe("a scan", () => {
       limit: 1_000,
     } as const;
     for (const one of [query, { ...query, limitsExamined: true } as const])
-      expect(answerScan(one, memorySource(rows), () => true)).toMatchObject({ kind: "tooMuch" });
+      expect(runScan(one, memorySource(rows), () => true)).toMatchObject({ kind: "tooMuch" });
   });
 
   it("stops when its time is over, and says that it is too much", () => {
     const rows = Array.from({ length: 5_000 }, (_, at) => row(`k${at}`, 1n));
     let looks = 0;
     const query = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
-    const answer = answerScan(query, memorySource(rows), () => ++looks === 3);
+    const answer = runScan(query, memorySource(rows), () => ++looks === 3);
     expect(answer).toMatchObject({ kind: "tooMuch" });
     expect(looks).toBe(3);
   });
@@ -154,10 +154,10 @@ describe("a scan", () => {
       },
     };
     const query = { kind: "scan", prefix: "k", order: "key", after: undefined, limit: 2 } as const;
-    answerScan({ ...query, match: "k5*" }, source, never);
+    runScan({ ...query, match: "k5*" }, source, never);
     expect(read).toEqual(["k50", "k51", "k52"]);
     read.length = 0;
-    answerScan({ ...query, match: "x*" }, source, never);
+    runScan({ ...query, match: "x*" }, source, never);
     expect(read).toEqual([]);
   });
 });

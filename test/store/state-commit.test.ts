@@ -163,7 +163,7 @@ class LateThread extends CommitThread {
     return this.#asked.length > 0;
   }
 
-  override ask(request: CommitRequest, done: () => void = () => undefined): void {
+  override send(request: CommitRequest, done: () => void = () => undefined): void {
     this.#asked.push(() => {
       const database = openToWrite(path);
       if (request.kind === "commit") new Committer(database, WAL_BYTES_MAX).commit(request.commit);
@@ -172,7 +172,7 @@ class LateThread extends CommitThread {
     });
   }
 
-  override settle(): void {
+  override waitUntilIdle(): void {
     for (const act of this.#asked.splice(0)) act();
   }
 }
@@ -194,7 +194,7 @@ describe("what SQL looks up", () => {
     state.apply([log.members("m", 0, 1)], false);
     expect([committed(), thread.isBusy]).toEqual([1, false]);
     state.commit();
-    thread.settle();
+    thread.waitUntilIdle();
     expect(committed()).toBe(3);
     state.close();
   });

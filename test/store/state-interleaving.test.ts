@@ -28,7 +28,7 @@ class SlowThread extends CommitThread {
     return this.#asked.length > 0;
   }
 
-  override ask(request: CommitRequest, done: () => void = () => undefined): void {
+  override send(request: CommitRequest, done: () => void = () => undefined): void {
     const write = (): void => {
       const database = openToWrite(this.#path);
       const committer = new Committer(database, WAL_BYTES_MAX);
@@ -50,7 +50,7 @@ class SlowThread extends CommitThread {
     this.#asked.shift()?.done();
   }
 
-  override settle(): void {
+  override waitUntilIdle(): void {
     while (this.isBusy) {
       this.write();
       this.hear();
@@ -58,7 +58,7 @@ class SlowThread extends CommitThread {
   }
 
   override release(): void {
-    this.settle();
+    this.waitUntilIdle();
   }
 }
 
@@ -105,7 +105,7 @@ function live(seed: number): number {
         expect(applied.outcomes).toEqual(expected);
         expect(applied.totals).toEqual(table.totals());
       } else if (dice < 0.6) {
-        if (!state.hasBegun && !thread.isBusy) {
+        if (!state.hasOpenWrite && !thread.isBusy) {
           state.handOver();
           handedOver++;
         }

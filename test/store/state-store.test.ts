@@ -68,7 +68,7 @@ describe("the state of a node", () => {
   });
 
   it("deletes a counter with more members than would fit into its heap", { timeout: 180_000 }, async () => {
-    const program = fileURLToPath(new URL("./delete-members.ts", import.meta.url));
+    const program = fileURLToPath(new URL("./delete-ids.ts", import.meta.url));
     const args = ["--max-old-space-size=32", program, join(directory, "members.db"), "200000"];
     const { stdout } = await promisify(execFile)(process.execPath, args);
     expect(stdout).toBe("0 members, digest 0\n");

@@ -9,7 +9,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Entry } from "../../raft/index.ts";
 import type { EntryName } from "../entry-failure.ts";
-import { countOf, fieldsOf, jsonOf } from "../json.ts";
+import { countField, parseJsonText, parseObject } from "../json.ts";
 
 const NOTE_FILE = "committed.json";
 
@@ -25,8 +25,8 @@ export function writeCommitNote(directory: string, { index, chain }: EntryName):
 /** Returns the noted index, or 0 unless the note is readable and names an entry of `log`. */
 export function readCommitNote(directory: string, log: readonly Entry[]): number {
   try {
-    const fields = fieldsOf(jsonOf(readFileSync(join(directory, NOTE_FILE), "utf8")), NOTE_FILE);
-    const [index, chain] = [countOf(fields, "index"), countOf(fields, "chain")];
+    const fields = parseObject(parseJsonText(readFileSync(join(directory, NOTE_FILE), "utf8")), NOTE_FILE);
+    const [index, chain] = [countField(fields, "index"), countField(fields, "chain")];
     return log.some((entry) => entry.index === index && entry.chain === chain) ? index : 0;
   } catch {
     return 0;

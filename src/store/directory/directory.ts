@@ -71,7 +71,7 @@ export async function openDirectory(options: OpenDirectoryOptions): Promise<Data
 }
 
 /** The folder in which a recovery makes the new data directory. */
-export const MAKING_FOLDER = "recovery.tmp";
+export const STAGING_FOLDER = "recovery.tmp";
 /** Its name once it is whole: the recovery only has to be put in place. */
 export const RECOVERED_FOLDER = "recovered";
 
@@ -98,7 +98,7 @@ export function refuseHalfRecovered(directory: string): void {
  */
 function removeLeftovers(directory: string): void {
   rmSync(join(directory, RESTORING_FILE), { force: true });
-  rmSync(join(directory, MAKING_FOLDER), { recursive: true, force: true });
+  rmSync(join(directory, STAGING_FOLDER), { recursive: true, force: true });
 }
 
 /** A list without this node is that of another one. */

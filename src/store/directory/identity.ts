@@ -16,7 +16,7 @@ import { type Disk, realDisk, replaceFile } from "../disk.ts";
 import { IdentityError, LOST_ADVICE, StorageFailure } from "../errors.ts";
 import { createLog } from "../log/wal.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
-import { Turns } from "../turns.ts";
+import { SerialQueue } from "../serial-queue.ts";
 import type { Identity, JoiningIdentity, KnownMember } from "../types.ts";
 
 /** A member as the operator names it when the cluster is made. */
@@ -71,7 +71,7 @@ export async function initIdentity(options: InitOptions, disk: Disk = realDisk):
   requireClusterId(clusterId);
   if (!options.members.some((member) => member.id === id))
     throw new RangeError("members must include the node itself");
-  const incarnation = drawIncarnation();
+  const incarnation = randomIncarnation();
   const members = options.members
     .map(
       ({ id, peer, api }): KnownMember => ({
@@ -99,7 +99,7 @@ export async function initJoining(
   id: NodeId,
   disk: Disk = realDisk,
 ): Promise<JoiningIdentity> {
-  const identity: JoiningIdentity = { format: 1, joining: true, id, incarnation: drawIncarnation() };
+  const identity: JoiningIdentity = { format: 1, joining: true, id, incarnation: randomIncarnation() };
   await writeFirst(disk, directory, identity);
   return identity;
 }
@@ -110,7 +110,7 @@ export class IdentityFile {
   readonly #disk: Disk;
   #identity: Identity;
   /** One change at a time: each is read, changed and written as a whole. */
-  readonly #turns = new Turns();
+  readonly #serial = new SerialQueue();
 
   constructor(directory: string, identity: Identity, disk: Disk = realDisk) {
     this.#directory = directory;
@@ -128,7 +128,7 @@ export class IdentityFile {
    * @throws {StorageFailure} (rejects) the disk failed.
    */
   pinMember(id: NodeId, incarnation: string): Promise<Identity> {
-    return this.#turns.run(() => this.#pin(id, incarnation));
+    return this.#serial.run(() => this.#pin(id, incarnation));
   }
 
   /**
@@ -138,7 +138,7 @@ export class IdentityFile {
    * @throws {StorageFailure} (rejects) the disk failed.
    */
   form(): Promise<Identity> {
-    return this.#turns.run(() => this.#form());
+    return this.#serial.run(() => this.#form());
   }
 
   /**
@@ -148,7 +148,7 @@ export class IdentityFile {
    */
   recordClusterVersion(version: number): Promise<Identity> {
     const format = version > TIMED_VERSION ? 3 : 2;
-    return this.#turns.run(async () => {
+    return this.#serial.run(async () => {
       if (this.#identity.format < format) await this.#replace({ ...this.#identity, format });
       return this.#identity;
     });
@@ -201,7 +201,7 @@ export class IdentityFile {
 }
 
 /** A random identity for the data directory of one node: 32 hex digits. */
-export function drawIncarnation(): string {
+export function randomIncarnation(): string {
   return randomBytes(16).toString("hex");
 }
 
@@ -243,13 +243,13 @@ export async function syncParent(disk: Disk, directory: string): Promise<void> {
 
 /**
  * Refuses a directory with data in it. Leftovers of an interrupted initialisation are accepted.
- * @param passing further names that are accepted.
+ * @param ignorable further names that are accepted.
  * @throws {IdentityError}
  */
 export async function refuseData(
   disk: Disk,
   directory: string,
-  passing: readonly string[] = [],
+  ignorable: readonly string[] = [],
 ): Promise<void> {
   const names = await list(disk, directory);
   const refuse = (what: string, otherwise = "") =>
@@ -258,16 +258,16 @@ export async function refuseData(
       `${directory} ${what}; a new node needs an empty directory, so name another one or move the old one away${otherwise}.`,
     );
   if (names.includes(IDENTITY_FILE)) throw refuse("is the data directory of a node already");
-  if (names.includes(RESTORING_FILE) && !passing.includes(RESTORING_FILE)) {
+  if (names.includes(RESTORING_FILE) && !ignorable.includes(RESTORING_FILE)) {
     throw refuse("holds a restore that was interrupted", ", or run `raftally restore` on it again");
   }
-  const strange = names.filter((name) => !isPassing(name) && !passing.includes(name));
-  if (strange.includes(LOG_FOLDER)) {
+  const unexpected = names.filter((name) => !isIgnorable(name) && !ignorable.includes(name));
+  if (unexpected.includes(LOG_FOLDER)) {
     const lost = `has lost its ${IDENTITY_FILE} but still has a log`;
     throw refuse(lost, ` (to bring back the node that it was, ${LOST_ADVICE})`);
   }
-  if (strange.length > 0) {
-    throw refuse(`has no ${IDENTITY_FILE} but other files (${strange.slice(0, 3).join(", ")})`);
+  if (unexpected.length > 0) {
+    throw refuse(`has no ${IDENTITY_FILE} but other files (${unexpected.slice(0, 3).join(", ")})`);
   }
 }
 
@@ -277,7 +277,7 @@ export async function refuseData(
  * @throws {IdentityError} it cannot be read.
  */
 export async function holdsNothing(directory: string, disk: Disk = realDisk): Promise<boolean> {
-  return (await list(disk, directory)).every(isPassing);
+  return (await list(disk, directory)).every(isIgnorable);
 }
 
 /** Stands in a data directory while it is being restored from a backup. */
@@ -288,9 +288,9 @@ export const RESTORING_FILE = "restoring.json";
  * mke2fs(8), and names with a dot, such as `.snapshot` of a filer, `.zfs`, and `.nfs…` of a file that was removed
  * while open.
  */
-function isPassing(name: string): boolean {
-  const passing = [`${IDENTITY_FILE}.tmp`, `${RESTORING_FILE}.tmp`, "lost+found"];
-  return passing.includes(name) || name.startsWith("lock") || name.startsWith(".");
+function isIgnorable(name: string): boolean {
+  const ignorable = [`${IDENTITY_FILE}.tmp`, `${RESTORING_FILE}.tmp`, "lost+found"];
+  return ignorable.includes(name) || name.startsWith("lock") || name.startsWith(".");
 }
 
 /** The expected owner of a directory. Missing fields are not checked. */
@@ -394,7 +394,7 @@ export async function replaceIdentity(
  * @throws {IdentityError} it is damaged, or of a newer format.
  */
 export function decodeIdentity(bytes: Uint8Array, path: string): Identity | JoiningIdentity {
-  const read = parseJson(textOf(bytes, path));
+  const read = parseJson(decodeText(bytes, path));
   if (!read.ok) throw damaged(path, read.fault);
   const { value } = read;
   if (typeof value !== "object" || value === null) throw damaged(path, "it is not an object");
@@ -413,7 +413,7 @@ export function decodeIdentity(bytes: Uint8Array, path: string): Identity | Join
 }
 
 /** Someone may have opened the file in an editor that saved it in another encoding. */
-function textOf(bytes: Uint8Array, path: string): string {
+function decodeText(bytes: Uint8Array, path: string): string {
   const encoding = encodingOf(bytes);
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);

@@ -14,10 +14,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { assert } from "../../base/index.ts";
 import { index, NO_CONFIGURATION, type SnapshotMeta } from "../../raft/index.ts";
-import { realDisk, sizeOf } from "../disk.ts";
+import { fileSize, realDisk } from "../disk.ts";
 import { CorruptionError, stateDamage, stateFailure } from "../errors.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
-import { mismatchOf } from "../snapshots/snapshot-content.ts";
+import { findMismatch } from "../snapshots/snapshot-content.ts";
 import { SNAPSHOT_ADVICE, snapshotName } from "../snapshots/snapshot-manifest.ts";
 import { readSnapshots } from "../snapshots/snapshot-store.ts";
 import { isBlank, openToRead, readDigests, readMeta, verifyRows } from "../state/sqlite-schema.ts";
@@ -83,7 +83,7 @@ export interface DirectoryReport {
 /** A larger state is not copied only to be looked at, bytes. */
 const STATE_BYTES_MAX = 2 * 1024 ** 3;
 /** While the node runs, a file may go or grow while it is read: then it is read again. */
-const READINGS = 3;
+const READ_ATTEMPTS = 3;
 
 /**
  * @throws {Error} (rejects) of the file system: there is no such directory, or it cannot be looked at.
@@ -119,45 +119,50 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
   const damage: Error[] = [];
   const rebuilt: DirectoryReport["rebuilt"][number][] = [];
   const failing: StoppingEntry[] = [];
-  const judged = async <T>(look: () => Promise<T>): Promise<T | undefined> => {
+  const recordDamage = async <T>(read: () => Promise<T>): Promise<T | undefined> => {
     try {
-      return await look();
+      return await read();
     } catch (error) {
       damage.push(error instanceof Error ? error : new Error(String(error)));
       return undefined;
     }
   };
-  const identity = await judged(() => loadAnyIdentity(directory));
+  const identity = await recordDamage(() => loadAnyIdentity(directory));
   const inUse = isInUse(directory);
   const member = identity === undefined || "joining" in identity || !identity.formed ? undefined : identity;
-  const log = member && (await judged(() => readSteadily(inUse, () => readLog(realDisk, directory, member))));
-  const snapshots = member && (await judged(() => readSteadily(inUse, () => snapshotsOf(directory, member))));
-  for (const snapshot of snapshots ?? []) await judged(() => checkSnapshot(directory, snapshot, inUse));
-  const state = member && !inUse ? await judged(() => lookAtState(directory, member, scratch)) : undefined;
-  const skips = (await judged(() => readSkips(realDisk, directory))) ?? [];
+  const log =
+    member && (await recordDamage(() => readWithRetries(inUse, () => readLog(realDisk, directory, member))));
+  const snapshots =
+    member && (await recordDamage(() => readWithRetries(inUse, () => listSnapshots(directory, member))));
+  for (const snapshot of snapshots ?? []) await recordDamage(() => checkSnapshot(directory, snapshot, inUse));
+  const state =
+    member && !inUse ? await recordDamage(() => inspectState(directory, member, scratch)) : undefined;
+  const skips = (await recordDamage(() => readSkips(realDisk, directory))) ?? [];
   if (member !== undefined && log !== undefined) {
-    await judged(async () => checkMembers(member, log));
+    await recordDamage(async () => checkMembers(member, log));
     if (snapshots !== undefined && state !== undefined) {
-      const start = await judged(async () => planStart(log, snapshots, state));
+      const start = await recordDamage(async () => planStart(log, snapshots, state));
       rebuilt.push(...(start?.rebuilt ?? []));
       // Damaged files have to be dealt with first, and could make a sound entry fail.
       if (start !== undefined && damage.length === 0)
-        failing.push(...((await judged(() => replay(start, { directory, member, skips, scratch }))) ?? []));
+        failing.push(
+          ...((await recordDamage(() => replay(start, { directory, member, skips, scratch }))) ?? []),
+        );
     }
   }
-  await judged(() => checkLock(directory));
+  await recordDamage(() => checkLock(directory));
   return {
     directory,
     identity,
     inUse,
-    unfinished: unfinishedIn(directory),
+    unfinished: findUnfinished(directory),
     isWritable: await access(directory, constants.W_OK).then(
       () => true,
       () => false,
     ),
-    log: log && outlineOf(log),
+    log: log && summarizeLog(log),
     snapshots: snapshots?.length ?? 0,
-    state: state !== undefined && "position" in state ? state.shown : undefined,
+    state: state !== undefined && "position" in state ? state.summary : undefined,
     stateSkipped: inUse ? "its node is running" : state && "skipped" in state ? state.skipped : undefined,
     rebuilt,
     failing,
@@ -167,53 +172,53 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
   };
 }
 
-function unfinishedIn(directory: string): "restore" | "recovery" | undefined {
+function findUnfinished(directory: string): "restore" | "recovery" | undefined {
   if (isHalfRecovered(directory)) return "recovery";
   return existsSync(join(directory, RESTORING_FILE)) ? "restore" : undefined;
 }
 
-function snapshotsOf(directory: string, { clusterId }: Identity): Promise<LocalSnapshot[]> {
+function listSnapshots(directory: string, { clusterId }: Identity): Promise<LocalSnapshot[]> {
   return readSnapshots(realDisk, join(directory, "snapshots"), clusterId);
 }
 
-function outlineOf({ shape, entries, segments, tornBytes }: LogOnDisk): DirectoryReport["log"] {
+function summarizeLog({ shape, entries, segments, tornBytes }: LogOnDisk): DirectoryReport["log"] {
   const { base, last, hardState } = shape;
   const outline = { entries: entries.length, last: last.index, base: base.index, term: hardState.term };
   return { ...outline, segments: segments.length, tornBytes };
 }
 
 /** What a running node changes while it is read looks like damage once, but not again and again. */
-async function readSteadily<T>(inUse: boolean, look: () => Promise<T>): Promise<T> {
+async function readWithRetries<T>(inUse: boolean, read: () => Promise<T>): Promise<T> {
   for (let times = 1; ; times++) {
     try {
-      return await look();
+      return await read();
     } catch (error) {
-      if (!inUse || times >= READINGS) throw error;
+      if (!inUse || times >= READ_ATTEMPTS) throw error;
     }
   }
 }
 
 type FoundState =
   /** `begins`: a start makes it anew, out of the latest snapshot and the log. */
-  | { readonly skipped: string; readonly begins: boolean }
+  | { readonly skipped: string; readonly isRebuilt: boolean }
   | {
       readonly position: SnapshotMeta;
-      readonly shown: { readonly applied: number; readonly counters: number; readonly digest: number };
+      readonly summary: { readonly applied: number; readonly counters: number; readonly digest: number };
     };
 
 /** Reads a copy, because SQLite makes files beside a database that it only reads. */
-async function lookAtState(
+async function inspectState(
   directory: string,
   { clusterId }: Identity,
   scratch: Scratch,
 ): Promise<FoundState> {
   const file = join(directory, STATE_FILE);
-  const whole = await sizeOf(file);
-  if (whole === undefined) return { skipped: "there is none", begins: true };
-  const size = whole + ((await sizeOf(`${file}-wal`)) ?? 0);
-  if (size > STATE_BYTES_MAX) return { skipped: "it is too large to be copied for this", begins: false };
+  const whole = await fileSize(file);
+  if (whole === undefined) return { skipped: "there is none", isRebuilt: true };
+  const size = whole + ((await fileSize(`${file}-wal`)) ?? 0);
+  if (size > STATE_BYTES_MAX) return { skipped: "it is too large to be copied for this", isRebuilt: false };
   const copy = await scratch.reserve(size);
-  if (copy === undefined) return { skipped: `there is no room for a copy in ${tmpdir()}`, begins: false };
+  if (copy === undefined) return { skipped: `there is no room for a copy in ${tmpdir()}`, isRebuilt: false };
   for (const suffix of ["", "-wal"]) {
     if (existsSync(file + suffix)) await copyWritable(file + suffix, copy + suffix);
   }
@@ -230,7 +235,7 @@ function readState(copy: string, clusterId: string): FoundState {
   try {
     const database = openToRead(copy);
     try {
-      if (isBlank(database)) return { skipped: "it is empty", begins: true };
+      if (isBlank(database)) return { skipped: "it is empty", isRebuilt: true };
       const { position, totals } = readMeta(database, clusterId);
       // A damaged index hides rows from look-ups by key, which only SQLite can find.
       const found = database.pragma("integrity_check(1)", { simple: true });
@@ -238,17 +243,17 @@ function readState(copy: string, clusterId: string): FoundState {
       verifyRows(database, totals, STATE_FILE);
       readDigests(database, STATE_FILE);
       const { counters, digest } = totals;
-      return { position, shown: { applied: position.index, counters, digest } };
+      return { position, summary: { applied: position.index, counters, digest } };
     } finally {
       database.close();
     }
   } catch (error) {
-    throw renamed(stateFailure(STATE_FILE, "read state.db", error), copy);
+    throw withOriginalPath(stateFailure(STATE_FILE, "read state.db", error), copy);
   }
 }
 
 /** Names the original instead of the copy. */
-function renamed(error: Error, copy: string): Error {
+function withOriginalPath(error: Error, copy: string): Error {
   error.message = error.message.replaceAll(copy, STATE_FILE);
   return error;
 }
@@ -271,7 +276,7 @@ function planStart(
   state: FoundState,
 ): StartPlan | undefined {
   const { hardState, base } = log.shape;
-  if ("skipped" in state && !state.begins) return undefined;
+  if ("skipped" in state && !state.isRebuilt) return undefined;
   const position = "position" in state ? state.position : { ...base, index: index(0) };
   const ordered = snapshots.toSorted((a, b) => a.manifest.meta.index - b.manifest.meta.index);
   const found = { hardState, base, entries: log.entries, state: position, snapshots: ordered };
@@ -319,7 +324,7 @@ async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inU
   const name = join("snapshots", snapshotName(manifest.meta));
   const isGone = (): boolean => inUse && !existsSync(join(directory, `${name}.json`));
   try {
-    const found = mismatchOf(join(directory, `${name}.db`), manifest);
+    const found = findMismatch(join(directory, `${name}.db`), manifest);
     if (found === undefined || isGone()) return;
     throw new CorruptionError({ file: `${name}.db`, found, advice: SNAPSHOT_ADVICE });
   } catch (error) {
@@ -346,7 +351,7 @@ function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): voi
 
 /** @throws {CorruptionError} the file that is only locked holds something, and then cannot be locked. */
 async function checkLock(directory: string): Promise<void> {
-  const size = await sizeOf(join(directory, LOCK_FILE));
+  const size = await fileSize(join(directory, LOCK_FILE));
   if (size === undefined || size === 0) return;
   const advice = "remove this file while no node runs here: it is only locked, and holds nothing";
   throw new CorruptionError({ file: LOCK_FILE, found: `it holds ${size} bytes`, advice });

@@ -162,7 +162,7 @@ class OpenStore implements NodeStore {
       );
       opened.push(wal);
       const parts: StoreParts = { wal, state, snapshots };
-      const repaired = await carryOut(repair, found, parts);
+      const repaired = await applyRepair(repair, found, parts);
       const skip = findPendingSkip(skips, repaired.entries);
       const recovered = skip === undefined ? repaired : await completeSkip(skip, repaired, parts);
       if (early.failure !== undefined) throw early.failure;
@@ -310,7 +310,7 @@ async function restoreFrom({ state, snapshots }: StoreParts, meta: SnapshotMeta)
 }
 
 /** Does what a crash left undone, and says what the node then remembers. */
-async function carryOut(
+async function applyRepair(
   repair: ReturnType<typeof planRepair>,
   found: Parameters<typeof planRepair>[0],
   parts: StoreParts,
@@ -383,14 +383,14 @@ export function planRepair(found: StoreContent): Repair {
   const last = entries.at(-1)?.index ?? base.index;
   checkAgreement("state.db", state, found);
   const known = knownCommitted(found);
-  let goesBeyond = false;
+  let isAheadOfLog = false;
   for (const snapshot of snapshots) {
     const { meta } = snapshot.manifest;
-    goesBeyond = meta.index > last || givesWay(snapshot, known, found);
-    if (!goesBeyond || snapshot.origin === "taken") checkAgreement("snapshots", meta, found);
+    isAheadOfLog = meta.index > last || supersedesLog(snapshot, known, found);
+    if (!isAheadOfLog || snapshot.origin === "taken") checkAgreement("snapshots", meta, found);
   }
   const latest = snapshots.at(-1);
-  if (latest !== undefined && goesBeyond) {
+  if (latest !== undefined && isAheadOfLog) {
     return { install: latest.manifest.meta, restore: latest, takeSnapshot: false };
   }
   const reaches = latest !== undefined && latest.manifest.meta.index >= base.index;
@@ -417,7 +417,7 @@ function knownCommitted({ hardState, base, entries, state, snapshots }: StoreCon
  * Whether a snapshot within the log replaces it (T45): the entries of the log there were never committed. The
  * snapshot is, and arrived before its installation was recorded.
  */
-function givesWay(
+function supersedesLog(
   { manifest, origin }: LocalSnapshot,
   known: Index,
   { base, entries }: StoreContent,

@@ -29,7 +29,7 @@ import {
   type Term,
 } from "../../raft/index.ts";
 import { type Disk, realDisk, replaceFile, syncNow, writeFile } from "../disk.ts";
-import { CorruptionError, failureOf, IdentityError } from "../errors.ts";
+import { CorruptionError, IdentityError, toStoreError } from "../errors.ts";
 import { createLog } from "../log/wal.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
 import { extractBackup, inspectBackup } from "../snapshots/backup.ts";
@@ -37,12 +37,12 @@ import { copyState } from "../snapshots/snapshot-job.ts";
 import { countExpired, MetaWriter, openToWrite, readMeta, removeSettings } from "../state/sqlite-schema.ts";
 import { StateStore } from "../state/state-store.ts";
 import type { BackupManifest, Identity, Recovery, Restored } from "../types.ts";
-import { isHalfRecovered, MAKING_FOLDER, RECOVERED_FOLDER, refuseHalfRecovered } from "./directory.ts";
+import { isHalfRecovered, RECOVERED_FOLDER, refuseHalfRecovered, STAGING_FOLDER } from "./directory.ts";
 import {
-  drawIncarnation,
   IDENTITY_FILE,
   loadIdentity,
   RESTORING_FILE,
+  randomIncarnation,
   refuseData,
   replaceIdentity,
   requireClusterId,
@@ -93,12 +93,13 @@ export async function recoverDirectory(options: RecoverOptions, disk: Disk = rea
   const lock = lockDirectory(directory);
   try {
     const resumed = isHalfRecovered(directory);
-    if (!resumed) await make(disk, { ...options, clusterId: defined(clusterId, NEEDS_CLUSTER_ID) }, lock);
-    const recovery = await putInPlace(disk, directory);
+    if (!resumed)
+      await stageRecovery(disk, { ...options, clusterId: defined(clusterId, NEEDS_CLUSTER_ID) }, lock);
+    const recovery = await installRecovery(disk, directory);
     refuseOtherRecovery(recovery, options);
     return { ...recovery, resumed };
   } catch (error) {
-    throw failureOf(`recover ${directory}`, withAdvice(error));
+    throw toStoreError(`recover ${directory}`, withAdvice(error));
   } finally {
     lock.release();
   }
@@ -132,7 +133,7 @@ export async function recoveryOutlook(
   try {
     if (isHalfRecovered(directory)) return undefined;
     const identity = await formedIdentity(directory);
-    const { last, hardState, configuration } = await readHeld(disk, directory, identity, lock);
+    const { last, hardState, configuration } = await readSurvivorLog(disk, directory, identity, lock);
     const { index, term } = last;
     return {
       identity,
@@ -141,7 +142,7 @@ export async function recoveryOutlook(
       voters: configuration.voters,
     };
   } catch (error) {
-    throw failureOf(`read ${directory}`, withAdvice(error));
+    throw toStoreError(`read ${directory}`, withAdvice(error));
   } finally {
     lock.release();
   }
@@ -180,38 +181,42 @@ function refuseOtherRecovery({ identity }: Recovery, { directory, clusterId }: R
 type NewRecovery = RecoverOptions & { readonly clusterId: string };
 
 /** Steps 1 to 3 of the crash table: a whole directory of the new cluster in `recovered`. */
-async function make(disk: Disk, options: NewRecovery, lock: DirectoryLock): Promise<void> {
+async function stageRecovery(disk: Disk, options: NewRecovery, lock: DirectoryLock): Promise<void> {
   const { directory, clusterId } = options;
-  const making = join(directory, MAKING_FOLDER);
-  rmSync(making, { recursive: true, force: true });
+  const staging = join(directory, STAGING_FOLDER);
+  rmSync(staging, { recursive: true, force: true });
   const old = await oldIdentity(options);
-  const held = await readHeld(disk, directory, old, lock);
-  const self = selfIn(old, held.configuration, options);
+  const survivor = await readSurvivorLog(disk, directory, old, lock);
+  const self = recoveredMember(old, survivor.configuration, options);
   const identity = soleIdentity(clusterId, self);
-  const configuration = soleConfiguration(held.configuration, self);
-  await mkdir(making, { mode: 0o750 });
-  await copyState(join(directory, STATE_FILE), join(making, STATE_FILE));
-  await applyRest(making, old.clusterId, held.entries);
-  const base = soleBase(held.last, configuration);
-  const totals = await makeGeneration(disk, making, { identity, base, termAtLeast: held.hardState.term });
-  await replaceIdentity(disk, making, identity);
+  const configuration = soleConfiguration(survivor.configuration, self);
+  await mkdir(staging, { mode: 0o750 });
+  await copyState(join(directory, STATE_FILE), join(staging, STATE_FILE));
+  await applyRemaining(staging, old.clusterId, survivor.entries);
+  const base = soleBase(survivor.last, configuration);
+  const totals = await createStoreFromState(disk, staging, {
+    identity,
+    base,
+    termAtLeast: survivor.hardState.term,
+  });
+  await replaceIdentity(disk, staging, identity);
   const recovery: Recovery = {
     identity,
     previous: { clusterId: old.clusterId, incarnation: old.incarnation },
     base,
-    knownCommitted: held.hardState.commit,
-    unconfirmed: base.index - held.hardState.commit,
-    wasVoter: isVoter(held.configuration, old.id),
+    knownCommitted: survivor.hardState.commit,
+    unconfirmed: base.index - survivor.hardState.commit,
+    wasVoter: isVoter(survivor.configuration, old.id),
     counters: totals.counters,
     revision: totals.revision,
     digest: totals.digest,
     removed: configuration.removed,
     resumed: false,
   };
-  await writeFile(disk, join(making, REPORT_FILE), Buffer.from(`${JSON.stringify(recovery, null, 2)}\n`));
-  for (const part of PARTS) assert(existsSync(join(making, part)), "recovery: every part was made");
-  await disk.syncDirectory(making);
-  await disk.rename(making, join(directory, RECOVERED_FOLDER));
+  await writeFile(disk, join(staging, REPORT_FILE), Buffer.from(`${JSON.stringify(recovery, null, 2)}\n`));
+  for (const part of PARTS) assert(existsSync(join(staging, part)), "recovery: every part was made");
+  await disk.syncDirectory(staging);
+  await disk.rename(staging, join(directory, RECOVERED_FOLDER));
   await disk.syncDirectory(directory);
 }
 
@@ -239,7 +244,7 @@ async function oldIdentity({ directory, clusterId }: NewRecovery): Promise<Ident
 }
 
 /** What the old node holds. */
-interface Held {
+interface SurvivorLog {
   readonly hardState: HardState;
   /** The latest entry, or what the log begins after if there is none. */
   readonly last: EntryId & { readonly chain: number };
@@ -250,7 +255,12 @@ interface Held {
 }
 
 /** Opens the directory as its node would: what a crash interrupted is finished, what is damaged refused. */
-async function readHeld(disk: Disk, directory: string, old: Identity, lock: DirectoryLock): Promise<Held> {
+async function readSurvivorLog(
+  disk: Disk,
+  directory: string,
+  old: Identity,
+  lock: DirectoryLock,
+): Promise<SurvivorLog> {
   const borrowed = { directory: lock.directory, release: () => undefined };
   const store = await openStore({ directory, identity: old, disk, lock: borrowed });
   try {
@@ -278,16 +288,16 @@ function receivedNothing(directory: string, { clusterId }: Identity): IdentityEr
 }
 
 /** This node as it will be, where it was unless told otherwise. */
-function selfIn(old: Identity, configuration: Configuration, { peer, api }: RecoverOptions): Member {
+function recoveredMember(old: Identity, configuration: Configuration, { peer, api }: RecoverOptions): Member {
   const known = memberOf(configuration, old.id) ?? old.members.find(({ id }) => id === old.id);
   const { peer: oldPeer, api: oldApi } = defined(known, "recovery: identity.json names its own node");
-  return { id: old.id, incarnation: drawIncarnation(), peer: peer ?? oldPeer, api: api ?? oldApi };
+  return { id: old.id, incarnation: randomIncarnation(), peer: peer ?? oldPeer, api: api ?? oldApi };
 }
 
 /** Brings the copy of the state to the end of the log. */
-async function applyRest(making: string, clusterId: string, entries: readonly Entry[]): Promise<void> {
+async function applyRemaining(staging: string, clusterId: string, entries: readonly Entry[]): Promise<void> {
   const state = await StateStore.open({
-    path: join(making, STATE_FILE),
+    path: join(staging, STATE_FILE),
     clusterId,
     initial: NO_CONFIGURATION,
   });
@@ -303,7 +313,7 @@ async function applyRest(making: string, clusterId: string, entries: readonly En
 }
 
 /** Steps 4 and 5: each part takes the place of the old one. */
-async function putInPlace(disk: Disk, directory: string): Promise<Recovery> {
+async function installRecovery(disk: Disk, directory: string): Promise<Recovery> {
   const folder = join(directory, RECOVERED_FOLDER);
   // It was written whole before the folder got this name.
   const recovery = JSON.parse(await readFile(join(folder, REPORT_FILE), "utf8")) as Recovery;
@@ -323,9 +333,9 @@ async function putInPlace(disk: Disk, directory: string): Promise<Recovery> {
     await disk.syncDirectory(folder);
   }
   // In one step, because a folder of this name without its report would stand in the way for good.
-  renameSync(folder, join(directory, MAKING_FOLDER));
+  renameSync(folder, join(directory, STAGING_FOLDER));
   await disk.syncDirectory(directory);
-  rmSync(join(directory, MAKING_FOLDER), { recursive: true, force: true });
+  rmSync(join(directory, STAGING_FOLDER), { recursive: true, force: true });
   return recovery;
 }
 
@@ -371,10 +381,10 @@ export async function restoreBackup(options: RestoreOptions, disk: Disk = realDi
   try {
     refuseHalfRecovered(directory);
     await clear(disk, directory);
-    return await fill(disk, options);
+    return await restoreInto(disk, options);
   } catch (error) {
     cleanUp(directory);
-    throw failureOf(`restore ${file} to ${directory}`, error);
+    throw toStoreError(`restore ${file} to ${directory}`, error);
   } finally {
     lock.release();
   }
@@ -413,29 +423,29 @@ function removeParts(directory: string): void {
   for (const name of RESTORED_PARTS) rmSync(join(directory, name), { recursive: true, force: true });
 }
 
-async function fill(disk: Disk, options: RestoreOptions): Promise<Restored> {
+async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restored> {
   const { file, directory, clusterId, id, peer, api, withoutSettings } = options;
   const path = join(directory, STATE_FILE);
-  await writeNote(disk, options);
+  await writeRestoreMarker(disk, options);
   const backup = await extractBackup(file, path, disk);
   // It may have been replaced since it was looked at.
   refuseOldCluster(clusterId, backup);
-  const settings = inState(path, (database) => removeSettings(database, withoutSettings));
-  const self: Member = { id, incarnation: drawIncarnation(), peer, api };
+  const settings = withStateDatabase(path, (database) => removeSettings(database, withoutSettings));
+  const self: Member = { id, incarnation: randomIncarnation(), peer, api };
   const identity = soleIdentity(clusterId, self);
   const base = soleBase(backup.meta, soleConfiguration(backup.meta.configuration, self));
-  const { digest } = await makeGeneration(disk, directory, { identity, base, termAtLeast: base.term });
+  const { digest } = await createStoreFromState(disk, directory, { identity, base, termAtLeast: base.term });
   const isWhole = withoutSettings === undefined;
   assert(!isWhole || digest === backup.digest, "restore: the state has the digest of the backup");
   await replaceIdentity(disk, directory, identity);
   await disk.remove(join(directory, RESTORING_FILE));
   await disk.syncDirectory(directory);
   // The new cluster removes them as soon as it serves.
-  const ended = inState(path, (database) => countExpired(database, Date.now()));
+  const ended = withStateDatabase(path, (database) => countExpired(database, Date.now()));
   return { identity, backup, base, digest, ended, settings };
 }
 
-function inState<T>(path: string, work: (database: Database) => T): T {
+function withStateDatabase<T>(path: string, work: (database: Database) => T): T {
   // To read a file in WAL mode alone would leave files beside it.
   const database = openToWrite(path);
   try {
@@ -445,7 +455,10 @@ function inState<T>(path: string, work: (database: Database) => T): T {
   }
 }
 
-async function writeNote(disk: Disk, { directory, file, clusterId, id }: RestoreOptions): Promise<void> {
+async function writeRestoreMarker(
+  disk: Disk,
+  { directory, file, clusterId, id }: RestoreOptions,
+): Promise<void> {
   const path = join(directory, RESTORING_FILE);
   const text = `${JSON.stringify({ format: 1, file, clusterId, id }, null, 2)}\n`;
   await replaceFile(disk, path, Buffer.from(text));
@@ -460,7 +473,7 @@ async function writeNote(disk: Disk, { directory, file, clusterId, id }: Restore
  * Session ids that a new cluster skips. The old cluster may have opened some that the copy of its state does not
  * know, and a client that continues in one of them must be refused.
  */
-const SESSIONS_LEFT_OUT: number = 2 ** 32;
+const SESSION_IDS_SKIPPED: number = 2 ** 32;
 
 /** A new cluster's identity of this node: it is alone and formed. */
 function soleIdentity(clusterId: string, self: Member): Identity {
@@ -504,7 +517,7 @@ function soleBase(at: EntryId & { readonly chain: number }, configuration: Confi
  * @returns the totals of the state, read from the store that was opened to verify it.
  * @throws {CorruptionError | StorageFailure} (rejects) as `openStore`.
  */
-async function makeGeneration(
+async function createStoreFromState(
   disk: Disk,
   directory: string,
   made: { readonly identity: Identity; readonly base: SnapshotMeta; readonly termAtLeast: Term },
@@ -550,7 +563,7 @@ function relabel(path: string, clusterId: string, position: SnapshotMeta): void 
   const database = openToWrite(path);
   try {
     const { totals } = readMeta(database);
-    const sessionsOpened = totals.sessionsOpened + SESSIONS_LEFT_OUT;
+    const sessionsOpened = totals.sessionsOpened + SESSION_IDS_SKIPPED;
     new MetaWriter(database).write({ clusterId, position, totals: { ...totals, sessionsOpened } });
   } finally {
     database.close();

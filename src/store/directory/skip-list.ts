@@ -5,7 +5,7 @@ import type { Entry } from "../../raft/index.ts";
 import { type Disk, replaceFile } from "../disk.ts";
 import type { EntryName } from "../entry-failure.ts";
 import { CorruptionError, NewerFormatError } from "../errors.ts";
-import { countOf, fieldsOf, jsonOf, MalformedJson, stringOf } from "../json.ts";
+import { countField, MalformedJson, parseJsonText, parseObject, stringField } from "../json.ts";
 
 export const SKIP_FILE = "skipped.json";
 const FORMAT = 1;
@@ -23,8 +23,8 @@ export async function readSkips(disk: Disk, directory: string): Promise<readonly
   const bytes = await disk.read(join(directory, SKIP_FILE));
   if (bytes === undefined) return [];
   try {
-    const fields = fieldsOf(jsonOf(Buffer.from(bytes).toString("utf8")), "the file");
-    const format = countOf(fields, "format");
+    const fields = parseObject(parseJsonText(Buffer.from(bytes).toString("utf8")), "the file");
+    const format = countField(fields, "format");
     if (format > FORMAT) throw new NewerFormatError(SKIP_FILE, `it has format ${format}`);
     const entries = fields.get("entries");
     if (!Array.isArray(entries)) throw new MalformedJson("entries is not a list");
@@ -37,9 +37,9 @@ export async function readSkips(disk: Disk, directory: string): Promise<readonly
 }
 
 function parseSkip(value: unknown): Skip {
-  const fields = fieldsOf(value, "an entry");
-  const [index, chain] = [countOf(fields, "index"), countOf(fields, "chain")];
-  return { index, chain, payload: stringOf(fields, "payload") };
+  const fields = parseObject(value, "an entry");
+  const [index, chain] = [countField(fields, "index"), countField(fields, "chain")];
+  return { index, chain, payload: stringField(fields, "payload") };
 }
 
 /** Replaces the file atomically and durably. */

@@ -9,10 +9,10 @@ import { join } from "node:path";
 import { type Entry, isNoConfiguration, NO_CONFIGURATION } from "../../raft/index.ts";
 import { type Disk, realDisk } from "../disk.ts";
 import { describeFailure, type EntryName } from "../entry-failure.ts";
-import { failureOf, NoRoom } from "../errors.ts";
+import { NoRoom, toStoreError } from "../errors.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
 import type { Identity, Recovered } from "../types.ts";
-import { MAKING_FOLDER, refuseHalfRecovered } from "./directory.ts";
+import { refuseHalfRecovered, STAGING_FOLDER } from "./directory.ts";
 import { IDENTITY_FILE, loadIdentity } from "./identity.ts";
 import { lockDirectory } from "./lock.ts";
 import { openStore } from "./open.ts";
@@ -60,7 +60,7 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
     const data =
       earlier === undefined ? findEntry(position, options).data : Buffer.from(earlier.payload, "base64");
     if (earlier === undefined) {
-      await rehearse(identity, position.entries, options);
+      await dryRun(identity, position.entries, options);
       await writeSkips(disk, directory, [
         ...skips,
         { index, chain, payload: Buffer.from(data).toString("base64") },
@@ -71,7 +71,7 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
     return { ...readContent(data), repeated: earlier !== undefined, digest };
   } catch (error) {
     if (error instanceof SkipRefused || error instanceof NoRoom) throw error;
-    throw failureOf(`skip entry ${index} in ${directory}`, error);
+    throw toStoreError(`skip entry ${index} in ${directory}`, error);
   } finally {
     lock.release();
   }
@@ -141,9 +141,9 @@ function findEntry(
  * completed, and skipping a sound entry would make this node diverge.
  * @throws {SkipRefused | NoRoom} (rejects)
  */
-async function rehearse({ clusterId }: Identity, log: readonly Entry[], options: SkipOptions): Promise<void> {
+async function dryRun({ clusterId }: Identity, log: readonly Entry[], options: SkipOptions): Promise<void> {
   const { directory, index, force } = options;
-  const scratch = join(directory, MAKING_FOLDER);
+  const scratch = join(directory, STAGING_FOLDER);
   const path = join(scratch, STATE_FILE);
   await rm(scratch, { recursive: true, force: true });
   await mkdir(scratch, { mode: 0o750 });

@@ -19,7 +19,7 @@ import {
   term,
 } from "../../raft/index.ts";
 import { CorruptionError, IdentityError, NewerFormatError } from "../errors.ts";
-import { configurationOf, jsonOf } from "../json.ts";
+import { parseConfiguration, parseJsonText } from "../json.ts";
 
 /** The folder of the log within a data directory. */
 export const LOG_FOLDER = "log";
@@ -214,7 +214,7 @@ export type LogRecord =
   /** Opens a segment. Sums up the segments before it, so that they can be deleted. */
   | {
       readonly kind: "restate";
-      readonly last: Last;
+      readonly last: LastEntry;
       readonly base: SnapshotMeta;
       readonly hardState: HardState;
     }
@@ -222,7 +222,7 @@ export type LogRecord =
   | { readonly kind: "close" };
 
 /** The last entry of the log. Its term is not known only if the segment that held it was deleted. */
-export interface Last {
+export interface LastEntry {
   readonly index: Index;
   readonly term: Term | undefined;
 }
@@ -333,7 +333,7 @@ export function encodeRecord(record: LogRecord, into: Buffer, at: number): numbe
       return putHardState(into, payload, record.hardState);
     case "truncate":
       into[at] = KIND.truncate;
-      return putWhole(into, payload, record.from);
+      return putUint64(into, payload, record.from);
     case "entry":
       into[at] = KIND[record.entry.kind];
       return putEntry(into, payload, record.entry);
@@ -343,8 +343,8 @@ export function encodeRecord(record: LogRecord, into: Buffer, at: number): numbe
       return putMeta(into, payload, record.base);
     case "restate": {
       into[at] = KIND.restate;
-      const afterIndex = putWhole(into, payload, record.last.index);
-      const afterLast = putWhole(into, afterIndex, record.last.term ?? TERM_UNKNOWN);
+      const afterIndex = putUint64(into, payload, record.last.index);
+      const afterLast = putUint64(into, afterIndex, record.last.term ?? TERM_UNKNOWN);
       return putMeta(into, putHardState(into, afterLast, record.hardState), record.base);
     }
     case "close":
@@ -355,7 +355,7 @@ export function encodeRecord(record: LogRecord, into: Buffer, at: number): numbe
   }
 }
 
-function putWhole(into: Buffer, at: number, value: number): number {
+function putUint64(into: Buffer, at: number, value: number): number {
   into.writeUInt32LE(value >>> 0, at);
   into.writeUInt32LE(Math.floor(value / TWO_TO_32), at + 4);
   return at + 8;
@@ -363,16 +363,16 @@ function putWhole(into: Buffer, at: number, value: number): number {
 
 function putHardState(into: Buffer, at: number, hardState: HardState): number {
   const vote = hardState.vote ?? "";
-  putWhole(into, at, hardState.term);
-  putWhole(into, at + 8, hardState.commit);
+  putUint64(into, at, hardState.term);
+  putUint64(into, at + 8, hardState.commit);
   into[at + 16] = vote.length;
   return at + HARD_STATE_FIXED_BYTES + into.write(vote, at + HARD_STATE_FIXED_BYTES, "latin1");
 }
 
 function putEntry(into: Buffer, at: number, entry: Entry): number {
-  putWhole(into, at, entry.index);
-  putWhole(into, at + 8, entry.term);
-  putWhole(into, at + 16, entry.chain);
+  putUint64(into, at, entry.index);
+  putUint64(into, at + 8, entry.term);
+  putUint64(into, at + 16, entry.chain);
   switch (entry.kind) {
     case "noop":
       return at + ENTRY_FIXED_BYTES;
@@ -391,10 +391,10 @@ function putEntry(into: Buffer, at: number, entry: Entry): number {
 }
 
 function putMeta(into: Buffer, at: number, meta: SnapshotMeta): number {
-  putWhole(into, at, meta.index);
-  putWhole(into, at + 8, meta.term);
-  putWhole(into, at + 16, meta.chain);
-  putWhole(into, at + 24, meta.configurationIndex);
+  putUint64(into, at, meta.index);
+  putUint64(into, at + 8, meta.term);
+  putUint64(into, at + 16, meta.chain);
+  putUint64(into, at + 24, meta.configurationIndex);
   const text = configurationText(meta.configuration);
   into.set(text, at + META_FIXED_BYTES);
   return at + META_FIXED_BYTES + text.length;
@@ -421,27 +421,27 @@ export function decodeRecords(payload: Buffer): LogRecord[] {
 function decodeRecord(kind: number, bytes: Buffer): LogRecord {
   switch (kind) {
     case KIND.hardState:
-      return { kind: "hardState", hardState: takeHardState(bytes).hardState };
+      return { kind: "hardState", hardState: decodeHardState(bytes).hardState };
     case KIND.truncate:
-      need(bytes, 8);
-      return { kind: "truncate", from: index(takeWhole(bytes, 0)) };
+      requireLength(bytes, 8);
+      return { kind: "truncate", from: index(readUint64(bytes, 0)) };
     case KIND.noop:
     case KIND.command:
     case KIND.configuration:
-      return { kind: "entry", entry: takeEntry(kind, bytes) };
+      return { kind: "entry", entry: decodeEntry(kind, bytes) };
     case KIND.install:
-      return { kind: "install", base: takeMeta(bytes) };
+      return { kind: "install", base: decodeMeta(bytes) };
     case KIND.compact:
-      return { kind: "compact", base: takeMeta(bytes) };
+      return { kind: "compact", base: decodeMeta(bytes) };
     case KIND.restate: {
-      need(bytes, 16);
-      const lastTerm = takeWhole(bytes, 8);
-      const last: Last = {
-        index: index(takeWhole(bytes, 0)),
+      requireLength(bytes, 16);
+      const lastTerm = readUint64(bytes, 8);
+      const last: LastEntry = {
+        index: index(readUint64(bytes, 0)),
         term: lastTerm === TERM_UNKNOWN ? undefined : term(lastTerm),
       };
-      const { hardState, end } = takeHardState(bytes.subarray(16));
-      return { kind: "restate", last, hardState, base: takeMeta(bytes.subarray(16 + end)) };
+      const { hardState, end } = decodeHardState(bytes.subarray(16));
+      return { kind: "restate", last, hardState, base: decodeMeta(bytes.subarray(16 + end)) };
     }
     case KIND.close:
       return { kind: "close" };
@@ -450,42 +450,42 @@ function decodeRecord(kind: number, bytes: Buffer): LogRecord {
   }
 }
 
-function need(bytes: Buffer, count: number): void {
+function requireLength(bytes: Buffer, count: number): void {
   if (bytes.length < count) throw new MalformedRecord("a record is shorter than its kind needs");
 }
 
-function takeWhole(bytes: Buffer, at: number): number {
+function readUint64(bytes: Buffer, at: number): number {
   const value = bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * TWO_TO_32;
   if (!Number.isSafeInteger(value)) throw new MalformedRecord("a number is above 2^53");
   return value;
 }
 
-function takeHardState(bytes: Buffer): { hardState: HardState; end: number } {
-  need(bytes, HARD_STATE_FIXED_BYTES);
+function decodeHardState(bytes: Buffer): { hardState: HardState; end: number } {
+  requireLength(bytes, HARD_STATE_FIXED_BYTES);
   const end = HARD_STATE_FIXED_BYTES + (bytes[16] ?? 0);
-  need(bytes, end);
+  requireLength(bytes, end);
   const vote = bytes.toString("latin1", HARD_STATE_FIXED_BYTES, end);
   const hardState: HardState = {
-    term: term(takeWhole(bytes, 0)),
-    commit: index(takeWhole(bytes, 8)),
-    vote: vote === "" ? undefined : takeNodeId(vote),
+    term: term(readUint64(bytes, 0)),
+    commit: index(readUint64(bytes, 8)),
+    vote: vote === "" ? undefined : decodeNodeId(vote),
   };
   return { hardState, end };
 }
 
-function takeEntry(kind: number, bytes: Buffer): Entry {
-  need(bytes, kind === KIND.command ? COMMAND_FIXED_BYTES : ENTRY_FIXED_BYTES);
+function decodeEntry(kind: number, bytes: Buffer): Entry {
+  requireLength(bytes, kind === KIND.command ? COMMAND_FIXED_BYTES : ENTRY_FIXED_BYTES);
   const at = {
-    index: index(takeWhole(bytes, 0)),
-    term: term(takeWhole(bytes, 8)),
-    chain: takeWhole(bytes, 16),
+    index: index(readUint64(bytes, 0)),
+    term: term(readUint64(bytes, 8)),
+    chain: readUint64(bytes, 16),
   };
   if (kind === KIND.noop) return { kind: "noop", ...at };
   if (kind === KIND.configuration) {
     return {
       kind: "configuration",
       ...at,
-      configuration: takeConfiguration(bytes.subarray(ENTRY_FIXED_BYTES)),
+      configuration: decodeConfiguration(bytes.subarray(ENTRY_FIXED_BYTES)),
     };
   }
   // A copy: a view would keep the whole segment in memory.
@@ -493,22 +493,22 @@ function takeEntry(kind: number, bytes: Buffer): Entry {
   return { kind: "command", ...at, data, crc: bytes.readUInt32LE(ENTRY_FIXED_BYTES) };
 }
 
-function takeMeta(bytes: Buffer): SnapshotMeta {
-  need(bytes, META_FIXED_BYTES);
+function decodeMeta(bytes: Buffer): SnapshotMeta {
+  requireLength(bytes, META_FIXED_BYTES);
   return {
-    index: index(takeWhole(bytes, 0)),
-    term: term(takeWhole(bytes, 8)),
-    chain: takeWhole(bytes, 16),
-    configurationIndex: index(takeWhole(bytes, 24)),
-    configuration: takeConfiguration(bytes.subarray(META_FIXED_BYTES)),
+    index: index(readUint64(bytes, 0)),
+    term: term(readUint64(bytes, 8)),
+    chain: readUint64(bytes, 16),
+    configurationIndex: index(readUint64(bytes, 24)),
+    configuration: decodeConfiguration(bytes.subarray(META_FIXED_BYTES)),
   };
 }
 
-function takeConfiguration(text: Buffer): Configuration {
-  return configurationOf(jsonOf(text.toString("utf8")));
+function decodeConfiguration(text: Buffer): Configuration {
+  return parseConfiguration(parseJsonText(text.toString("utf8")));
 }
 
-function takeNodeId(value: string): NodeId {
+function decodeNodeId(value: string): NodeId {
   if (!isNodeId(value)) throw new MalformedRecord("a node id is not one");
   return nodeId(value);
 }

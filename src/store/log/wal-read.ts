@@ -61,14 +61,14 @@ export interface LogOnDisk {
 }
 
 /** What has been read so far. */
-interface LogReading {
+interface ReadState {
   readonly shape: LogShape;
   entries: Entry[];
   nextAppend: number;
 }
 
 /** Where a record is. */
-interface RecordPlace {
+interface RecordLocation {
   readonly file: string;
   readonly offset: number;
   readonly segment: number;
@@ -101,7 +101,7 @@ export class LogReader {
   readonly #owner: WalOwner;
   readonly #numbers: readonly number[];
   readonly #segments: SegmentOnDisk[] = [];
-  #reading: LogReading | undefined;
+  #reading: ReadState | undefined;
   #last: Pick<LogOnDisk, "seed" | "lastAppend" | "tailBytes" | "tornBytes"> | undefined;
 
   /**
@@ -164,12 +164,12 @@ function checkEnd(shape: LogShape, segments: readonly SegmentOnDisk[]): void {
     });
   }
   const end = defined(segments.at(-1), "log: there is at least one segment");
-  const complaint = shape.complaint();
-  if (complaint !== undefined) {
+  const violation = shape.violation();
+  if (violation !== undefined) {
     throw new CorruptionError({
       file: `${LOG_FOLDER}/${segmentName(end.segment)}`,
       offset: end.bytes,
-      found: complaint,
+      found: violation,
     });
   }
 }
@@ -185,8 +185,8 @@ interface SegmentContext {
 function readSegment(
   bytes: Buffer,
   context: SegmentContext,
-  soFar: LogReading | undefined,
-): { readonly reading: LogReading; readonly lastAt: number; readonly end: number; readonly seed: number } {
+  soFar: ReadState | undefined,
+): { readonly reading: ReadState; readonly lastAt: number; readonly end: number; readonly seed: number } {
   const { file, segment, before } = context;
   const header = decodeSegmentHeader(bytes, file, context.owner);
   const start = { file, offset: 0 };
@@ -222,9 +222,9 @@ function readSegment(
     if (read.number !== next) {
       throw damage({ file, offset: at }, `append ${read.number} stands where append ${next} should`);
     }
-    const place = { file, offset: at, segment };
-    const records = decode(read.payload, place);
-    reading = takeAppend(records, place, reading, next === header.firstAppend);
+    const location = { file, offset: at, segment };
+    const records = decode(read.payload, location);
+    reading = replayAppend(records, location, reading, next === header.firstAppend);
     lastAt = at;
     at = read.end;
   }
@@ -245,65 +245,65 @@ function requireTornTail(
   found: string,
 ): void {
   const { file, next } = at;
-  const place = { file, offset: at.at };
+  const location = { file, offset: at.at };
   if (!at.isLast) {
     const proof = "later segments exist, so it had been written whole";
-    throw damage(place, `append ${next} is damaged or missing (${found}), and ${proof}`);
+    throw damage(location, `append ${next} is damaged or missing (${found}), and ${proof}`);
   }
   const later = findAppend(bytes, at.at + 1, at.seed);
   if (later === undefined) return;
   const proof = `the intact append ${later.number} follows at byte ${later.at}, so it had been written whole`;
-  throw damage(place, `append ${next} is damaged (${found}), and ${proof}`);
+  throw damage(location, `append ${next} is damaged (${found}), and ${proof}`);
 }
 
-function decode(payload: Buffer, place: RecordPlace): LogRecord[] {
+function decode(payload: Buffer, location: RecordLocation): LogRecord[] {
   try {
     return decodeRecords(payload);
   } catch (cause) {
     if (cause instanceof UnknownRecordKind)
-      throw new NewerFormatError(place.file, `at byte ${place.offset}, ${cause.message}`);
+      throw new NewerFormatError(location.file, `at byte ${location.offset}, ${cause.message}`);
     const isMalformed = [MalformedRecord, MalformedJson, InvariantViolation].some(
       (kind) => cause instanceof kind,
     );
     if (!isMalformed || !(cause instanceof Error)) throw cause;
-    throw damage(place, `an append is intact but makes no sense (${cause.message})`, cause);
+    throw damage(location, `an append is intact but makes no sense (${cause.message})`, cause);
   }
 }
 
-function takeAppend(
+function replayAppend(
   records: readonly LogRecord[],
-  place: RecordPlace,
-  soFar: LogReading | undefined,
+  location: RecordLocation,
+  soFar: ReadState | undefined,
   opens: boolean,
-): LogReading {
+): ReadState {
   const [first, ...rest] = records;
   if (!opens) {
     const reading = defined(soFar, "log: a segment opens with a restatement");
-    for (const record of records) takeLaterRecord(record, place, reading);
+    for (const record of records) replayLaterRecord(record, location, reading);
     return reading;
   }
   if (first?.kind !== "restate") {
-    throw damage(place, "the segment does not open by restating the log before it");
+    throw damage(location, "the segment does not open by restating the log before it");
   }
   const reading = soFar ?? { shape: new LogShape(first.base), entries: [], nextAppend: 0 };
-  if (soFar === undefined) takeRecord(first, place, reading);
+  if (soFar === undefined) replayRecord(first, location, reading);
   const contradiction = reading.shape.contradiction(first);
-  if (contradiction !== undefined) throw damage(place, contradiction);
-  for (const record of rest) takeLaterRecord(record, place, reading);
+  if (contradiction !== undefined) throw damage(location, contradiction);
+  for (const record of rest) replayLaterRecord(record, location, reading);
   return reading;
 }
 
 /** A restatement replaces all that was read before it, so only the first record of a segment may be one. */
-function takeLaterRecord(record: LogRecord, place: RecordPlace, reading: LogReading): void {
+function replayLaterRecord(record: LogRecord, location: RecordLocation, reading: ReadState): void {
   if (record.kind === "restate") {
-    throw damage(place, "the log before this segment is restated a second time");
+    throw damage(location, "the log before this segment is restated a second time");
   }
-  takeRecord(record, place, reading);
+  replayRecord(record, location, reading);
 }
 
-function takeRecord(record: LogRecord, place: RecordPlace, reading: LogReading): void {
-  const complaint = checkLinks(record, reading) ?? reading.shape.take(record, place.segment);
-  if (complaint !== undefined) throw damage(place, complaint);
+function replayRecord(record: LogRecord, location: RecordLocation, reading: ReadState): void {
+  const violation = checkLinks(record, reading) ?? reading.shape.take(record, location.segment);
+  if (violation !== undefined) throw damage(location, violation);
   switch (record.kind) {
     case "entry":
       reading.entries.push(record.entry);
@@ -327,7 +327,7 @@ function cutFrom(entries: Entry[], from: Index): void {
 }
 
 /** Checks the hashes that tie each entry to the one before it. Returns a clause if they do not fit. */
-function checkLinks(record: LogRecord, reading: LogReading): string | undefined {
+function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
   if (record.kind === "entry") {
     const { entry } = record;
     if (entry.kind === "command" && crc32c(entry.data) !== entry.crc) {
@@ -342,8 +342,8 @@ function checkLinks(record: LogRecord, reading: LogReading): string | undefined 
     if (held !== undefined && held.chain !== record.base.chain) {
       return `the log is compacted to entry ${held.index} with another chain hash than it holds`;
     }
-    const follower = reading.entries.find((entry) => entry.index === record.base.index + 1);
-    return follower === undefined ? undefined : checkLink(record.base, follower);
+    const successor = reading.entries.find((entry) => entry.index === record.base.index + 1);
+    return successor === undefined ? undefined : checkLink(record.base, successor);
   }
   return undefined;
 }
@@ -354,7 +354,7 @@ function checkLink(previous: { readonly chain: Hash52 }, entry: Entry): string |
 }
 
 function damage(
-  { file, offset }: Pick<RecordPlace, "file" | "offset">,
+  { file, offset }: Pick<RecordLocation, "file" | "offset">,
   found: string,
   cause?: unknown,
 ): CorruptionError {

@@ -14,16 +14,16 @@ import {
   type Term,
   term,
 } from "../../raft/index.ts";
-import type { Last, LogRecord } from "./wal-format.ts";
+import type { LastEntry, LogRecord } from "./wal-format.ts";
 
 export class LogShape {
   hardState: HardState = { term: term(0), vote: undefined, commit: index(0) };
   base: SnapshotMeta;
-  last: Last;
+  last: LastEntry;
   /** In order; they cover what lies after `base` up to `last`, and the first may reach below `base`. */
-  #stretches: Stretch[] = [];
+  #ranges: EntryRange[] = [];
   /** In order; they cover the compacted entries whose segments are still on disk. */
-  #compacted: Stretch[] = [];
+  #compacted: EntryRange[] = [];
 
   constructor(base: SnapshotMeta) {
     this.base = base;
@@ -37,7 +37,7 @@ export class LogShape {
   take(record: LogRecord, segment: number): string | undefined {
     switch (record.kind) {
       case "hardState":
-        return this.#takeHardState(record.hardState);
+        return this.#setHardState(record.hardState);
       case "truncate":
         return this.#truncate(record.from);
       case "entry":
@@ -56,7 +56,7 @@ export class LogShape {
   }
 
   /** Checks what must hold after each whole write. Returns a clause if it does not. */
-  complaint(): string | undefined {
+  violation(): string | undefined {
     if (this.hardState.commit > this.last.index) {
       return `entries up to ${this.hardState.commit} were committed but the log ends at ${this.last.index}`;
     }
@@ -68,15 +68,15 @@ export class LogShape {
 
   /** Entries after the base that are in no segment at hand; undefined if all are there. */
   missing(): { readonly from: Index; readonly to: Index } | undefined {
-    const hole = this.#stretches[0];
+    const hole = this.#ranges[0];
     if (hole === undefined || hole.segment !== 0) return undefined;
-    const after = this.#stretches[1]?.first;
+    const after = this.#ranges[1]?.first;
     return { from: index(this.base.index + 1), to: after === undefined ? this.last.index : before(after) };
   }
 
   /** The segment of the first entry after the base; undefined if there is none. */
   firstSegment(): number | undefined {
-    return this.#stretches[0]?.segment;
+    return this.#ranges[0]?.segment;
   }
 
   /**
@@ -84,16 +84,16 @@ export class LogShape {
    * Undefined if that segment is gone.
    */
   locate(at: Index): { readonly segment: number; readonly through: Index } | undefined {
-    const all = [...this.#compacted, ...this.#stretches];
+    const all = [...this.#compacted, ...this.#ranges];
     const segment = all.findLast(({ first }) => first <= at)?.segment ?? 0;
     if (segment === 0) return undefined;
-    const later = all.find((stretch) => stretch.first > at && stretch.segment !== segment);
+    const later = all.find((range) => range.first > at && range.segment !== segment);
     return { segment, through: later === undefined ? this.last.index : before(later.first) };
   }
 
   /** Records that the segments up to this one were deleted. */
   forget(segment: number): void {
-    this.#compacted = this.#compacted.filter((stretch) => stretch.segment > segment);
+    this.#compacted = this.#compacted.filter((range) => range.segment > segment);
   }
 
   /** Everything known, as the record that opens a segment. */
@@ -116,7 +116,7 @@ export class LogShape {
     return undefined;
   }
 
-  #takeHardState(given: HardState): string | undefined {
+  #setHardState(given: HardState): string | undefined {
     const { term: heldTerm, vote, commit } = this.hardState;
     if (given.term < heldTerm) return `the term goes back from ${heldTerm} to ${given.term}`;
     if (given.commit < commit) return `the commit index goes back from ${commit} to ${given.commit}`;
@@ -134,9 +134,9 @@ export class LogShape {
     if (from > this.last.index) return undefined;
     const end = before(from);
     this.last = { index: end, term: this.#termAt(end) };
-    while ((this.#stretches.at(-1)?.first ?? 0) >= from) this.#stretches.pop();
+    while ((this.#ranges.at(-1)?.first ?? 0) >= from) this.#ranges.pop();
     // A stretch that reached below the base has nothing left above it.
-    if (end === this.base.index) this.#stretches = [];
+    if (end === this.base.index) this.#ranges = [];
     return undefined;
   }
 
@@ -145,9 +145,9 @@ export class LogShape {
     if (this.last.term !== undefined && entry.term < this.last.term) {
       return `entry ${entry.index} has term ${entry.term}, before the term ${this.last.term} of the entry before it`;
     }
-    const stretch = this.#stretches.at(-1);
-    if (stretch === undefined || stretch.term !== entry.term || stretch.segment !== segment) {
-      this.#stretches.push({ first: entry.index, term: entry.term, segment });
+    const range = this.#ranges.at(-1);
+    if (range === undefined || range.term !== entry.term || range.segment !== segment) {
+      this.#ranges.push({ first: entry.index, term: entry.term, segment });
     }
     this.last = { index: entry.index, term: entry.term };
     return undefined;
@@ -162,7 +162,7 @@ export class LogShape {
     }
     this.base = base;
     this.last = { index: base.index, term: base.term };
-    this.#stretches = [];
+    this.#ranges = [];
     this.#compacted = [];
     return undefined;
   }
@@ -177,13 +177,13 @@ export class LogShape {
     }
     this.base = base;
     const known = this.#compacted.at(-1)?.first ?? 0;
-    this.#compacted.push(...this.#stretches.filter(({ first }) => first > known && first <= base.index));
+    this.#compacted.push(...this.#ranges.filter(({ first }) => first > known && first <= base.index));
     if (this.last.index === base.index) {
       this.last = { index: base.index, term: base.term };
-      this.#stretches = [];
+      this.#ranges = [];
       return undefined;
     }
-    while ((this.#stretches[1]?.first ?? Number.POSITIVE_INFINITY) <= base.index + 1) this.#stretches.shift();
+    while ((this.#ranges[1]?.first ?? Number.POSITIVE_INFINITY) <= base.index + 1) this.#ranges.shift();
     return undefined;
   }
 
@@ -194,7 +194,7 @@ export class LogShape {
     this.base = base;
     this.last = last;
     this.hardState = hardState;
-    this.#stretches =
+    this.#ranges =
       last.index > base.index ? [{ first: index(base.index + 1), term: undefined, segment: 0 }] : [];
     return undefined;
   }
@@ -204,12 +204,12 @@ export class LogShape {
     if (at === this.base.index) return this.base.term;
     if (at === this.last.index) return this.last.term;
     if (at < this.base.index || at > this.last.index) return undefined;
-    return this.#stretches.findLast((stretch) => stretch.first <= at)?.term;
+    return this.#ranges.findLast((range) => range.first <= at)?.term;
   }
 }
 
 /** Neighbouring entries of one term in one segment, up to the next stretch. */
-interface Stretch {
+interface EntryRange {
   readonly first: Index;
   /** Undefined for entries in segments that are gone, of which only the number is known. */
   readonly term: Term | undefined;

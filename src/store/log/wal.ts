@@ -40,9 +40,9 @@ import { LogShape } from "./wal-shape.ts";
 /** A segment that would grow beyond this is followed by a new one. The log is deleted by whole segments. */
 const SEGMENT_BYTES_DEFAULT = 8 * 1024 * 1024;
 /** Zeros written behind an append at a time: room for those that follow. */
-const ROOM_BYTES = 256 * 1024;
+const PREALLOCATE_BYTES = 256 * 1024;
 /** Behind a larger append there is no room: it takes so long that nothing would be gained. */
-const ROOM_FOR_BYTES = 32 * 1024;
+const PREALLOCATE_APPEND_BYTES_MAX = 32 * 1024;
 /** Maximum size of an append with several writes, so that the first one does not wait too long. */
 const APPEND_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -56,7 +56,7 @@ interface WalOptions {
 }
 
 /** A write that waits for its turn. */
-interface WaitingWrite {
+interface PendingWrite {
   readonly records: readonly LogRecord[];
   readonly bytes: number;
   resolve(): void;
@@ -74,7 +74,7 @@ export class Wal {
   /** The durable log needs no segment before this one. */
   #firstNeeded = 0;
   #nextAppend: number;
-  #queue: WaitingWrite[] = [];
+  #queue: PendingWrite[] = [];
   #writer: Promise<void> | undefined;
   #deleting: Promise<void> | undefined;
   readonly #written = { appends: 0, entries: 0, bytes: 0 };
@@ -123,7 +123,7 @@ export class Wal {
         seed: log.seed,
         openingBytes: 0,
         bytes: last.bytes,
-        room: last.bytes,
+        allocated: last.bytes,
       });
       // A crash between compacting and deleting leaves segments that nothing needs.
       wal.#releaseUnneeded();
@@ -149,7 +149,7 @@ export class Wal {
    * @throws {InvariantViolation} (rejects) the write contradicts the log. Then nothing more is written either.
    */
   append(write: LogWrite): Promise<void> {
-    return this.#enqueue(recordsOf(write));
+    return this.#enqueue(toRecords(write));
   }
 
   /** Sets which compacted entries stay on disk from now on, and deletes the segments that this releases. */
@@ -217,18 +217,18 @@ export class Wal {
 
   /** Writes until nothing waits. Never rejects: a failure goes to the waiting writes. */
   async #writeAll(): Promise<void> {
-    let writes: WaitingWrite[] = [];
-    let doing = "";
+    let writes: PendingWrite[] = [];
+    let action = "";
     try {
       while (this.#queue.length > 0) {
         writes = this.#nextWrites();
         const bytes = writes.reduce((sum, waiting) => sum + waiting.bytes, 0);
-        doing = `begin segment ${this.#current.segment + 1} of the log`;
+        action = `begin segment ${this.#current.segment + 1} of the log`;
         if (this.#isFullFor(bytes)) await this.#rotate();
         const current = this.#current;
-        doing = `write ${LOG_FOLDER}/${segmentName(current.segment)}`;
+        action = `write ${LOG_FOLDER}/${segmentName(current.segment)}`;
         const append = this.#encode(writes);
-        await current.file.write(this.#withRoom(append), current.bytes);
+        await current.file.write(this.#withPreallocation(append), current.bytes);
         if (this.#failure !== undefined) throw this.#failure;
         current.bytes += append.length;
         this.#written.appends += 1;
@@ -238,8 +238,8 @@ export class Wal {
         this.#releaseUnneeded();
       }
     } catch (cause) {
-      this.#fail(doing, cause);
-      for (const { reject } of writes) reject(this.#failure ?? new StorageFailure(doing, cause));
+      this.#fail(action, cause);
+      for (const { reject } of writes) reject(this.#failure ?? new StorageFailure(action, cause));
     }
     this.#writer = undefined;
   }
@@ -248,13 +248,16 @@ export class Wal {
    * The append, with zeros behind it if the room in its segment is used up. A later write into that room changes
    * neither the file's length nor its blocks, so the file system has no records of its own to make durable.
    */
-  #withRoom(append: Buffer): Buffer {
+  #withPreallocation(append: Buffer): Buffer {
     const current = this.#current;
     const end = current.bytes + append.length;
-    if (end <= current.room) return append;
-    const ahead = append.length <= ROOM_FOR_BYTES ? Math.min(end + ROOM_BYTES, this.#segmentBytes) : end;
-    current.room = Math.max(end, ahead);
-    return Buffer.concat([append], current.room - current.bytes);
+    if (end <= current.allocated) return append;
+    const ahead =
+      append.length <= PREALLOCATE_APPEND_BYTES_MAX
+        ? Math.min(end + PREALLOCATE_BYTES, this.#segmentBytes)
+        : end;
+    current.allocated = Math.max(end, ahead);
+    return Buffer.concat([append], current.allocated - current.bytes);
   }
 
   /** An append longer than a whole segment is written to a fresh one, which is then longer than others. */
@@ -264,7 +267,7 @@ export class Wal {
   }
 
   /** The writes of the next append: those that wait, up to its maximum size, and at least one. */
-  #nextWrites(): WaitingWrite[] {
+  #nextWrites(): PendingWrite[] {
     let bytes = 0;
     const end = this.#queue.findIndex((waiting, at) => {
       bytes += waiting.bytes;
@@ -274,17 +277,17 @@ export class Wal {
   }
 
   /** One append for some writes, checked against the log as it will then be. */
-  #encode(writes: readonly WaitingWrite[]): Buffer {
+  #encode(writes: readonly PendingWrite[]): Buffer {
     const records: LogRecord[] = [];
     for (const waiting of writes) {
       for (const record of waiting.records) {
-        const complaint = this.#shape.take(record, this.#current.segment);
-        if (complaint !== undefined) throw new InvariantViolation(`log: ${complaint}`);
+        const violation = this.#shape.take(record, this.#current.segment);
+        if (violation !== undefined) throw new InvariantViolation(`log: ${violation}`);
         if (record.kind === "entry") this.#written.entries += 1;
         records.push(record);
       }
-      const complaint = this.#shape.complaint();
-      if (complaint !== undefined) throw new InvariantViolation(`log: ${complaint}`);
+      const violation = this.#shape.violation();
+      if (violation !== undefined) throw new InvariantViolation(`log: ${violation}`);
     }
     const append = encodeAppend(records, this.#nextAppend, this.#current.seed);
     this.#nextAppend += 1;
@@ -297,7 +300,7 @@ export class Wal {
   async #rotate(): Promise<void> {
     const { disk, directory, owner } = this.#options;
     const full = this.#current;
-    if (full.room > full.bytes) {
+    if (full.allocated > full.bytes) {
       // Zeros where an append should be are damage in a segment that another follows.
       await full.file.truncate(full.bytes);
       await full.file.sync();
@@ -361,11 +364,11 @@ export class Wal {
   }
 
   /** Keeps the first failure and rejects all waiting writes. Nothing is written after this (P12). */
-  #fail(doing: string, cause: unknown): void {
+  #fail(action: string, cause: unknown): void {
     this.#failure ??=
       cause instanceof InvariantViolation || cause instanceof StorageFailure
         ? cause
-        : new StorageFailure(doing, cause);
+        : new StorageFailure(action, cause);
     const refused = this.#queue;
     this.#queue = [];
     for (const { reject } of refused) reject(this.#failure);
@@ -376,7 +379,7 @@ export class Wal {
  * The records of one write. The hard state comes last: its commit index may cover the entries just before it,
  * and what is dropped is judged by the commit index before.
  */
-export function recordsOf(write: LogWrite): LogRecord[] {
+export function toRecords(write: LogWrite): LogRecord[] {
   const records: LogRecord[] = [];
   if (write.truncateFrom !== undefined) records.push({ kind: "truncate", from: write.truncateFrom });
   if (write.install !== undefined) records.push({ kind: "install", base: write.install });
@@ -400,7 +403,7 @@ interface OpenSegment {
   /** Where the next append goes. */
   bytes: number;
   /** Where the file ends: from `bytes` on it holds zeros, which were written ahead. */
-  room: number;
+  allocated: number;
 }
 
 /** One append of records, ready to be written. */
@@ -451,7 +454,7 @@ async function createSegment(disk: Disk, directory: string, start: SegmentStart)
     seed,
     openingBytes: content.length,
     bytes: content.length,
-    room: content.length,
+    allocated: content.length,
   };
 }
 
@@ -482,7 +485,7 @@ export async function createLog(
   }
   const shape = new LogShape(base);
   if (hardState !== undefined) shape.hardState = hardState;
-  assert(shape.complaint() === undefined, "log: what a new one begins with does not contradict itself");
+  assert(shape.violation() === undefined, "log: what a new one begins with does not contradict itself");
   const { file } = await createSegment(disk, directory, {
     owner,
     header: { segment: 1, firstAppend: 1, previousBytes: 0 },

@@ -26,18 +26,18 @@ import { type Disk, realDisk } from "../disk.ts";
 import { BackupError, CorruptionError, NewerFormatError } from "../errors.ts";
 import {
   configurationText,
-  countOf,
-  fieldsOf,
-  jsonOf,
+  countField,
   MalformedJson,
-  positionOf,
-  stringOf,
+  parseJsonText,
+  parseObject,
+  parsePosition,
+  stringField,
 } from "../json.ts";
-import { ShownCounters } from "../state/shown-counters.ts";
 import { RowReader } from "../state/sqlite-rows.ts";
 import { openToRead, readMeta } from "../state/sqlite-schema.ts";
+import { VisibleCounters } from "../state/visible-counters.ts";
 import type { BackupManifest, BackupStream, SnapshotManifest } from "../types.ts";
-import { mismatchOf } from "./snapshot-job.ts";
+import { findMismatch } from "./snapshot-job.ts";
 import { SNAPSHOT_ADVICE } from "./snapshot-manifest.ts";
 
 /**
@@ -48,17 +48,20 @@ import { SNAPSHOT_ADVICE } from "./snapshot-manifest.ts";
  * @throws {CorruptionError} the file is no snapshot of this cluster.
  */
 export function writeBackup(manifest: SnapshotManifest, path: string, createdBy: string): BackupStream {
-  const { counters, revision } = totalsOf(path, manifest.clusterId);
+  const { counters, revision } = readTotals(path, manifest.clusterId);
   const described: BackupManifest = { ...manifest, createdBy, counters, revision };
   const header = encodeHeader(described);
   return {
     manifest: described,
     bytes: header.length + manifest.bytes + TRAILER_BYTES,
-    [Symbol.asyncIterator]: () => chunksOf(header, path, manifest),
+    [Symbol.asyncIterator]: () => backupChunks(header, path, manifest),
   };
 }
 
-function totalsOf(path: string, clusterId: string): { readonly counters: number; readonly revision: number } {
+function readTotals(
+  path: string,
+  clusterId: string,
+): { readonly counters: number; readonly revision: number } {
   const database = openToRead(path);
   try {
     return readMeta(database, clusterId).totals;
@@ -67,7 +70,7 @@ function totalsOf(path: string, clusterId: string): { readonly counters: number;
   }
 }
 
-async function* chunksOf(
+async function* backupChunks(
   header: Buffer,
   path: string,
   manifest: SnapshotManifest,
@@ -129,7 +132,7 @@ export async function* countersIn(
     const database = openToRead(path);
     try {
       const { totals } = readMeta(database, clusterId);
-      yield* new ShownCounters(database, new RowReader(path)).rows(prefix, undefined, totals);
+      yield* new VisibleCounters(database, new RowReader(path)).rows(prefix, undefined, totals);
     } finally {
       database.close();
     }
@@ -181,7 +184,7 @@ export async function extractBackup(
       throw damaged(path, "its content does not match its checksum");
     }
     refuseNewerState(path, target, manifest);
-    const mismatch = await mismatchOf(target, manifest);
+    const mismatch = await findMismatch(target, manifest);
     if (mismatch !== undefined) throw damaged(path, `the state inside is not what it says: ${mismatch}`);
     return manifest;
   });
@@ -190,11 +193,11 @@ export async function extractBackup(
 /** A state that matches its checksums and still cannot be read is newer, not damaged. */
 function refuseNewerState(path: string, target: string, { clusterId }: BackupManifest): void {
   try {
-    totalsOf(target, clusterId);
+    readTotals(target, clusterId);
   } catch (cause) {
     if (!(cause instanceof NewerFormatError)) return;
-    const sentence = `${path} holds a state of a newer format; use the version of Raftally that wrote it, or a newer one.`;
-    throw new BackupError("newerFormat", sentence, cause);
+    const message = `${path} holds a state of a newer format; use the version of Raftally that wrote it, or a newer one.`;
+    throw new BackupError("newerFormat", message, cause);
   }
 }
 
@@ -203,16 +206,16 @@ async function startWriting(
   disk: Disk,
   target: string,
 ): Promise<{ chunk(bytes: Uint8Array, at: number): Promise<void>; end(): Promise<void> }> {
-  const doing = <T>(work: Promise<T>): Promise<T> =>
+  const orNoRoom = <T>(work: Promise<T>): Promise<T> =>
     work.catch((cause: unknown) => {
       const found = cause instanceof Error ? cause.message : String(cause);
-      const sentence = `the backup cannot be unpacked to ${target} (${found}); make room there and try again.`;
-      throw new BackupError("noRoom", sentence, cause);
+      const message = `the backup cannot be unpacked to ${target} (${found}); make room there and try again.`;
+      throw new BackupError("noRoom", message, cause);
     });
-  const file = await doing(disk.create(target));
+  const file = await orNoRoom(disk.create(target));
   return {
-    chunk: (bytes, at) => doing(file.write(bytes, at)),
-    end: () => doing(file.sync().then(() => file.close())),
+    chunk: (bytes, at) => orNoRoom(file.write(bytes, at)),
+    end: () => orNoRoom(file.sync().then(() => file.close())),
   };
 }
 
@@ -237,7 +240,7 @@ async function withBackup<T>(
     if (reader.bytes !== undefined) checkLength(path, manifest, length, reader.bytes);
     return await work(reader, { manifest, header });
   } catch (error) {
-    throw await explained(path, error);
+    throw await toBackupError(path, error);
   } finally {
     await reader?.close();
   }
@@ -250,12 +253,12 @@ function checkLength(path: string, manifest: BackupManifest, header: number, siz
 }
 
 /** The error of reading a backup, as a {@link BackupError} with a sentence for the operator. */
-async function explained(path: string, error: unknown): Promise<unknown> {
+async function toBackupError(path: string, error: unknown): Promise<unknown> {
   if (error instanceof BackupError && ["damaged", "truncated"].includes(error.code)) {
-    const changed = await changedAsText(path, error.code === "truncated");
+    const changed = await detectTextConversion(path, error.code === "truncated");
     if (changed === undefined) return error;
-    const sentence = `${path} was copied as a text, which changed its ${changed}; copy the original again in binary mode, or take another backup.`;
-    return new BackupError("damaged", sentence, error);
+    const message = `${path} was copied as a text, which changed its ${changed}; copy the original again in binary mode, or take another backup.`;
+    return new BackupError("damaged", message, error);
   }
   if (!(error instanceof Error && "code" in error)) return error;
   // As zlib names its errors: https://nodejs.org/api/zlib.html#error-codes
@@ -308,7 +311,7 @@ class BackupReader {
     try {
       const start = Buffer.alloc(8);
       await file.read(start, 0, start.length, 0);
-      const packing = PACKINGS.find(({ magic }) => start.subarray(0, magic.length).equals(magic));
+      const packing = UNSUPPORTED_FORMATS.find(({ magic }) => start.subarray(0, magic.length).equals(magic));
       if (packing !== undefined) {
         throw new BackupError("foreign", `${path} is ${packing.what}; ${packing.advice}.`);
       }
@@ -360,7 +363,11 @@ const AS_TEXT = "a backup that was saved as a text, which cannot be undone";
 const COPY_AGAIN = "copy the original again in binary mode, or take another backup";
 
 /** How files begin that may hold a backup and cannot be read here. */
-const PACKINGS: readonly { readonly magic: Buffer; readonly what: string; readonly advice: string }[] = [
+const UNSUPPORTED_FORMATS: readonly {
+  readonly magic: Buffer;
+  readonly what: string;
+  readonly advice: string;
+}[] = [
   { magic: Buffer.from("PK\u0003\u0004", "latin1"), what: "a ZIP archive", advice: "unpack it first: unzip" },
   { magic: Buffer.from("28b52ffd", "hex"), what: "compressed", advice: "unpack it first: zstd -d" },
   { magic: Buffer.from("fd377a585a00", "hex"), what: "compressed", advice: "unpack it first: unxz" },
@@ -379,12 +386,12 @@ const EVIDENCE_MIN = 4;
  * whole. Stops reading once it is certain that it was not, which is soon.
  * @param isShort whether bytes are missing.
  */
-async function changedAsText(
+async function detectTextConversion(
   path: string,
   isShort: boolean,
 ): Promise<"characters" | "line ends" | undefined> {
   const file = await open(path, "r");
-  const lines = new LineEnds();
+  const lines = new LineEndings();
   const decoder = new TextDecoder("utf-8", { fatal: true });
   let beyondAscii = 0;
   let isText = true;
@@ -402,10 +409,10 @@ async function changedAsText(
     await file.close();
   }
   if (isText && beyondAscii >= EVIDENCE_MIN) return "characters";
-  return lines.haveGained || (isShort && lines.haveLost) ? "line ends" : undefined;
+  return lines.areAllCrlf || (isShort && lines.areAllLf) ? "line ends" : undefined;
 }
 
-class LineEnds {
+class LineEndings {
   #unix = 0;
   #windows = 0;
   #last: Buffer = Buffer.alloc(0);
@@ -424,12 +431,12 @@ class LineEnds {
   }
 
   /** Whether each line end has become one of Windows. */
-  get haveGained(): boolean {
+  get areAllCrlf(): boolean {
     return this.#windows >= EVIDENCE_MIN && this.#unix === 0;
   }
 
   /** Whether none of Windows is left, in a file that was not cut short: the end is in its place. */
-  get haveLost(): boolean {
+  get areAllLf(): boolean {
     return this.#unix >= EVIDENCE_MIN && this.#windows === 0 && this.#last.indexOf(END) === 0;
   }
 }
@@ -502,32 +509,32 @@ export function decodeHeader(header: Buffer, path: string): BackupManifest {
   }
   const format = header.readUInt32LE(8);
   if (format > FORMAT) {
-    const sentence = `${path} has backup format ${format} and this version of Raftally reads format ${FORMAT}; use the version that wrote it, or a newer one.`;
-    throw new BackupError("newerFormat", sentence);
+    const message = `${path} has backup format ${format} and this version of Raftally reads format ${FORMAT}; use the version that wrote it, or a newer one.`;
+    throw new BackupError("newerFormat", message);
   }
   if (format !== FORMAT) throw damaged(path, `its format ${format} never existed`);
   try {
-    return manifestOf(header.toString("utf8", PREFIX_BYTES, end));
+    return parseManifest(header.toString("utf8", PREFIX_BYTES, end));
   } catch (cause) {
     if (!(cause instanceof MalformedJson)) throw cause;
     throw damaged(path, cause.message, cause);
   }
 }
 
-function manifestOf(text: string): BackupManifest {
-  const fields = fieldsOf(jsonOf(text), "the manifest");
-  const sha256 = stringOf(fields, "sha256");
+function parseManifest(text: string): BackupManifest {
+  const fields = parseObject(parseJsonText(text), "the manifest");
+  const sha256 = stringField(fields, "sha256");
   if (!SHA256.test(sha256)) throw new MalformedJson("sha256 is not 64 hex digits");
   return {
     format: 1,
-    createdBy: stringOf(fields, "createdBy"),
-    clusterId: stringOf(fields, "clusterId"),
-    meta: positionOf(fields.get("meta")),
-    bytes: countOf(fields, "bytes"),
+    createdBy: stringField(fields, "createdBy"),
+    clusterId: stringField(fields, "clusterId"),
+    meta: parsePosition(fields.get("meta")),
+    bytes: countField(fields, "bytes"),
     sha256,
-    digest: countOf(fields, "digest"),
-    counters: countOf(fields, "counters"),
-    revision: countOf(fields, "revision"),
+    digest: countField(fields, "digest"),
+    counters: countField(fields, "counters"),
+    revision: countField(fields, "revision"),
   };
 }
 

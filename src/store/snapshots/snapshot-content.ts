@@ -21,7 +21,7 @@ export function inspect(file: string, name: string): StateMeta {
 }
 
 /** How a file differs from its manifest, as a clause; undefined if it does not. */
-export function mismatchOf(file: string, manifest: SnapshotManifest): string | undefined {
+export function findMismatch(file: string, manifest: SnapshotManifest): string | undefined {
   const { bytes, sha256 } = readWhole(file);
   if (bytes !== manifest.bytes) return `it has ${bytes} bytes and not ${manifest.bytes}`;
   if (sha256 !== manifest.sha256) return "its checksum is another";
@@ -31,13 +31,13 @@ export function mismatchOf(file: string, manifest: SnapshotManifest): string | u
     if (!samePosition(position, manifest.meta)) return "it is at another position";
     return totals.digest === manifest.digest ? undefined : "its state has another digest";
   } catch (error) {
-    if (!isAboutContent(error)) throw error;
+    if (!isContentError(error)) throw error;
     return error.message;
   }
 }
 
 /** Whether an error says that the bytes are wrong, and not that they could not be read. */
-function isAboutContent(error: unknown): error is Error {
+function isContentError(error: unknown): error is Error {
   if (error instanceof SqliteError) return /^SQLITE_(CORRUPT|NOTADB|ERROR)/.test(error.code);
   const kinds = [CorruptionError, IdentityError, NewerFormatError];
   return kinds.some((kind) => error instanceof kind);

@@ -25,7 +25,7 @@ export async function copyState(
 }
 
 /** How a file differs from its manifest, as a clause; undefined if it does not. */
-export function mismatchOf(file: string, manifest: SnapshotManifest): Promise<string | undefined> {
+export function findMismatch(file: string, manifest: SnapshotManifest): Promise<string | undefined> {
   return inThread(file, (worker) => worker.call("mismatch", [manifest]));
 }
 

@@ -5,12 +5,12 @@ import type { EntryId } from "../../raft/index.ts";
 import { CorruptionError, LOST_ADVICE, NewerFormatError } from "../errors.ts";
 import {
   configurationText,
-  countOf,
-  fieldsOf,
-  jsonOf,
+  countField,
   MalformedJson,
-  positionOf,
-  stringOf,
+  parseJsonText,
+  parseObject,
+  parsePosition,
+  stringField,
 } from "../json.ts";
 import type { LocalSnapshot, SnapshotManifest } from "../types.ts";
 
@@ -48,17 +48,17 @@ export function encodeManifest({ manifest, origin }: LocalSnapshot): Uint8Array 
   const text = configurationText(configuration);
   const meta = { index, term, chain, configuration: JSON.parse(text) as unknown, configurationIndex };
   const fields = { format, origin, clusterId, meta, bytes, sha256, digest, ...unknown };
-  return encoder.encode(`${JSON.stringify({ ...fields, crc: crcOf(fields) }, undefined, 2)}\n`);
+  return encoder.encode(`${JSON.stringify({ ...fields, crc: fieldsCrc(fields) }, undefined, 2)}\n`);
 }
 
-function crcOf(fields: object): number {
+function fieldsCrc(fields: object): number {
   return crc32c(encoder.encode(JSON.stringify(fields)));
 }
 
 /** The same for fields that were read, which may be nested too deeply to be written. @throws {MalformedJson} */
 function readCrc(fields: object): number {
   try {
-    return crcOf(fields);
+    return fieldsCrc(fields);
   } catch (cause) {
     throw new MalformedJson("it is nested too deeply", { cause });
   }
@@ -79,13 +79,13 @@ export function decodeManifest(file: string, bytes: Uint8Array): LocalSnapshot {
 }
 
 function parseManifest(file: string, text: string): LocalSnapshot {
-  const fields = fieldsOf(jsonOf(text), "the manifest");
-  const format = countOf(fields, "format");
+  const fields = parseObject(parseJsonText(text), "the manifest");
+  const format = countField(fields, "format");
   if (format > FORMAT) throw new NewerFormatError(file, `format ${format} is above ${FORMAT}`);
   if (format !== FORMAT) throw new MalformedJson(`format ${format} never existed`);
-  const origin = stringOf(fields, "origin");
+  const origin = stringField(fields, "origin");
   if (origin !== "taken" && origin !== "received") throw new MalformedJson("origin is not known");
-  const sha256 = stringOf(fields, "sha256");
+  const sha256 = stringField(fields, "sha256");
   if (!SHA256.test(sha256)) throw new MalformedJson("sha256 is not 64 hex digits");
   const { crc, ...checked } = Object.fromEntries(fields);
   // Over all fields that were read: a later version may have added some.
@@ -93,11 +93,11 @@ function parseManifest(file: string, text: string): LocalSnapshot {
   const { origin: _, ...kept } = checked;
   const known: SnapshotManifest = {
     format,
-    clusterId: stringOf(fields, "clusterId"),
-    meta: positionOf(fields.get("meta")),
-    bytes: countOf(fields, "bytes"),
+    clusterId: stringField(fields, "clusterId"),
+    meta: parsePosition(fields.get("meta")),
+    bytes: countField(fields, "bytes"),
     sha256,
-    digest: countOf(fields, "digest"),
+    digest: countField(fields, "digest"),
   };
   return { manifest: { ...kept, ...known }, origin };
 }

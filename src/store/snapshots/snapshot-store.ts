@@ -6,12 +6,12 @@
 import { join } from "node:path";
 import { assert } from "../../base/index.ts";
 import { type EntryId, type Index, isNoConfiguration } from "../../raft/index.ts";
-import { type Disk, type DiskFile, realDisk, replaceFile, sizeOf } from "../disk.ts";
-import { CorruptionError, failureOf, IdentityError, NoRoom, StorageFailure } from "../errors.ts";
+import { type Disk, type DiskFile, fileSize, realDisk, replaceFile } from "../disk.ts";
+import { CorruptionError, IdentityError, NoRoom, StorageFailure, toStoreError } from "../errors.ts";
+import { SerialQueue } from "../serial-queue.ts";
 import type { StateStore } from "../state/state-store.ts";
-import { Turns } from "../turns.ts";
 import type { IncomingSnapshot, LocalSnapshot, SnapshotManifest } from "../types.ts";
-import { copyState, mismatchOf } from "./snapshot-job.ts";
+import { copyState, findMismatch } from "./snapshot-job.ts";
 import {
   decodeManifest,
   encodeManifest,
@@ -53,7 +53,7 @@ export class SnapshotStore {
   /** By name: a second call must not read a file that the first is about to remove. */
   readonly #verifying = new Map<string, Promise<boolean>>();
   /** Changes of the folder are made one after the other. */
-  readonly #turns = new Turns();
+  readonly #serial = new SerialQueue();
   #failure: Error | undefined;
 
   /**
@@ -69,9 +69,9 @@ export class SnapshotStore {
       await disk.makeDirectory(directory);
       const snapshots = await readSnapshots(disk, directory, clusterId);
       await removeUnfinished(disk, directory, snapshots);
-      return new SnapshotStore(options, snapshots.sort(inOrder));
+      return new SnapshotStore(options, snapshots.sort(byPosition));
     } catch (error) {
-      throw failureOf("read the folder of snapshots", error);
+      throw toStoreError("read the folder of snapshots", error);
     }
   }
 
@@ -127,7 +127,7 @@ export class SnapshotStore {
       assert(!isNoConfiguration(configuration), "snapshot: a state that knows no configuration is none");
       // This copy is sound. One that is here already may not be, and then is removed.
       await this.verify(manifest.meta);
-      return this.#turns.run(async () => {
+      return this.#serial.run(async () => {
         const same = this.find(manifest.meta);
         if (same !== undefined) {
           // Nothing was applied since, and the snapshot that is there may be held.
@@ -159,7 +159,7 @@ export class SnapshotStore {
     }
     this.#holds.delete(name);
     if (!this.#superseded.has(name)) return;
-    const removed = this.#orFail("remove a snapshot", () => this.#turns.run(() => this.#removeIfIdle(name)));
+    const removed = this.#orFail("remove a snapshot", () => this.#serial.run(() => this.#removeIfIdle(name)));
     // #orFail has reported the failure.
     removed.catch(() => undefined);
   }
@@ -182,8 +182,8 @@ export class SnapshotStore {
       const file = this.hold(meta);
       if (snapshot === undefined || file === undefined) return true;
       try {
-        if ((await mismatchOf(file, snapshot.manifest)) === undefined) return true;
-        await this.#turns.run(() => this.#remove(snapshotName(meta)));
+        if ((await findMismatch(file, snapshot.manifest)) === undefined) return true;
+        await this.#serial.run(() => this.#remove(snapshotName(meta)));
         return false;
       } finally {
         this.release(meta);
@@ -203,7 +203,7 @@ export class SnapshotStore {
     assert(!isNoConfiguration(configuration), "snapshot: what is received names a configuration");
     const name = partName(manifest);
     return this.#orFail("receive a snapshot", () =>
-      this.#turns.run(async () => {
+      this.#serial.run(async () => {
         const here = this.#findAt(manifest.meta);
         if (here !== undefined) return alreadyHere(here.manifest, manifest);
         await this.#dropParts(name);
@@ -215,18 +215,18 @@ export class SnapshotStore {
   }
 
   #incoming(part: PartFile, manifest: SnapshotManifest): IncomingSnapshot {
-    const doing = "receive a snapshot";
+    const action = "receive a snapshot";
     return {
       get offset(): number {
         return part.offset;
       },
-      write: (chunk) => this.#orFail(doing, () => part.append(chunk)),
-      finish: () => this.#orFail(doing, () => this.#finish(part, manifest)),
-      abandon: () => this.#orFail(doing, () => this.#letGo(part, manifest)),
+      write: (chunk) => this.#orFail(action, () => part.append(chunk)),
+      finish: () => this.#orFail(action, () => this.#finish(part, manifest)),
+      abandon: () => this.#orFail(action, () => this.#abandon(part, manifest)),
     };
   }
 
-  async #letGo(part: PartFile, manifest: SnapshotManifest): Promise<void> {
+  async #abandon(part: PartFile, manifest: SnapshotManifest): Promise<void> {
     if (this.#parts.get(partName(manifest)) === part) this.#parts.delete(partName(manifest));
     await part.close();
   }
@@ -234,7 +234,7 @@ export class SnapshotStore {
   async #finish(part: PartFile, manifest: SnapshotManifest): Promise<boolean> {
     const name = partName(manifest);
     const file = join(this.#directory, ARRIVED);
-    return this.#turns.run(async () => {
+    return this.#serial.run(async () => {
       // Another call for the same snapshot may have taken over.
       if (this.#parts.get(name) !== part) return false;
       this.#parts.delete(name);
@@ -246,7 +246,7 @@ export class SnapshotStore {
         await this.#disk.remove(file);
         return isSameState(here.manifest, manifest);
       }
-      if (!part.isComplete || (await mismatchOf(file, manifest)) !== undefined) {
+      if (!part.isComplete || (await findMismatch(file, manifest)) !== undefined) {
         await this.#disk.remove(file);
         return false;
       }
@@ -261,7 +261,7 @@ export class SnapshotStore {
    */
   async removePartsUpTo(applied: Index): Promise<void> {
     return this.#orFail("remove an unfinished snapshot", () =>
-      this.#turns.run(async () => {
+      this.#serial.run(async () => {
         for (const name of (await this.#disk.list(this.#directory)) ?? []) {
           const at = indexOfPart(name);
           if (at !== undefined && at <= applied) await this.#disk.remove(join(this.#directory, name));
@@ -285,7 +285,7 @@ export class SnapshotStore {
     await this.#disk.rename(file, `${path}.db`);
     await this.#disk.syncDirectory(this.#directory);
     await replaceFile(this.#disk, `${path}.json`, encodeManifest(snapshot));
-    this.#snapshots = [...this.#snapshots, snapshot].sort(inOrder);
+    this.#snapshots = [...this.#snapshots, snapshot].sort(byPosition);
     for (const { manifest } of this.#snapshots) {
       if (manifest.meta.index < snapshot.manifest.meta.index)
         this.#superseded.add(snapshotName(manifest.meta));
@@ -311,7 +311,7 @@ export class SnapshotStore {
   async bytes(): Promise<number> {
     let total = 0;
     for (const name of (await this.#disk.list(this.#directory)) ?? []) {
-      total += (await sizeOf(join(this.#directory, name))) ?? 0;
+      total += (await fileSize(join(this.#directory, name))) ?? 0;
     }
     return total;
   }
@@ -319,7 +319,7 @@ export class SnapshotStore {
   /** Waits for a snapshot being taken or verified and lets go of all files. What has arrived of others stays. */
   async close(): Promise<void> {
     await Promise.allSettled([this.#taking, ...this.#verifying.values()]);
-    await this.#turns.end();
+    await this.#serial.drain();
     for (const part of this.#parts.values()) await part.close();
     this.#parts.clear();
     this.#failure ??= new StorageFailure("use the folder of snapshots", "it has been closed");
@@ -330,14 +330,14 @@ export class SnapshotStore {
   }
 
   /** Runs `work` unless the store has failed; its first error is the store's last. */
-  async #orFail<T>(doing: string, work: () => Promise<T>): Promise<T> {
+  async #orFail<T>(action: string, work: () => Promise<T>): Promise<T> {
     if (this.#failure !== undefined) throw this.#failure;
     try {
       return await work();
     } catch (error) {
       if (error instanceof NoRoom) throw error;
       if (this.#failure === undefined) {
-        this.#failure = failureOf(doing, error);
+        this.#failure = toStoreError(action, error);
         this.#onFailure?.(this.#failure);
       }
       throw this.#failure;
@@ -362,7 +362,7 @@ function isSameState(a: SnapshotManifest, b: SnapshotManifest): boolean {
   return a.digest === b.digest && a.meta.term === b.meta.term && a.meta.chain === b.meta.chain;
 }
 
-function inOrder({ manifest: a }: LocalSnapshot, { manifest: b }: LocalSnapshot): number {
+function byPosition({ manifest: a }: LocalSnapshot, { manifest: b }: LocalSnapshot): number {
   return a.meta.index - b.meta.index || a.meta.term - b.meta.term;
 }
 
@@ -399,7 +399,7 @@ async function readSnapshot(disk: Disk, path: string, clusterId: string): Promis
     throw new IdentityError("otherCluster", sentence);
   }
   const file = path.replace(/\.json$/, ".db");
-  const size = await sizeOf(file);
+  const size = await fileSize(file);
   if (size === manifest.bytes) return snapshot;
   const found = size === undefined ? "it is missing" : `it has ${size} bytes and not ${manifest.bytes}`;
   throw new CorruptionError({ file, found, advice: SNAPSHOT_ADVICE });
@@ -427,11 +427,11 @@ class PartFile {
   /** Whether more has come than there should be. */
   #overflowed = false;
   #closed = false;
-  readonly #turns = new Turns();
+  readonly #serial = new SerialQueue();
 
   /** Opens or makes the file at `path`. One that is longer than `length` begins again. */
   static async open(disk: Disk, path: string, length: number): Promise<PartFile> {
-    const size = await sizeOf(path);
+    const size = await fileSize(path);
     if (size === undefined || size > length) return new PartFile(await disk.create(path), length, 0);
     return new PartFile(await disk.open(path), length, size);
   }
@@ -454,7 +454,7 @@ class PartFile {
 
   /** Adds bytes at the end. What is beyond the length is not written; after a close nothing is. */
   append(chunk: Uint8Array): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#serial.run(async () => {
       if (this.#closed) return;
       const room = chunk.subarray(0, this.#length - this.#offset);
       if (room.length < chunk.length) this.#overflowed = true;
@@ -465,7 +465,7 @@ class PartFile {
 
   /** Makes what has arrived durable and closes the file. */
   finish(): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#serial.run(async () => {
       if (this.#closed) return;
       this.#closed = true;
       await this.#file.sync();
@@ -475,7 +475,7 @@ class PartFile {
 
   /** Closes the file; what has arrived stays. */
   close(): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#serial.run(async () => {
       if (this.#closed) return;
       this.#closed = true;
       await this.#file.close();

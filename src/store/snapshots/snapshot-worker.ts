@@ -9,7 +9,7 @@ import { type Room, stateFailure } from "../errors.ts";
 import { openToRead } from "../state/sqlite-schema.ts";
 import type { SnapshotManifest } from "../types.ts";
 import { answerCalls } from "../worker.ts";
-import { inspect, mismatchOf, readWhole } from "./snapshot-content.ts";
+import { findMismatch, inspect, readWhole } from "./snapshot-content.ts";
 
 /** The thread works on one file, and `workerData` is its path. */
 export interface SnapshotCalls {
@@ -35,7 +35,7 @@ function copy(source: string, target: string, spareBytes: number): SnapshotManif
   } finally {
     state.close();
   }
-  makeWay();
+  lowerPriority();
   syncNow(target);
   // Everything is read from the copy: entries have been applied to the state in the meantime.
   const { clusterId, position, totals } = inspect(target, source);
@@ -47,7 +47,7 @@ function copy(source: string, target: string, spareBytes: number): SnapshotManif
  * Lowers the priority of this thread, which holds nothing of the state any more. All nodes of a cluster take their
  * snapshots at about the same entry, and increments would wait for a core.
  */
-function makeWay(): void {
+function lowerPriority(): void {
   // On other systems only the whole process has a priority.
   if (process.platform !== "linux") return;
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
@@ -65,7 +65,7 @@ const file = workerData as string;
 answerCalls<SnapshotCalls>(
   () => ({
     copy: (target, spareBytes) => copy(file, target, spareBytes),
-    mismatch: (manifest) => mismatchOf(file, manifest),
+    mismatch: (manifest) => findMismatch(file, manifest),
     close: () => undefined,
   }),
   (name, error) => stateFailure(file, `${name === "copy" ? "copy" : "read"} ${file}`, error),

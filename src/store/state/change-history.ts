@@ -41,7 +41,7 @@ export class ChangeHistory {
       this.#latest.set(change.key, change);
       this.#log.push(change);
     }
-    this.#forget();
+    this.#evict();
   }
 
   /** The latest changes after revision `after`, at most `limit`, of a state whose revision is `revision`. */
@@ -77,7 +77,7 @@ export class ChangeHistory {
     return low;
   }
 
-  #forget(): void {
+  #evict(): void {
     while (this.#latest.size > this.#max) {
       const oldest = this.#log[this.#head++];
       if (oldest === undefined || !this.#isLatest(oldest)) continue;

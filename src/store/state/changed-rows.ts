@@ -130,7 +130,7 @@ export class RowWriter {
     const { values, revisions } = counters;
     const keys = counters.keys === "" ? [] : counters.keys.split("\n");
     // In order, SQLite finds the next row in half of the time.
-    for (const at of inOrder(keys)) {
+    for (const at of sortedIndexes(keys)) {
       const row: CounterRow = { key: keys[at] ?? "", value: values[at] ?? 0n, revision: revisions[at] ?? 0 };
       putCounter.run(row.key, row.value, row.revision, counterRowHash(row));
     }
@@ -162,9 +162,9 @@ export class RowWriter {
 }
 
 /** Places of the keys in their order. */
-function inOrder(keys: readonly string[]): readonly number[] {
-  const places = keys.map((_, at) => at);
-  return places.sort((a, b) => ((keys[a] ?? "") < (keys[b] ?? "") ? -1 : 1));
+function sortedIndexes(keys: readonly string[]): readonly number[] {
+  const indexes = keys.map((_, at) => at);
+  return indexes.sort((a, b) => ((keys[a] ?? "") < (keys[b] ?? "") ? -1 : 1));
 }
 
 function prepareWrites(database: Database) {

@@ -28,7 +28,7 @@ export class CommitSchedule {
   #timer: NodeJS.Timeout | undefined;
   /** When the first apply came that waits for a commit, ms. */
   #sinceMs: number | undefined;
-  #hasEnded = false;
+  #isStopped = false;
 
   /** @param onFailure hears of a commit that failed while nobody waited for it. */
   constructor(state: StateDatabase, thread: CommitThread, onFailure: (error: unknown) => void) {
@@ -39,55 +39,55 @@ export class CommitSchedule {
 
   /** To be called after each apply. */
   applied(): void {
-    const { unwritten, hasBegun } = this.#state;
+    const { unwritten, hasOpenWrite } = this.#state;
     this.#sinceMs ??= performance.now();
-    if (unwritten >= ROWS_MAX) this.#thread.settle();
+    if (unwritten >= ROWS_MAX) this.#thread.waitUntilIdle();
     // In a microtask, so that the caller has its answer first.
-    if (unwritten >= (hasBegun ? MANY_ROWS : FULL_ROWS)) queueMicrotask(() => this.#look());
-    else this.#timer ??= setTimeout(() => this.#look(), COMMIT_MS);
+    if (unwritten >= (hasOpenWrite ? MANY_ROWS : FULL_ROWS)) queueMicrotask(() => this.#commitIfDue());
+    else this.#timer ??= setTimeout(() => this.#commitIfDue(), COMMIT_MS);
   }
 
   /** Ends when all that was applied before is in the file. */
   commit(): Promise<void> | undefined {
-    if (this.#thread.isBusy || this.#isMuch) return this.#commitAll(this.#state.position.index);
+    if (this.#thread.isBusy || this.#isLarge) return this.#commitAll(this.#state.position.index);
     this.#commitHere();
     return undefined;
   }
 
   /** Begins no further commit. */
-  end(): void {
-    this.#hasEnded = true;
+  stop(): void {
+    this.#isStopped = true;
     clearTimeout(this.#timer);
   }
 
   async #commitAll(index: number): Promise<void> {
     // Once it has ended, the state may have a part of an apply that has failed.
-    while (!this.#hasEnded && this.#state.committed < index) {
+    while (!this.#isStopped && this.#state.committed < index) {
       if (this.#thread.isBusy) await this.#thread.idle();
-      else if (this.#isMuch) this.#handOver();
+      else if (this.#isLarge) this.#handOver();
       else this.#commitHere();
     }
   }
 
   /** Whether the other thread should commit. */
-  get #isMuch(): boolean {
-    const { unwritten, hasBegun } = this.#state;
-    return !hasBegun && unwritten >= MANY_ROWS;
+  get #isLarge(): boolean {
+    const { unwritten, hasOpenWrite } = this.#state;
+    return !hasOpenWrite && unwritten >= MANY_ROWS;
   }
 
   /** Commits if it is time. */
-  #look(): void {
+  #commitIfDue(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    if (this.#hasEnded || this.#sinceMs === undefined) return;
+    if (this.#isStopped || this.#sinceMs === undefined) return;
     // It looks again after that.
-    if (this.#thread.isBusy) return void this.#thread.idle().then(() => this.#look());
-    const isMuch = this.#isMuch;
-    const leftMs = this.#sinceMs + (isMuch ? HAND_OVER_MS : COMMIT_MS) - performance.now();
-    const isDue = leftMs <= 0 || this.#state.unwritten >= (isMuch ? FULL_ROWS : MANY_ROWS);
+    if (this.#thread.isBusy) return void this.#thread.idle().then(() => this.#commitIfDue());
+    const isLarge = this.#isLarge;
+    const leftMs = this.#sinceMs + (isLarge ? HAND_OVER_MS : COMMIT_MS) - performance.now();
+    const isDue = leftMs <= 0 || this.#state.unwritten >= (isLarge ? FULL_ROWS : MANY_ROWS);
     try {
-      if (!isDue) this.#timer = setTimeout(() => this.#look(), leftMs);
-      else if (isMuch) this.#handOver();
+      if (!isDue) this.#timer = setTimeout(() => this.#commitIfDue(), leftMs);
+      else if (isLarge) this.#handOver();
       else this.#commitHere();
     } catch (error) {
       this.#onFailure(error);

@@ -12,10 +12,10 @@ import type { Commit } from "./committer.ts";
 export type CommitRequest =
   | { readonly kind: "commit"; readonly commit: Commit }
   /** `isPutOff`: a reader that held up the latest one has ended. */
-  | { readonly kind: "checkpoint"; readonly isPutOff: boolean }
+  | { readonly kind: "checkpoint"; readonly isDeferred: boolean }
   /** Lets go of the file until the next request. */
   | { readonly kind: "release" }
-  | { readonly kind: "expire" };
+  | { readonly kind: "stop" };
 
 /** What the thread answers, in order. */
 export interface CommitReply {
@@ -35,18 +35,18 @@ interface CommitThreadOptions extends Pick<CommitWorkerOptions, "path" | "walByt
   /** Something has failed that nobody waited for. */
   readonly onFailure: (error: unknown) => void;
   /** Shorter in tests. */
-  readonly lookMs?: number;
+  readonly pollMs?: number;
 }
 
-/** How often {@link CommitThread.settle} looks whether it has waited too long, ms. A pause of the process counts as one look. */
-const LOOK_MS = 1_000;
+/** How often {@link CommitThread.waitUntilIdle} looks whether it has waited too long, ms. A pause of the process counts as one look. */
+const POLL_MS = 1_000;
 /** Nobody hears of a thread that has died while this one waits for it. No commit takes as long. */
-const LOOKS_MAX = 60;
+const POLLS_MAX = 60;
 
 export class CommitThread {
   readonly #options: CommitThreadOptions;
   readonly #answered = new Int32Array(new SharedArrayBuffer(4));
-  #heard = 0;
+  #received = 0;
   #port: MessagePort | undefined;
   /** What to do once each request is done, in order. */
   readonly #waiting: (() => void)[] = [];
@@ -61,8 +61,8 @@ export class CommitThread {
     return this.#waiting.length > 0;
   }
 
-  /** @param done is called in this thread, by {@link settle} if that comes first. */
-  ask(request: CommitRequest, done: () => void = () => undefined): void {
+  /** @param done is called in this thread, by {@link waitUntilIdle} if that comes first. */
+  send(request: CommitRequest, done: () => void = () => undefined): void {
     this.#port ??= this.#start();
     this.#waiting.push(done);
     this.#port.postMessage(request);
@@ -72,17 +72,17 @@ export class CommitThread {
    * Blocks this thread until everything that was asked for is done.
    * @throws {Error} if something has failed.
    */
-  settle(): void {
+  waitUntilIdle(): void {
     while (this.isBusy) {
       this.#wait();
       const received = this.#port === undefined ? undefined : receiveMessageOnPort(this.#port);
-      if (received !== undefined) this.#hear(received.message as CommitReply);
+      if (received !== undefined) this.#onReply(received.message as CommitReply);
     }
   }
 
   #wait(): void {
-    for (let looks = 0; looks < LOOKS_MAX; looks++)
-      if (Atomics.wait(this.#answered, 0, this.#heard, this.#options.lookMs ?? LOOK_MS) !== "timed-out")
+    for (let polls = 0; polls < POLLS_MAX; polls++)
+      if (Atomics.wait(this.#answered, 0, this.#received, this.#options.pollMs ?? POLL_MS) !== "timed-out")
         return;
     throw new Error("the thread that commits to state.db does not answer");
   }
@@ -98,13 +98,13 @@ export class CommitThread {
   /** Lets go of the file. */
   release(): void {
     if (this.#port === undefined) return;
-    this.ask({ kind: "release" });
-    this.settle();
+    this.send({ kind: "release" });
+    this.waitUntilIdle();
   }
 
   /** Ends the thread after everything that was asked for. Waits for nothing. */
-  end(): void {
-    this.#port?.postMessage({ kind: "expire" } satisfies CommitRequest);
+  stop(): void {
+    this.#port?.postMessage({ kind: "stop" } satisfies CommitRequest);
     this.#port?.unref();
   }
 
@@ -121,7 +121,7 @@ export class CommitThread {
     worker.on("error", onFailure);
     port1.on("message", (reply: CommitReply) => {
       try {
-        this.#hear(reply);
+        this.#onReply(reply);
       } catch (error) {
         onFailure(error);
       }
@@ -129,8 +129,8 @@ export class CommitThread {
     return port1;
   }
 
-  #hear({ error }: CommitReply): void {
-    this.#heard++;
+  #onReply({ error }: CommitReply): void {
+    this.#received++;
     const done = this.#waiting.shift();
     if (error !== undefined) throw Object.assign(new Error(error.message), { code: error.code });
     done?.();

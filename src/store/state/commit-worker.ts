@@ -16,17 +16,17 @@ interface Opened {
 let opened: Opened | undefined;
 
 /** The thread that applies reads for a few milliseconds at a time, and would hold up most checkpoints. */
-const PATIENCE_MS = 100;
+const CHECKPOINT_WAIT_MS = 100;
 
 function open(): Opened {
   const database = openToWrite(path);
   // It writes in the order of keys, and comes back to few pages.
   database.pragma("cache_size = -16384");
-  return { database, committer: new Committer(database, walBytesMax, PATIENCE_MS) };
+  return { database, committer: new Committer(database, walBytesMax, CHECKPOINT_WAIT_MS) };
 }
 
-function carryOut(request: CommitRequest): void {
-  if (request.kind === "release" || request.kind === "expire") {
+function handle(request: CommitRequest): void {
+  if (request.kind === "release" || request.kind === "stop") {
     opened?.database.close();
     opened = undefined;
     return;
@@ -34,12 +34,12 @@ function carryOut(request: CommitRequest): void {
   opened ??= open();
   const { committer } = opened;
   if (request.kind === "commit") committer.commit(request.commit);
-  committer.checkpointIfDue(request.kind === "checkpoint" && request.isPutOff);
+  committer.checkpointIfDue(request.kind === "checkpoint" && request.isDeferred);
 }
 
 function replyTo(request: CommitRequest): CommitReply {
   try {
-    carryOut(request);
+    handle(request);
     return {};
   } catch (error) {
     const { message, code } = error as Error & { readonly code?: unknown };
@@ -53,5 +53,5 @@ port.on("message", (request: CommitRequest) => {
   // The other thread may be waiting for this number. It has the message by then.
   Atomics.add(new Int32Array(answered), 0, 1);
   Atomics.notify(new Int32Array(answered), 0);
-  if (request.kind === "expire") port.close();
+  if (request.kind === "stop") port.close();
 });

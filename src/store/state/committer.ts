@@ -27,22 +27,22 @@ export class Committer {
   readonly #rows: RowWriter;
   readonly #meta: MetaWriter;
   readonly #walBytesMax: number;
-  readonly #patienceMs: number;
+  readonly #checkpointWaitMs: number;
   /** Bytes of SQLite's WAL at which the next checkpoint is tried. */
   #checkpointAt: number;
 
   /**
    * @param walBytesMax bytes of SQLite's WAL beyond which a checkpoint is made.
-   * @param patienceMs how long a checkpoint waits for readers.
+   * @param checkpointWaitMs how long a checkpoint waits for readers.
    */
-  constructor(database: Database, walBytesMax: number, patienceMs = 0) {
+  constructor(database: Database, walBytesMax: number, checkpointWaitMs = 0) {
     this.#database = database;
     // A long read may have made the WAL longer.
     database.pragma(`journal_size_limit = ${walBytesMax}`);
     this.#rows = new RowWriter(database);
     this.#meta = new MetaWriter(database);
     this.#walBytesMax = walBytesMax;
-    this.#patienceMs = patienceMs;
+    this.#checkpointWaitMs = checkpointWaitMs;
     this.#checkpointAt = walBytesMax;
   }
 
@@ -57,10 +57,10 @@ export class Committer {
 
   /**
    * Whether SQLite's WAL is so long that a checkpoint is due.
-   * @param isPutOff whether a reader that held up the latest one has ended.
+   * @param isDeferred whether a reader that held up the latest one has ended.
    */
-  isDue(isPutOff: boolean = false): boolean {
-    if (isPutOff) this.#checkpointAt = Math.min(this.#checkpointAt, this.#walBytesMax);
+  isDue(isDeferred: boolean = false): boolean {
+    if (isDeferred) this.#checkpointAt = Math.min(this.#checkpointAt, this.#walBytesMax);
     if (statSync(`${this.#database.name}-wal`).size < this.#walBytesMax) return false;
     const bytes = this.#walBytes();
     // SQLite has started at the beginning since a reader held up the latest checkpoint.
@@ -73,15 +73,15 @@ export class Committer {
    * snapshot or scan is reading from it. The file keeps its length: blocks that were cut off would have to be
    * allocated again.
    */
-  checkpointIfDue(isPutOff: boolean = false): void {
-    if (!this.isDue(isPutOff)) return;
+  checkpointIfDue(isDeferred: boolean = false): void {
+    if (!this.isDue(isDeferred)) return;
     const isDone = this.checkpoint("RESTART");
     this.#checkpointAt = this.#walBytesMax + (isDone ? 0 : this.#walBytes());
   }
 
   /** Returns whether no reader held it up. */
   checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
-    this.#database.pragma(`busy_timeout = ${this.#patienceMs}`);
+    this.#database.pragma(`busy_timeout = ${this.#checkpointWaitMs}`);
     const [result] = this.#checkpoint(mode);
     this.#database.pragma(`busy_timeout = ${BUSY_MS}`);
     return result?.busy === 0;

@@ -93,25 +93,25 @@ export class ScanQueue {
 
   #work(): void {
     if (this.#round !== undefined || this.#isPaused || this.#queue.length === 0) return;
-    this.#round = this.#answerAll().finally(() => {
+    this.#round = this.#runAll().finally(() => {
       this.#round = undefined;
       this.#work();
     });
   }
 
-  async #answerAll(): Promise<void> {
+  async #runAll(): Promise<void> {
     while (!this.#isPaused && this.#failure === undefined) {
       const next = this.#queue.shift();
       if (next === undefined) return;
       try {
-        next.resolve(await this.#answer(next));
+        next.resolve(await this.#runScan(next));
       } catch (error) {
         next.reject(error instanceof Error ? error : new Error(String(error)));
       }
     }
   }
 
-  async #answer({ query, ready, sinceMs }: WaitingScan): Promise<ScanResult> {
+  async #runScan({ query, ready, sinceMs }: WaitingScan): Promise<ScanResult> {
     await ready;
     if (this.#failure !== undefined) throw this.#failure;
     const nowMs = performance.now();

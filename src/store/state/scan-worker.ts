@@ -5,10 +5,10 @@ import type { Database } from "better-sqlite3";
 import { stateFailure } from "../errors.ts";
 import type { QueryAnswers, ScanQuery } from "../types.ts";
 import { answerCalls } from "../worker.ts";
-import { answerScan, type RowSource } from "./scan.ts";
-import { ShownCounters } from "./shown-counters.ts";
+import { type RowSource, runScan } from "./scan.ts";
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
+import { VisibleCounters } from "./visible-counters.ts";
 
 /** What the thread is told when it starts. */
 export interface ScanWorkerOptions {
@@ -31,7 +31,7 @@ const stop = new Int32Array(options.stop);
 
 interface Opened {
   readonly database: Database;
-  readonly counters: ShownCounters;
+  readonly counters: VisibleCounters;
 }
 
 let opened: Opened | undefined;
@@ -40,14 +40,14 @@ function open(): Opened {
   const database = openToRead(options.path);
   database.pragma("cell_size_check = ON");
   // It checks every row against its hash, so that no sum contains damage.
-  return { database, counters: new ShownCounters(database, new RowReader(database.name)) };
+  return { database, counters: new VisibleCounters(database, new RowReader(database.name)) };
 }
 
 function scan(query: ScanQuery, limitMs: number): QueryAnswers {
   opened ??= open();
   const { database, counters } = opened;
-  const endMs = performance.now() + limitMs;
-  const isOver = (): boolean => performance.now() >= endMs || Atomics.load(stop, 0) !== 0;
+  const deadlineMs = performance.now() + limitMs;
+  const isTimedOut = (): boolean => performance.now() >= deadlineMs || Atomics.load(stop, 0) !== 0;
   // One transaction: the position is that of the very state that the rows are of.
   return database
     .transaction((): QueryAnswers => {
@@ -56,7 +56,7 @@ function scan(query: ScanQuery, limitMs: number): QueryAnswers {
         row: (key) => counters.row(key, totals),
         rows: (prefix, after) => counters.rows(prefix, after, totals),
       };
-      const answers = [answerScan(query, source, isOver)];
+      const answers = [runScan(query, source, isTimedOut)];
       return { answers, index: position.index, term: position.term };
     })
     .deferred();

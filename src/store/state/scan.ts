@@ -20,7 +20,7 @@ export interface RowSource {
 const ROWS_PER_CHECK = 32;
 
 /** The time for a scan is over. */
-class OutOfTime extends Error {}
+class ScanTimeout extends Error {}
 
 /** Whether a query is answered by a scan. */
 export function isScanQuery(query: Query): query is ScanQuery {
@@ -29,32 +29,32 @@ export function isScanQuery(query: Query): query is ScanQuery {
 
 /**
  * The answer to `query`, or `tooMuch` when the time is over.
- * @param isOver checked now and then.
+ * @param isTimedOut checked now and then.
  */
-export function answerScan(query: ScanQuery, source: RowSource, isOver: () => boolean): QueryAnswer {
+export function runScan(query: ScanQuery, source: RowSource, isTimedOut: () => boolean): QueryAnswer {
   const { limit } = query;
   assert(Number.isSafeInteger(limit) && limit > 0, "scan: it asks for at least one row");
-  const limited = { row: source.row.bind(source), rows: untilOver(source, isOver) };
+  const limited = { row: source.row.bind(source), rows: withTimeout(source, isTimedOut) };
   try {
-    return answer(query, limited);
+    return evaluate(query, limited);
   } catch (error) {
-    if (!(error instanceof OutOfTime)) throw error;
+    if (!(error instanceof ScanTimeout)) throw error;
     const detail = "It would have had to look at more counters than there was time for.";
     return { kind: "tooMuch", detail };
   }
 }
 
-function untilOver(source: RowSource, isOver: () => boolean): RowSource["rows"] {
+function withTimeout(source: RowSource, isTimedOut: () => boolean): RowSource["rows"] {
   let read = 0;
   return function* rows(prefix, after) {
     for (const row of source.rows(prefix, after)) {
-      if (++read % ROWS_PER_CHECK === 0 && isOver()) throw new OutOfTime();
+      if (++read % ROWS_PER_CHECK === 0 && isTimedOut()) throw new ScanTimeout();
       yield row;
     }
   };
 }
 
-function answer(query: ScanQuery, source: RowSource): QueryAnswer {
+function evaluate(query: ScanQuery, source: RowSource): QueryAnswer {
   switch (query.kind) {
     case "scan":
       if (query.limitsExamined === true) return scanPage(query, source);
@@ -71,7 +71,7 @@ function answer(query: ScanQuery, source: RowSource): QueryAnswer {
 type ScanByOrder = Extract<ScanQuery, { readonly kind: "scan" }>;
 
 function scanByKey({ prefix, match, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
-  const rows = firstOf(matching(source, { prefix, match, after: after?.key }), limit + 1);
+  const rows = takeFirst(matching(source, { prefix, match, after: after?.key }), limit + 1);
   return { kind: "scan", rows: rows.slice(0, limit), more: rows.length > limit };
 }
 
@@ -134,7 +134,7 @@ function* globbed(
   for (const row of source.rows(start, after)) if (glob.matches(row.key)) yield row;
 }
 
-function firstOf(rows: Iterable<CounterRow>, limit: number): CounterRow[] {
+function takeFirst(rows: Iterable<CounterRow>, limit: number): CounterRow[] {
   const found: CounterRow[] = [];
   for (const row of rows) {
     found.push(row);
@@ -156,7 +156,7 @@ function sum(
     total.sum += value;
     total.counters++;
     if (depth === 0) continue;
-    const name = groupOf(key, prefix, depth);
+    const name = groupPrefix(key, prefix, depth);
     const isSame = total.counters > 1 && name === last;
     last = name;
     if (!isSame && groups.length === limit) more = true;
@@ -172,7 +172,7 @@ function sum(
 }
 
 /** The next `depth` segments of a key behind `prefix`, with the colon behind them; the key itself if it has no more. */
-function groupOf(key: string, prefix: string, depth: number): string {
+function groupPrefix(key: string, prefix: string, depth: number): string {
   let at = prefix.length;
   for (let segment = 0; segment < depth; segment++) {
     const colon = key.indexOf(":", at);
@@ -194,7 +194,7 @@ function select(
   for (const pattern of globs) {
     const glob = compileGlob(pattern);
     // The first keys of each glob include the first keys of all.
-    const rows = firstOf(globbed(source, glob, { start: glob.prefix, after: undefined }), limit + 1);
+    const rows = takeFirst(globbed(source, glob, { start: glob.prefix, after: undefined }), limit + 1);
     for (const row of rows) found.set(row.key, row);
   }
   const rows = [...found.values()].sort((a, b) => compareKeys(a.key, b.key));
@@ -211,7 +211,7 @@ class TopRows {
   /** 1: the lowest values are the best; -1: the highest. */
   readonly #sign: 1 | -1;
   readonly #heap: { readonly row: CounterRow; readonly at: number }[] = [];
-  #shown = 0;
+  #added = 0;
 
   /** @param limit rows to keep, at least 1. */
   constructor(limit: number, best: "lowest" | "highest") {
@@ -220,17 +220,17 @@ class TopRows {
   }
 
   add(row: CounterRow): void {
-    const one = { row, at: this.#shown++ };
+    const one = { row, at: this.#added++ };
     const heap = this.#heap;
     if (heap.length < this.#limit) {
       heap.push(one);
-      this.#rise(heap.length - 1);
+      this.#siftUp(heap.length - 1);
       return;
     }
     const [worst] = heap;
     if (worst === undefined || this.#compare(one, worst) > 0) return;
     heap[0] = one;
-    this.#sink();
+    this.#siftDown();
   }
 
   /** The rows kept, best first. */
@@ -258,7 +258,7 @@ class TopRows {
     this.#heap[b] = one;
   }
 
-  #rise(from: number): void {
+  #siftUp(from: number): void {
     let at = from;
     while (at > 0) {
       const parent = (at - 1) >> 1;
@@ -268,7 +268,7 @@ class TopRows {
     }
   }
 
-  #sink(): void {
+  #siftDown(): void {
     let at = 0;
     for (;;) {
       const left = 2 * at + 1;
@@ -310,13 +310,13 @@ export function compareKeys(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
     const [one, other] = [a.charCodeAt(at), b.charCodeAt(at)];
-    if (one !== other) return rankOf(one) - rankOf(other);
+    if (one !== other) return utf8Rank(one) - utf8Rank(other);
   }
   return a.length - b.length;
 }
 
 /** UTF-16 has characters beyond U+FFFF, which are surrogates there, before U+E000; UTF-8 has them behind everything else. */
-function rankOf(unit: number): number {
+function utf8Rank(unit: number): number {
   if (unit < 0xd800) return unit;
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;
 }

@@ -36,13 +36,13 @@ export class RowReader {
 
   /** @param columns key, value, revision, hash, and perhaps the moment of its end and the hash of that; with safe integers. */
   counter(columns: Columns): CounterRow {
-    const [key, value, revision, hash, at, endHash] = columns;
+    const [key, value, revision, hash, at, expiryHash] = columns;
     const typed = typeof key === "string" && typeof value === "bigint";
     if (!typed || typeof revision !== "bigint") throw this.#damage("counters", key);
     const row: CounterRow = { key, value, revision: Number(revision) };
     this.#check("counters", key, hash, counterRowHash(row));
     if (at === undefined || at === null) return row;
-    return { ...row, expiresAt: this.expiry([key, "", 0n, at, endHash]).at };
+    return { ...row, expiresAt: this.expiry([key, "", 0n, at, expiryHash]).at };
   }
 
   /** @param columns key, member, amount, at, hash; with safe integers. */
@@ -50,9 +50,9 @@ export class RowReader {
     const [key, id, by, at, hash] = columns;
     const typed = typeof key === "string" && typeof id === "string";
     if (!typed || typeof by !== "bigint") throw this.#damage("ends", key);
-    const expiry = { key, at: this.#whole("ends", key, at) };
+    const expiry = { key, at: this.#integer("ends", key, at) };
     let row: ExpiryRow = expiry;
-    if (id === GENERATION) row = { ...expiry, generation: { since: this.#whole("ends", key, by) } };
+    if (id === GENERATION) row = { ...expiry, generation: { since: this.#integer("ends", key, by) } };
     else if (id !== "") row = { ...expiry, hold: { id, by } };
     this.#check("ends", key, hash, expiryRowHash(row));
     return row;
@@ -73,9 +73,9 @@ export class RowReader {
     if (typeof key !== "string" || !(outcome instanceof Uint8Array)) throw this.#damage("outcomes", key);
     const row: RememberedOutcome = {
       key,
-      fingerprint: this.#whole("outcomes", key, fingerprint),
-      at: this.#whole("outcomes", key, at),
-      serial: this.#whole("outcomes", key, serial),
+      fingerprint: this.#integer("outcomes", key, fingerprint),
+      at: this.#integer("outcomes", key, at),
+      serial: this.#integer("outcomes", key, serial),
       outcome,
     };
     this.#check("outcomes", key, hash, outcomeRowHash(row));
@@ -88,9 +88,9 @@ export class RowReader {
     const outcomes = packed instanceof Uint8Array ? unpackSessionOutcomes(packed) : undefined;
     if (outcomes === undefined) throw this.#damage("sessions", id);
     const row: SessionRow = {
-      id: this.#whole("sessions", id, id),
-      usedAt: this.#whole("sessions", id, usedAt),
-      firstUnanswered: this.#whole("sessions", id, firstUnanswered),
+      id: this.#integer("sessions", id, id),
+      usedAt: this.#integer("sessions", id, usedAt),
+      firstUnanswered: this.#integer("sessions", id, firstUnanswered),
       outcomes,
     };
     this.#check("sessions", id, hash, sessionRowHash(row));
@@ -112,7 +112,7 @@ export class RowReader {
   }
 
   /** The hash ignores fractions, so a damaged number can still match it. */
-  #whole(table: string, key: unknown, column: unknown): number {
+  #integer(table: string, key: unknown, column: unknown): number {
     const value = typeof column === "bigint" ? Number(column) : column;
     if (typeof value !== "number" || !Number.isSafeInteger(value)) throw this.#damage(table, key);
     return value;

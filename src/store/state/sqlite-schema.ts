@@ -5,7 +5,7 @@ import { digestAdd, digestRemove, type Hash52, hash52 } from "../../base/index.t
 import { EMPTY_TOTALS, settingRowHash, type Totals } from "../../counter/index.ts";
 import { type Configuration, index, type SnapshotMeta, term } from "../../raft/index.ts";
 import { IdentityError, NewerFormatError, stateDamage } from "../errors.ts";
-import { configurationOf, configurationText, countOf, fieldsOf, jsonOf } from "../json.ts";
+import { configurationText, countField, parseConfiguration, parseJsonText, parseObject } from "../json.ts";
 import type { StateDigest } from "../types.ts";
 import { type Columns, counterRows, outcomeRows, RowReader } from "./sqlite-rows.ts";
 
@@ -14,7 +14,7 @@ import { type Columns, counterRows, outcomeRows, RowReader } from "./sqlite-rows
  * setting to the third. Each has the tables of those before.
  */
 const STATE_FORMAT = 1;
-const FORMAT_WITH_ENDS = 2;
+const FORMAT_WITH_EXPIRY = 2;
 const FORMAT_WITH_SETTINGS = 3;
 /** "RAFT": written into the header of the file, so that no other database is taken for a state. */
 const APPLICATION_ID = 0x52414654;
@@ -54,45 +54,45 @@ const TABLES = `
 `;
 
 /** The end of a counter itself has no member: "". That of a generation of members has `GENERATION`. */
-const TABLE_OF_ENDS = `
+const EXPIRY_TABLE = `
   CREATE TABLE ends (
     key TEXT NOT NULL, member TEXT NOT NULL, amount INTEGER NOT NULL, at INTEGER NOT NULL, hash INTEGER NOT NULL,
     PRIMARY KEY (key, member)
   ) STRICT, WITHOUT ROWID;
   CREATE INDEX ends_by_time ON ends (at, hash);
-  PRAGMA user_version = ${FORMAT_WITH_ENDS};
+  PRAGMA user_version = ${FORMAT_WITH_EXPIRY};
 `;
 
-const TABLE_OF_SETTINGS = `
+const SETTINGS_TABLE = `
   CREATE TABLE settings (
     name TEXT PRIMARY KEY, value TEXT NOT NULL, hash INTEGER NOT NULL
   ) STRICT, WITHOUT ROWID;
   PRAGMA user_version = ${FORMAT_WITH_SETTINGS};
 `;
 
-function formatOf(database: Database): number {
+function readFormat(database: Database): number {
   return Number(database.pragma("user_version", { simple: true }));
 }
 
 /** Whether there is a table of ends. */
 export function hasExpiryTable(database: Database): boolean {
-  return formatOf(database) >= FORMAT_WITH_ENDS;
+  return readFormat(database) >= FORMAT_WITH_EXPIRY;
 }
 
 /** Whether there is a table of settings. */
 export function hasSettingsTable(database: Database): boolean {
-  return formatOf(database) >= FORMAT_WITH_SETTINGS;
+  return readFormat(database) >= FORMAT_WITH_SETTINGS;
 }
 
 /** Within the transaction that writes the first end: until then the release before can open the file. */
 export function createExpiryTable(database: Database): void {
-  database.exec(TABLE_OF_ENDS);
+  database.exec(EXPIRY_TABLE);
 }
 
 /** Within the transaction that writes the first setting, for the same reason. Makes room for ends as well. */
 export function createSettingsTable(database: Database): void {
   if (!hasExpiryTable(database)) createExpiryTable(database);
-  database.exec(TABLE_OF_SETTINGS);
+  database.exec(SETTINGS_TABLE);
 }
 
 /** How many counters have ended by a moment, ms since 1970, and are still there. */
@@ -102,7 +102,7 @@ export function countExpired(database: Database, time: number): number {
   return Number(count.get(time));
 }
 
-function endRows(database: Database): Iterable<Columns> {
+function expiryRows(database: Database): Iterable<Columns> {
   const select = "SELECT key, member, amount, at, hash FROM ends";
   return database.prepare<unknown[], Columns>(select).raw().safeIntegers().iterate();
 }
@@ -197,7 +197,7 @@ export function createState(database: Database, clusterId: string, initial: Conf
  */
 export function readMeta(database: Database, clusterId?: string): StateMeta {
   const file = database.name;
-  const format = formatOf(database);
+  const format = readFormat(database);
   if (database.pragma("application_id", { simple: true }) !== APPLICATION_ID) {
     throw stateDamage(file, "it is not a state of Raftally");
   }
@@ -211,15 +211,15 @@ export function readMeta(database: Database, clusterId?: string): StateMeta {
     .raw()
     .get();
   if (columns === undefined) throw stateDamage(file, "its row of meta is missing");
-  const meta = metaOf(file, columns);
+  const meta = parseMeta(file, columns);
   if (clusterId !== undefined && meta.clusterId !== clusterId) {
-    const sentence = `${file} belongs to cluster ${meta.clusterId}, and this node to ${clusterId}: use the directory of this node's own cluster.`;
-    throw new IdentityError("otherCluster", sentence);
+    const message = `${file} belongs to cluster ${meta.clusterId}, and this node to ${clusterId}: use the directory of this node's own cluster.`;
+    throw new IdentityError("otherCluster", message);
   }
   return meta;
 }
 
-function metaOf(file: string, columns: Columns): StateMeta {
+function parseMeta(file: string, columns: Columns): StateMeta {
   const [clusterId, applied, atTerm, chain, configuration, configurationIndex, totals, hash] = columns;
   const typed = typeof clusterId === "string" && typeof configuration === "string";
   if (!typed || typeof totals !== "string") throw stateDamage(file, "its row of meta is damaged");
@@ -233,16 +233,16 @@ function metaOf(file: string, columns: Columns): StateMeta {
       index: index(Number(applied)),
       term: term(Number(atTerm)),
       chain: Number(chain),
-      configuration: configurationOf(jsonOf(configuration)),
+      configuration: parseConfiguration(parseJsonText(configuration)),
       configurationIndex: index(Number(configurationIndex)),
     },
-    totals: totalsOf(totals),
+    totals: parseTotals(totals),
   };
 }
 
-function totalsOf(text: string): Totals {
-  const fields = fieldsOf(jsonOf(text), "totals");
-  const count = (name: keyof Totals): number => countOf(fields, name);
+function parseTotals(text: string): Totals {
+  const fields = parseObject(parseJsonText(text), "totals");
+  const count = (name: keyof Totals): number => countField(fields, name);
   // The first release does not write these.
   const later = (name: keyof Totals): number => (fields.has(name) ? count(name) : 0);
   return {
@@ -336,7 +336,7 @@ export function verifyRows(database: Database, totals: Totals, file: string = da
   };
   const counters = sum(counterRows(database, totals.counters), (columns) => rows.counter(columns));
   sum(scan("SELECT key, member, hash FROM members"), (columns) => rows.id(columns));
-  const ends = hasExpiryTable(database) ? sum(endRows(database), (columns) => rows.expiry(columns)) : 0;
+  const ends = hasExpiryTable(database) ? sum(expiryRows(database), (columns) => rows.expiry(columns)) : 0;
   const outcomes = sum(outcomeRows(database, totals.rememberedKeys), (columns) => rows.outcome(columns));
   const sessions = sum(
     scan("SELECT id, used_at, first_unanswered, outcomes, hash FROM sessions"),

@@ -22,7 +22,6 @@ import { stateDamage } from "../errors.ts";
 import { ChangeHistory } from "./change-history.ts";
 import { type Deleted, type PackedRows, packRows, RowWriter, UnwrittenRows } from "./changed-rows.ts";
 import { compareKeys } from "./scan.ts";
-import { ShownCounters } from "./shown-counters.ts";
 import { type Columns, GENERATION, outcomeRows, RowReader } from "./sqlite-rows.ts";
 import {
   createExpiryTable,
@@ -31,6 +30,7 @@ import {
   hasSettingsTable,
   settingRows,
 } from "./sqlite-schema.ts";
+import { VisibleCounters } from "./visible-counters.ts";
 
 type RowQuery = Statement<unknown[], Columns>;
 
@@ -61,9 +61,9 @@ export class SqliteTable implements Table {
   readonly #rows: RowReader;
   readonly #sql: ReturnType<typeof prepareAll>;
   readonly #database: Database;
-  readonly #shown: ShownCounters;
+  readonly #visible: VisibleCounters;
   /** Undefined until a counter has an end. */
-  #ends: ReturnType<typeof prepareEnds> | undefined;
+  #expiries: ReturnType<typeof prepareExpiries> | undefined;
   /** Undefined until there is a setting. */
   #settings: ReturnType<typeof prepareSettings> | undefined;
   readonly #writer: RowWriter;
@@ -79,7 +79,7 @@ export class SqliteTable implements Table {
   /** Changed more than once since the last departure: their latest values are only in {@link #latest}. */
   readonly #repeated = new Set<string>();
   /** Counters that are not in {@link changes} yet. */
-  readonly #untold = new Map<string, CounterRow | Deleted>();
+  readonly #unpublished = new Map<string, CounterRow | Deleted>();
   /** Finds the outcomes that SQLite has. All others are younger. */
   readonly #byKey = new OutcomeIndex();
   /** SQLite has no outcome with a lower serial, unless it is about to be removed. */
@@ -102,9 +102,9 @@ export class SqliteTable implements Table {
     this.#cache = new CounterCache(options.cacheBytesMax ?? CACHE_BYTES_MAX);
     this.#writer = new RowWriter(database);
     this.#rows = new RowReader(database.name);
-    this.#shown = new ShownCounters(database, this.#rows);
+    this.#visible = new VisibleCounters(database, this.#rows);
     this.#sql = prepareAll(database);
-    if (hasExpiryTable(database)) this.#ends = prepareEnds(database);
+    if (hasExpiryTable(database)) this.#expiries = prepareExpiries(database);
     if (hasSettingsTable(database)) this.#settings = prepareSettings(database);
     this.#totals = totals;
     this.changes = new ChangeHistory(totals.revision);
@@ -123,13 +123,13 @@ export class SqliteTable implements Table {
 
   /** Adds the changes to {@link changes}, each counter once. To be called at the end of an apply. */
   publishChanges(): void {
-    for (const [key, row] of this.#untold) {
+    for (const [key, row] of this.#unpublished) {
       if ("deletedAt" in row) {
         const deletion = { key, value: 0n, revision: row.deletedAt, deleted: true };
         this.changes.note(row.expired ? { ...deletion, expired: true } : deletion);
       } else this.changes.note({ key, value: row.value, revision: row.revision, deleted: false });
     }
-    this.#untold.clear();
+    this.#unpublished.clear();
     this.changes.commit();
   }
 
@@ -143,19 +143,19 @@ export class SqliteTable implements Table {
   beginFlush(): PackedRows {
     assert(this.#flushing === undefined, "state: one commit at a time");
     this.publishChanges();
-    const leaving = this.#latest;
-    this.#flushing = leaving;
+    const flushing = this.#latest;
+    this.#flushing = flushing;
     this.#latest = new UnwrittenRows();
     for (const key of this.#repeated) {
-      const row = leaving.counters.get(key);
+      const row = flushing.counters.get(key);
       if (row !== undefined && "value" in row) this.#cache.update(key, row.value, row.revision);
     }
     this.#repeated.clear();
-    for (const [id, row] of leaving.sessions) {
+    for (const [id, row] of flushing.sessions) {
       this.#uncacheSession(id);
       if (row !== null) this.#cacheSession(row);
     }
-    return packRows(leaving);
+    return packRows(flushing);
   }
 
   /** SQLite has everything that has departed, and that was written at once before. */
@@ -186,14 +186,14 @@ export class SqliteTable implements Table {
     if (this.#latest.counters.has(row.key)) this.#repeated.add(row.key);
     else this.#cache.update(row.key, row.value, row.revision);
     this.#latest.counters.set(row.key, row);
-    this.#untold.set(row.key, row);
+    this.#unpublished.set(row.key, row);
   }
 
   deleteCounter(key: string, revision: number, expired: boolean): void {
     const gone = { deletedAt: revision, expired };
     this.#cache.delete(key);
     this.#latest.counters.set(key, gone);
-    this.#untold.set(key, gone);
+    this.#unpublished.set(key, gone);
   }
 
   hasId(set: string, id: string): boolean {
@@ -233,52 +233,52 @@ export class SqliteTable implements Table {
     if (last === undefined) return { ids, holds, hash };
     this.#write();
     const upToLast = [from, last[0], last[1]];
-    for (const columns of this.#ends?.holds.iterate(...upToLast) ?? []) {
+    for (const columns of this.#expiries?.holds.iterate(...upToLast) ?? []) {
       hash = digestAdd(hash, expiryRowHash(this.#rows.expiry(columns)));
       holds++;
     }
-    if (holds > 0) this.#ends?.removeHolds.run(...upToLast);
+    if (holds > 0) this.#expiries?.removeHolds.run(...upToLast);
     this.#sql.deleteIds.run(...upToLast);
     return { ids, holds, hash };
   }
 
   expiry(key: string): number | undefined {
-    return this.#endRow(key, "")?.at;
+    return this.#expiryRow(key, "")?.at;
   }
 
   hold(set: string, id: string): ExpiryRow | undefined {
-    return this.#endRow(set, id);
+    return this.#expiryRow(set, id);
   }
 
   generation(key: string): ExpiryRow | undefined {
-    return this.#endRow(key, GENERATION);
+    return this.#expiryRow(key, GENERATION);
   }
 
-  #endRow(key: string, id: string): ExpiryRow | undefined {
-    if (this.#ends === undefined) return undefined;
+  #expiryRow(key: string, id: string): ExpiryRow | undefined {
+    if (this.#expiries === undefined) return undefined;
     this.#beforeRead();
-    const columns = this.#ends.one.get(key, id);
+    const columns = this.#expiries.one.get(key, id);
     return columns === undefined ? undefined : this.#rows.expiry(columns);
   }
 
   putExpiry(row: ExpiryRow): void {
     this.#write();
-    if (this.#ends === undefined) {
+    if (this.#expiries === undefined) {
       createExpiryTable(this.#database);
-      this.#ends = prepareEnds(this.#database);
+      this.#expiries = prepareExpiries(this.#database);
     }
     const { key, at, hold, generation } = row;
     const amount = generation?.since ?? hold?.by ?? 0n;
-    this.#ends.put.run(key, memberColumnOf(row), amount, at, expiryRowHash(row));
+    this.#expiries.put.run(key, memberColumn(row), amount, at, expiryRowHash(row));
   }
 
   deleteExpiry(row: ExpiryRow): void {
     this.#write();
-    this.#ends?.remove.run(row.key, memberColumnOf(row));
+    this.#expiries?.remove.run(row.key, memberColumn(row));
   }
 
   expiriesUpTo(time: number, limit: number): readonly ExpiryRow[] {
-    return (this.#ends?.upTo.all(time, limit) ?? []).map((columns) => this.#rows.expiry(columns));
+    return (this.#expiries?.upTo.all(time, limit) ?? []).map((columns) => this.#rows.expiry(columns));
   }
 
   firstExpiry(): number | undefined {
@@ -386,7 +386,7 @@ export class SqliteTable implements Table {
     this.#write();
     if (this.#settings === undefined) {
       createSettingsTable(this.#database);
-      this.#ends ??= prepareEnds(this.#database);
+      this.#expiries ??= prepareExpiries(this.#database);
       this.#settings = prepareSettings(this.#database);
     }
     this.#settings.put.run(row.name, row.value, settingRowHash(row));
@@ -426,7 +426,7 @@ export class SqliteTable implements Table {
     };
     // No transaction can begin while rows are being read.
     this.#beforeRead();
-    for (const row of this.#shown.rows(prefix, after, this.#totals)) {
+    for (const row of this.#visible.rows(prefix, after, this.#totals)) {
       while (next.done !== true && compareKeys(next.value, row.key) < 0) {
         add(this.read(next.value));
         next = changed.next();
@@ -497,11 +497,11 @@ function prepareAll(database: Database) {
 /** No member begins with a control character. */
 const HOLDS_UP_TO = "key >= ? AND (key, member) <= (?, ?) AND member > char(1)";
 
-function memberColumnOf({ hold, generation }: ExpiryRow): string {
+function memberColumn({ hold, generation }: ExpiryRow): string {
   return generation === undefined ? (hold?.id ?? "") : GENERATION;
 }
 
-function prepareEnds(database: Database) {
+function prepareExpiries(database: Database) {
   const read = (where: string): RowQuery =>
     database
       .prepare<unknown[], Columns>(`SELECT key, member, amount, at, hash FROM ends WHERE ${where}`)
@@ -528,7 +528,7 @@ function prepareSettings(database: Database) {
 }
 
 /** Places at first: a power of 2. */
-const PLACES_MIN = 1_024;
+const SLOTS_MIN = 1_024;
 /** The share of places in use at which their number doubles. */
 const LOAD_MAX = 0.7;
 
@@ -542,9 +542,9 @@ export class OutcomeIndex {
   /** Random, so that no client can choose keys that collide. */
   readonly #seed = randomInt(2 ** 32);
   /** For each place, the low bits of its key's hash. */
-  #hashes = new Uint32Array(PLACES_MIN);
+  #hashes = new Uint32Array(SLOTS_MIN);
   /** For each place, the serial; 0 if it is free. */
-  #serials = new Float64Array(PLACES_MIN);
+  #serials = new Float64Array(SLOTS_MIN);
   #size = 0;
 
   /** Outcomes in it. */
@@ -556,65 +556,65 @@ export class OutcomeIndex {
   add(key: string, serial: number): void {
     assert(Number.isSafeInteger(serial) && serial > 0, "outcomes: serials begin at 1");
     if (this.#size >= this.#serials.length * LOAD_MAX) this.#grow();
-    this.#put(this.#hashOf(key), serial);
+    this.#put(this.#hash(key), serial);
     this.#size++;
   }
 
   /** @param serial of an outcome that is in it, by this key. */
   remove(key: string, serial: number): void {
-    let place = this.#homeOf(this.#hashOf(key));
-    while (this.#serials[place] !== serial) {
-      assert(this.#serials[place] !== 0, "outcomes: what is removed is in the index");
-      place = this.#after(place);
+    let slot = this.#homeSlot(this.#hash(key));
+    while (this.#serials[slot] !== serial) {
+      assert(this.#serials[slot] !== 0, "outcomes: what is removed is in the index");
+      slot = this.#after(slot);
     }
-    this.#free(place);
+    this.#free(slot);
     this.#size--;
   }
 
   /** Calls `read` with each serial that may belong to `key`, until it returns something. */
   find<T>(key: string, read: (serial: number) => T | undefined): T | undefined {
-    const hash = this.#hashOf(key);
-    for (let place = this.#homeOf(hash); ; place = this.#after(place)) {
-      const serial = this.#serials[place] ?? 0;
+    const hash = this.#hash(key);
+    for (let slot = this.#homeSlot(hash); ; slot = this.#after(slot)) {
+      const serial = this.#serials[slot] ?? 0;
       if (serial === 0) return undefined;
-      if (this.#hashes[place] !== hash) continue;
+      if (this.#hashes[slot] !== hash) continue;
       const found = read(serial);
       if (found !== undefined) return found;
     }
   }
 
-  #hashOf(key: string): number {
+  #hash(key: string): number {
     return hash52([this.#seed, key]) % 2 ** 32;
   }
 
-  #homeOf(hash: number): number {
+  #homeSlot(hash: number): number {
     // The places are a power of 2.
     return hash & (this.#serials.length - 1);
   }
 
-  #after(place: number): number {
-    return (place + 1) & (this.#serials.length - 1);
+  #after(slot: number): number {
+    return (slot + 1) & (this.#serials.length - 1);
   }
 
   #put(hash: number, serial: number): void {
-    let place = this.#homeOf(hash);
-    while (this.#serials[place] !== 0) place = this.#after(place);
-    this.#hashes[place] = hash;
-    this.#serials[place] = serial;
+    let slot = this.#homeSlot(hash);
+    while (this.#serials[slot] !== 0) slot = this.#after(slot);
+    this.#hashes[slot] = hash;
+    this.#serials[slot] = serial;
   }
 
   /** Frees a place, and moves up what probing would not find behind it. */
   #free(free: number): void {
     let gap = free;
-    for (let place = this.#after(gap); this.#serials[place] !== 0; place = this.#after(place)) {
-      const hash = this.#hashes[place] ?? 0;
+    for (let slot = this.#after(gap); this.#serials[slot] !== 0; slot = this.#after(slot)) {
+      const hash = this.#hashes[slot] ?? 0;
       const mask = this.#serials.length - 1;
       // Probing would meet the gap first.
-      const isBehind = ((place - this.#homeOf(hash)) & mask) >= ((place - gap) & mask);
+      const isBehind = ((slot - this.#homeSlot(hash)) & mask) >= ((slot - gap) & mask);
       if (!isBehind) continue;
       this.#hashes[gap] = hash;
-      this.#serials[gap] = this.#serials[place] ?? 0;
-      gap = place;
+      this.#serials[gap] = this.#serials[slot] ?? 0;
+      gap = slot;
     }
     this.#serials[gap] = 0;
   }
@@ -623,8 +623,8 @@ export class OutcomeIndex {
     const [hashes, serials] = [this.#hashes, this.#serials];
     this.#hashes = new Uint32Array(2 * hashes.length);
     this.#serials = new Float64Array(2 * serials.length);
-    for (const [place, serial] of serials.entries()) {
-      if (serial !== 0) this.#put(hashes[place] ?? 0, serial);
+    for (const [slot, serial] of serials.entries()) {
+      if (serial !== 0) this.#put(hashes[slot] ?? 0, serial);
     }
   }
 }

@@ -57,7 +57,7 @@ export class StateDatabase {
   #isReading = false;
   #committed: Index;
   /** Up to here everything is in the file or on its way there. */
-  #departed: Index;
+  #flushStarted: Index;
 
   constructor(options: StateWorkerOptions, thread?: CommitThread) {
     this.#options = options;
@@ -67,7 +67,7 @@ export class StateDatabase {
     const { position } = this.#opened;
     this.#position = position;
     this.#committed = position.index;
-    this.#departed = position.index;
+    this.#flushStarted = position.index;
   }
 
   /** The last entry applied, and the configuration in force there. */
@@ -117,32 +117,32 @@ export class StateDatabase {
   }
 
   /** Whether the next commit has to be made here: it has begun, with rows that SQL looks up. */
-  get hasBegun(): boolean {
+  get hasOpenWrite(): boolean {
     return this.#isWriting;
   }
 
   /** Writes all that was applied into state.db, together with the applied index: all of it or nothing. */
   commit(): void {
-    this.#thread?.settle();
-    if (this.#departed === this.#position.index) return;
+    this.#thread?.waitUntilIdle();
+    if (this.#flushStarted === this.#position.index) return;
     const commit = this.#takeCommit();
     this.#opened.committer.commit(commit);
     this.#isWriting = false;
-    this.#arrived(commit);
+    this.#onCommitted(commit);
     if (this.#thread === undefined) this.#opened.committer.checkpointIfDue();
-    else if (this.#opened.committer.isDue()) this.#thread.ask({ kind: "checkpoint", isPutOff: false });
+    else if (this.#opened.committer.isDue()) this.#thread.send({ kind: "checkpoint", isDeferred: false });
   }
 
   /** Has the other thread do the same, while applies go on here. */
   handOver(): void {
-    assert(!this.hasBegun, "state: what was begun here is committed here");
+    assert(!this.hasOpenWrite, "state: what was begun here is committed here");
     const commit = this.#takeCommit();
-    defined(this.#thread, "state: there is a thread that commits").ask({ kind: "commit", commit }, () =>
-      this.#arrived(commit),
+    defined(this.#thread, "state: there is a thread that commits").send({ kind: "commit", commit }, () =>
+      this.#onCommitted(commit),
     );
   }
 
-  #arrived({ meta }: Commit): void {
+  #onCommitted({ meta }: Commit): void {
     this.#opened.table.endFlush();
     this.#committed = meta.position.index;
   }
@@ -155,7 +155,7 @@ export class StateDatabase {
       digests: this.#digests,
     };
     this.#digests = [];
-    this.#departed = this.#position.index;
+    this.#flushStarted = this.#position.index;
     return commit;
   }
 
@@ -163,7 +163,7 @@ export class StateDatabase {
   #begin(): void {
     if (this.#isWriting) return;
     this.#endReading();
-    this.#thread?.settle();
+    this.#thread?.waitUntilIdle();
     this.#opened.database.exec("BEGIN IMMEDIATE");
     this.#isWriting = true;
   }
@@ -207,20 +207,20 @@ export class StateDatabase {
   }
 
   query(queries: readonly Query[]): QueryAnswers {
-    const answers = queries.map((query) => this.#answer(query));
+    const answers = queries.map((query) => this.#runQuery(query));
     this.#endReading();
     return { answers, index: this.#position.index, term: this.#position.term };
   }
 
-  #answer(query: Query): QueryAnswer {
+  #runQuery(query: Query): QueryAnswer {
     if (query.kind === "get") return { kind: "get", row: this.#opened.table.read(query.key) };
     if (query.kind === "getMany") {
       const rows = query.keys.map((key) => this.#opened.table.read(key));
       const values = rows.map((row) => row?.value);
       const revisions = rows.map((row) => row?.revision ?? 0);
       const ends = rows.map((row) => row?.expiresAt);
-      const hasEnds = ends.some((end) => end !== undefined);
-      return { kind: "getMany", values, revisions, ...(hasEnds ? { ends } : {}) };
+      const hasExpiry = ends.some((end) => end !== undefined);
+      return { kind: "getMany", values, revisions, ...(hasExpiry ? { ends } : {}) };
     }
     if (query.kind === "changes") {
       return this.#opened.table.changes.after(query.after, query.limit, this.totals().revision);
@@ -246,15 +246,15 @@ export class StateDatabase {
     const { position } = this.#opened;
     this.#position = position;
     this.#committed = position.index;
-    this.#departed = position.index;
+    this.#flushStarted = position.index;
     return { index: this.#position.index, outcomes: [], digests: [], totals: this.totals() };
   }
 
   /** Makes a checkpoint if one is due, also one that was put off because of a reader. @param done is called after it. */
   checkpoint(done: () => void = () => undefined): void {
-    if (this.hasBegun) this.commit();
+    if (this.hasOpenWrite) this.commit();
     if (this.#thread !== undefined && this.#opened.committer.isDue(true)) {
-      this.#thread.ask({ kind: "checkpoint", isPutOff: true }, done);
+      this.#thread.send({ kind: "checkpoint", isDeferred: true }, done);
       return;
     }
     this.#opened.committer.checkpointIfDue(true);
@@ -278,7 +278,7 @@ export class StateDatabase {
     try {
       if (isBlank(database)) createState(database, clusterId, initial);
       const { position, totals } = readMeta(database, clusterId);
-      if (sizeOf(database) <= VERIFY_BYTES_MAX) verifyWhole(database, totals);
+      if (databaseBytes(database) <= VERIFY_BYTES_MAX) verifyWhole(database, totals);
       const table = new SqliteTable(database, totals, {
         beforeRead: () => this.#beginReading(),
         beforeWrite: () => this.#begin(),
@@ -311,7 +311,7 @@ function decodeEntry({ index, chain }: EntryName, data: Uint8Array): DecodedPayl
 }
 
 /** With what is still in the write-ahead log of SQLite, which after a crash may be most of it. */
-function sizeOf(database: Database): number {
+function databaseBytes(database: Database): number {
   const [pages, bytes] = ["page_count", "page_size"].map((name) => database.pragma(name, { simple: true }));
   return Number(pages) * Number(bytes);
 }

@@ -6,10 +6,10 @@
 import { defined } from "../../base/index.ts";
 import { type Totals, unpackOutcomes } from "../../counter/index.ts";
 import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
-import { sizeOf } from "../disk.ts";
+import { fileSize } from "../disk.ts";
 import { withEntries } from "../entry-failure.ts";
 import { StorageFailure } from "../errors.ts";
-import { Turns } from "../turns.ts";
+import { SerialQueue } from "../serial-queue.ts";
 import type { Applied, Query, QueryAnswer, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import { isScanQuery } from "./scan.ts";
@@ -46,7 +46,7 @@ export class StateStore {
   /** Answers scans in a thread of their own. */
   readonly #scans: ScanQueue;
   /** Snapshots and restores need the file for themselves. */
-  readonly #turns = new Turns();
+  readonly #serial = new SerialQueue();
   /** Calls made after a restore that waits for its turn; undefined while none waits. */
   #held: (() => void)[] | undefined;
 
@@ -161,17 +161,17 @@ export class StateStore {
     // No snapshot may be reading state.db: SQLite finds the WAL by its name, and would mix the old one with the new
     // file. Later calls wait behind this one, in order.
     this.#held = [];
-    return this.#turns.run(async () => {
+    return this.#serial.run(async () => {
       await this.#scans.pause();
       const restored = this.#worker.call("restore", [file, manifest]);
-      this.#letGo();
+      this.#releaseHeld();
       return restored.finally(() => this.#scans.resume());
     });
   }
 
   /** Runs `work`, which may read state.db. All that was applied before is in the file, and no restore replaces it. */
   shareFile<T>(work: (path: string) => Promise<T>): Promise<T> {
-    return this.#turns.run(async () => {
+    return this.#serial.run(async () => {
       await this.#worker.call("commit", []);
       return work(this.#path);
     });
@@ -185,7 +185,7 @@ export class StateStore {
   /** Bytes of state.db and SQLite's files beside it. */
   async bytes(): Promise<number> {
     const sizes = await Promise.all(
-      ["", "-wal", "-shm", ".new"].map((suffix) => sizeOf(this.#path + suffix)),
+      ["", "-wal", "-shm", ".new"].map((suffix) => fileSize(this.#path + suffix)),
     );
     return sizes.reduce<number>((sum, size = 0) => sum + size, 0);
   }
@@ -200,7 +200,7 @@ export class StateStore {
   }
 
   async #shutDown(): Promise<void> {
-    await this.#turns.end();
+    await this.#serial.drain();
     // First, because SQLite removes its WAL when the last connection closes.
     await this.#scans.close(new StorageFailure("use state.db", "it has been closed"));
     await this.#worker.close();
@@ -223,7 +223,7 @@ export class StateStore {
   }
 
   /** Makes the calls that were held, up to the next restore. */
-  #letGo(): void {
+  #releaseHeld(): void {
     const calls = this.#held ?? [];
     this.#held = undefined;
     while (calls.length > 0 && !this.#isHolding()) calls.shift()?.();

@@ -45,16 +45,16 @@ answerCalls<StateCalls>(
       checkpoint: () => new Promise((resolve) => state.checkpoint(resolve)),
       restore: (file, manifest) => state.restore(file, manifest),
       close: () => {
-        commits.end();
+        commits.stop();
         state.close();
-        thread?.end();
+        thread?.stop();
       },
     };
   },
   (name, error) => {
     // A failed apply must not be committed.
-    schedule?.end();
-    thread?.end();
+    schedule?.stop();
+    thread?.stop();
     const { path } = options;
     const cause = name === "commit" ? blameUncommitted(error) : error;
     return stateFailure(path, name === "open" ? `open ${path}` : `${name} in ${path}`, cause);

@@ -1,15 +1,15 @@
 /** Carries out work one after the other, in the order of the calls. */
-export class Turns {
+export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 
   run<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#last.then(work);
-    this.#last = turn.catch(() => undefined);
-    return turn;
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => undefined);
+    return result;
   }
 
   /** Resolves when all work so far has ended. */
-  async end(): Promise<void> {
+  async drain(): Promise<void> {
     await this.#last;
   }
 }

@@ -15,16 +15,16 @@ interface Statements {
 
 const PLAIN = "SELECT c.key, c.value, c.revision, c.hash FROM counters c WHERE";
 /** The first value is the cluster's time. */
-const WITH_ENDS =
+const WITH_EXPIRY =
   "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = '' " +
   "WHERE (e.at IS NULL OR e.at > ?) AND";
 
-export class ShownCounters {
+export class VisibleCounters {
   readonly #database: Database;
   readonly #reader: RowReader;
   #plain: Statements | undefined;
   /** The table of ends exists from the first end on. */
-  #withEnds: Statements | undefined;
+  #withExpiry: Statements | undefined;
 
   constructor(database: Database, reader: RowReader) {
     this.#database = database;
@@ -53,8 +53,8 @@ export class ShownCounters {
       this.#plain ??= this.#prepare(PLAIN);
       return { statements: this.#plain, time: [] };
     }
-    this.#withEnds ??= this.#prepare(WITH_ENDS);
-    return { statements: this.#withEnds, time: [time] };
+    this.#withExpiry ??= this.#prepare(WITH_EXPIRY);
+    return { statements: this.#withExpiry, time: [time] };
   }
 
   #prepare(select: string): Statements {
