@@ -1,4 +1,6 @@
-/** The operations on files that the store needs. Tests bring a {@link Disk} of their own to inject faults. */
+/**
+ * The file operations that the store needs. Tests supply their own {@link Disk} to inject faults.
+ */
 
 import fs from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -10,34 +12,39 @@ export interface DiskFile {
    * the file was opened by {@link Disk.openDurable}, otherwise only after a {@link sync}.
    */
   write(bytes: Uint8Array, offset: number): Promise<void>;
-  /** Makes all that was written durable, the file's length included (fdatasync). */
+  /** Makes all previous writes durable, including the file's length (fdatasync). */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Every method rejects with the system's error; none retries. */
+/** A file system. Methods reject with the operating system's error and never retry. */
 export interface Disk {
   /** Names in a directory, in no particular order; undefined if there is no such directory. */
   list(directory: string): Promise<readonly string[] | undefined>;
-  /** The whole file; undefined if there is none. */
+  /** Reads the whole file. Returns undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>;
   /** Creates a file, or empties it. */
   create(path: string): Promise<DiskFile>;
   /** Opens a file that exists, for writing. */
   open(path: string): Promise<DiskFile>;
-  /** The same, but every write is durable when it resolves, as if a {@link DiskFile.sync} followed it. */
+  /**
+   * Like {@link open}, but each write is durable when it resolves, as if followed by
+   * {@link DiskFile.sync}.
+   */
   openDurable(path: string): Promise<DiskFile>;
-  /** Durable only after {@link syncDirectory}, like every change of names. */
+  /** Like any change to a directory, a rename is durable only after {@link syncDirectory}. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file. */
   remove(path: string): Promise<void>;
   /** Creates a directory and its parents where missing, durably. */
   makeDirectory(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
 }
 
-/** Turns one call in Node's callback style into a promise. Lighter than FileHandle on the path of every write. */
+/**
+ * Wraps a callback-style call in a promise. This is cheaper than FileHandle, and every write uses
+ * it.
+ */
 function call<T>(start: (done: (error: Error | null, value: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     start((error, value) => (error === null || error === undefined ? resolve(value) : reject(error)));
@@ -45,9 +52,9 @@ function call<T>(start: (done: (error: Error | null, value: T) => void) => void)
 }
 
 /**
- * Whether a write to a file opened with O_DSYNC does what a write and an fdatasync do (open(2)). On Linux it does,
- * which saves each append a second trip through the thread pool. On macOS the flag does not reach the drive's own
- * cache; libuv's fdatasync does.
+ * Whether a write with O_DSYNC is equivalent to a write followed by fdatasync (open(2)). On Linux
+ * it is, which saves each append a second trip through the thread pool. On macOS the flag does not
+ * flush the drive's cache, but libuv's fdatasync does.
  */
 const HAS_DSYNC = process.platform === "linux";
 
@@ -66,7 +73,8 @@ class RealFile implements DiskFile {
     while (done < bytes.length) {
       const left = bytes.length - done;
       const wrote = await call<number>((end) => fs.write(this.#fd, bytes, done, left, offset + done, end));
-      // The rest of a short write (a full disk, a limit) gives the error itself when it is attempted.
+      // After a short write (full disk, file size limit), writing the remainder raises the real
+      // error.
       if (wrote === 0) throw new Error("the system wrote nothing and gave no reason");
       done += wrote;
     }
@@ -87,9 +95,9 @@ class RealFile implements DiskFile {
 }
 
 /**
- * Replaces a file as a whole, or makes it: at any moment its name shows either the old content or the new one. Until
- * it is durable the new content has the name with `.tmp` behind it, so that nobody reads what a failed sync has left
- * in the cache only.
+ * Creates or replaces a file atomically: a reader sees either the old content or the new. The new
+ * content is written to `<path>.tmp` and renamed only once it is durable, so that nobody reads data
+ * that a failed sync left only in the page cache.
  */
 export async function replaceFile(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
@@ -109,12 +117,12 @@ export async function writeFile(disk: Disk, path: string, content: Uint8Array): 
   }
 }
 
-/** The length of a file in bytes; undefined if there is none. */
+/** Returns the size of a file in bytes, or undefined if the file does not exist. */
 export async function fileSize(path: string): Promise<number | undefined> {
   return (await unlessMissing(fs.promises.stat(path)))?.size;
 }
 
-/** Syncs a file, or the names in a folder. Blocks the thread. */
+/** Fsyncs a file or a directory. Blocks the thread. */
 export function syncNow(path: string): void {
   const fd = fs.openSync(path, fs.statSync(path).isDirectory() ? "r" : "r+");
   try {
@@ -124,7 +132,7 @@ export function syncNow(path: string): void {
   }
 }
 
-/** `wanted`, or undefined if the system says that there is no such file. */
+/** Returns the result of `operation`, or undefined if it fails with ENOENT. */
 async function unlessMissing<T>(operation: Promise<T>): Promise<T | undefined> {
   try {
     return await operation;
@@ -160,7 +168,8 @@ export const realDisk: Disk = {
   async makeDirectory(path) {
     const first = await fs.promises.mkdir(path, { recursive: true, mode: 0o750 });
     if (first === undefined) return;
-    // Every directory made here is a new name in its parent, up to the parent of the first.
+    // Each new directory is a new entry in its parent, so sync the parent of every directory
+    // created.
     for (let made = resolve(path); made.length >= first.length; made = dirname(made)) {
       await realDisk.syncDirectory(dirname(made));
     }

@@ -35,7 +35,7 @@ export class EntryFailure extends Error {
   }
 }
 
-/** The entry and its exception, as a clause. */
+/** Describes the entry and its exception, for use inside a longer message. */
 export function describeFailure({ first, index, chain, reason, isUnreadable }: EntryFailureDetails): string {
   const entry = `entry ${index} (chain hash ${chain})`;
   const subject = first === index ? entry : `${entry}, or an earlier one from index ${first} on,`;
@@ -72,7 +72,10 @@ const STORAGE_ERRORS: ReadonlySet<string> = new Set([
   "StorageFailure",
 ]);
 
-/** All result codes of SQLite count, except those that reject a value (sqlite.org/rescode.html). */
+/**
+ * Every SQLite result code counts as a storage error, except the codes that reject a value
+ * (sqlite.org/rescode.html).
+ */
 function isStorageError(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   if (STORAGE_ERRORS.has(error.name) || "syscall" in error) return true;

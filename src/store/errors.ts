@@ -1,24 +1,27 @@
-/** What can be wrong with a data directory. Each message is a whole sentence that says what to do. */
+/**
+ * The errors of a data directory. Each message is a full sentence that tells the operator what to
+ * do.
+ */
 
 import { InvariantViolation } from "../base/index.ts";
 import { EntryFailure } from "./entry-failure.ts";
 
-/** Where damage was found, and what. */
 interface CorruptionDetails {
   /** The damaged file, relative to the data directory. */
   readonly file: string;
-  /** Byte offset in the file; undefined where the whole file (or its absence) is meant. */
+  /** Byte offset in the file. Undefined if the whole file is damaged or missing. */
   readonly offset?: number;
-  /** What was found, as a clause without a full stop. */
+  /** Describes the damage. It becomes part of the message, so it has no full stop. */
   readonly found: string;
-  /** What to do instead of the usual, as a clause without a full stop: for files that can be rebuilt. */
+  /** Replaces the default advice, for files that can be rebuilt. It has no full stop. */
   readonly advice?: string;
   readonly cause?: unknown;
 }
 
 /**
- * What to do about a node whose data is lost, as a clause. The node itself cannot come back: an older copy of its
- * directory would have forgotten votes and entries that it has acknowledged since.
+ * Advice for a node whose data is lost, for use inside a longer message. The node must not return
+ * with an older copy of its directory, which would lack votes and entries that it has acknowledged
+ * since.
  */
 export const LOST_ADVICE: string =
   "start a fresh node under a new id on an empty directory with `raftally serve --join`, and then put it in the " +
@@ -28,12 +31,15 @@ const CORRUPTION_ADVICE: string =
   "this node may have forgotten something it acknowledged, so do not start it again on this directory: " +
   LOST_ADVICE;
 
-/** Something acknowledged is damaged or missing. The node must not serve, vote, or repair it by guessing. */
+/**
+ * Data that the node has acknowledged is damaged or missing. The node must not serve, vote, or
+ * guess at a repair.
+ */
 export class CorruptionError extends Error {
   override readonly name: string = "CorruptionError";
   readonly file: string;
   readonly offset: number | undefined;
-  /** What was found, without what to do about it. */
+  /** The description of the damage, without the advice. */
   readonly found: string;
 
   constructor({ file, offset, found, advice = CORRUPTION_ADVICE, cause }: CorruptionDetails) {
@@ -50,7 +56,10 @@ export class NewerFormatError extends Error {
   override readonly name: string = "NewerFormatError";
   readonly file: string;
 
-  /** @param found what is newer, as a clause without a full stop. */
+  /**
+   * @param found describes the newer format. It becomes part of the message, so it has no full
+   *   stop.
+   */
   constructor(file: string, found: string) {
     super(
       `${file}: ${found}; it was written by a newer version of Raftally, so start that version ` +
@@ -60,7 +69,9 @@ export class NewerFormatError extends Error {
   }
 }
 
-/** The disk has no room for a copy of the state. Nothing was written, and the store goes on. */
+/**
+ * The disk has no room for a copy of the state. Nothing was written, and the store remains usable.
+ */
 export class NoRoom extends Error {
   override readonly name: string = "NoRoom";
 
@@ -78,13 +89,14 @@ export interface Room {
 }
 
 /**
- * The disk has failed, or it is not known what is on it. Final: nothing is retried (P12), because after a failed
- * fsync the kernel may drop the data and report success the next time.
+ * The disk has failed, or its contents are unknown. This error is fatal and nothing is retried
+ * (P12), because after a failed fsync the kernel may drop the data and report success the next
+ * time.
  */
 export class StorageFailure extends Error {
   override readonly name: string = "StorageFailure";
 
-  /** @param action what was attempted, as in "write log/00000000000000000001.wal". */
+  /** @param action the operation that failed, such as "write log/00000000000000000001.wal". */
   constructor(action: string, cause: unknown) {
     const reason = cause instanceof Error ? cause.message : String(cause);
     super(`could not ${action} (${reason}); the process must exit, and a restart reads what is on disk.`, {
@@ -108,7 +120,7 @@ type IdentityCode =
   | "unsupported"
   | "inUse";
 
-/** The data directory is not this node's to use. Nothing was changed. The message is a whole sentence. */
+/** This node cannot use the data directory. Nothing was changed. The message is a full sentence. */
 export class IdentityError extends Error {
   override readonly name: string = "IdentityError";
   readonly code: IdentityCode;
@@ -122,7 +134,7 @@ export class IdentityError extends Error {
 /** Why a backup file cannot be used. */
 type BackupCode = "unreadable" | "foreign" | "newerFormat" | "truncated" | "damaged" | "noRoom";
 
-/** A backup file is not whole, or not one, or cannot be unpacked. The message is a whole sentence. */
+/** A file is incomplete, is not a backup, or cannot be unpacked. The message is a full sentence. */
 export class BackupError extends Error {
   override readonly name: string = "BackupError";
   readonly code: BackupCode;
@@ -133,7 +145,9 @@ export class BackupError extends Error {
   }
 }
 
-/** `error` if it is one of the store's own, and otherwise a {@link StorageFailure} because of it. */
+/**
+ * Returns the store's own errors unchanged, and wraps any other error in a {@link StorageFailure}.
+ */
 export function toStoreError(action: string, error: unknown): Error {
   const own = [
     BackupError,
@@ -148,17 +162,17 @@ export function toStoreError(action: string, error: unknown): Error {
   return new StorageFailure(action, error);
 }
 
-/** What to do about damage in state.db, which holds nothing that is not also elsewhere. */
+/** Advice for a damaged state.db, which can always be rebuilt from the snapshot and the log. */
 export const STATE_ADVICE: string =
   "stop the node, remove state.db, state.db-wal and state.db-shm, and start it again: it then rebuilds its state " +
   `from its latest snapshot and its log; if that is refused, ${LOST_ADVICE}`;
 
-/** Damage in state.db. @param found what was found, as a clause. */
+/** Creates the error for a damaged state.db. `found` describes the damage. */
 export function stateDamage(file: string, found: string, cause?: unknown): CorruptionError {
   return new CorruptionError({ file, found, advice: STATE_ADVICE, cause });
 }
 
-/** The store's own error for whatever went wrong with state.db. */
+/** Converts any error from an operation on state.db to one of the store's error types. */
 export function stateFailure(path: string, action: string, error: unknown): Error {
   if (error instanceof Error && "code" in error && /^SQLITE_(CORRUPT|NOTADB)/.test(String(error.code))) {
     return stateDamage(path, `SQLite finds it damaged (${error.message})`, error);

@@ -1,23 +1,24 @@
 /**
- * What a node keeps on disk: its identity, its log, its counters, its snapshots. Formats, and what a crash leaves,
- * are in DESIGN.md.
+ * A node's persistent data: its identity, log, counters and snapshots. DESIGN.md describes the file
+ * formats and crash recovery.
  *
  *     const data = await openDirectory({ directory, clusterId, id, members })
- *     await data.pinMember(peer, incarnation)                  // first start: each member that is met
+ *     await data.pinMember(peer, incarnation)   // on the first start, for each peer
  *     const store = await data.openStore({ onFailure: die })
- *     new Raft({ ...store.recovered, … })                      // continues from there
+ *     new Raft({ ...store.recovered, … })       // resumes from the stored state
  *
- * A node that joins a cluster begins with `joinDirectory` instead. `writeBackup` and `readBackup` make and verify
- * backup files. `restoreBackup` and `recoverDirectory` make the first node of a new cluster, from a backup or from a
- * surviving directory of a cluster that has lost its majority. `skipEntry` gets a stopped node past an entry that it
- * cannot apply.
+ * A node that joins a cluster calls `joinDirectory` instead. `writeBackup` and `readBackup` create
+ * and verify backup files. `restoreBackup` and `recoverDirectory` create the first node of a new
+ * cluster, from a backup or from a surviving directory of a cluster that has lost its majority.
+ * `skipEntry` gets a stopped node past an entry that it cannot apply.
  *
- * Duties of the caller: write before sending (`write` resolves when durable), apply in order, compact only up to a
- * snapshot that `takeSnapshot` returned. When any call rejects, but for `NoRoom`, the disk has failed: answer pending
- * requests as unknown and exit; nothing is retried (P12).
+ * The caller must write before sending (`write` resolves once the data is durable), apply entries
+ * in order, and compact only up to a snapshot that `takeSnapshot` returned. Any rejection other
+ * than `NoRoom` means that the disk has failed: the caller must report the outcome of pending
+ * requests as unknown and exit. Nothing is retried (P12).
  *
- * The formats are functions without I/O (`LogReader`, `encodeAppend`, `planRepair`, …), so that the simulator can use
- * them with a disk of its own.
+ * The formats are implemented without I/O (`LogReader`, `encodeAppend`, `planRepair`, …), so that
+ * the simulator can use them with its own disk.
  */
 
 export {

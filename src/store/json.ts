@@ -1,4 +1,4 @@
-/** A configuration and a position as JSON, and back with every field checked. */
+/** Converts configurations and log positions to and from JSON. Parsing validates every field. */
 
 import {
   type Configuration,
@@ -12,12 +12,12 @@ import {
   term,
 } from "../raft/index.ts";
 
-/** The text is not what it should be. The message is a clause; callers add the file. */
+/** The JSON is invalid or has the wrong shape. Callers add the file name to the message. */
 export class MalformedJson extends Error {
   override readonly name: string = "MalformedJson";
 }
 
-/** The configuration as text; equal configurations have equal text. */
+/** Serializes a configuration as JSON. Equal configurations produce identical text. */
 export function configurationText(configuration: Configuration): string {
   const { voters, outgoing, learners, members, removed, version } = configuration;
   const plain = members.map(({ id, incarnation, peer, api }) => ({ id, incarnation, peer, api }));
@@ -51,7 +51,6 @@ export function parsePosition(value: unknown): SnapshotMeta {
   };
 }
 
-/** Whether two positions are the same in every field. */
 export function samePosition(a: SnapshotMeta, b: SnapshotMeta): boolean {
   return (
     a.index === b.index &&
@@ -62,7 +61,7 @@ export function samePosition(a: SnapshotMeta, b: SnapshotMeta): boolean {
   );
 }
 
-/** The value that `text` is the JSON of. @throws {MalformedJson} */
+/** @throws {MalformedJson} */
 export function parseJsonText(text: string): unknown {
   try {
     return JSON.parse(text);
@@ -71,7 +70,7 @@ export function parseJsonText(text: string): unknown {
   }
 }
 
-/** The fields of an object. @throws {MalformedJson} */
+/** Returns the fields of a JSON object. @throws {MalformedJson} */
 export function parseObject(value: unknown, name: string): ReadonlyMap<string, unknown> {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new MalformedJson(`${name} is not an object`);
@@ -79,7 +78,7 @@ export function parseObject(value: unknown, name: string): ReadonlyMap<string, u
   return new Map(Object.entries(value));
 }
 
-/** @throws {MalformedJson} unless the field is a safe whole number of at least 0. */
+/** @throws {MalformedJson} unless the field is a non-negative safe integer. */
 export function countField(fields: ReadonlyMap<string, unknown>, name: string): number {
   const value = fields.get(name);
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {

@@ -1,4 +1,4 @@
-/** Carries out work one after the other, in the order of the calls. */
+/** Runs asynchronous tasks one at a time, in the order in which they were submitted. */
 export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 
@@ -8,7 +8,7 @@ export class SerialQueue {
     return result;
   }
 
-  /** Resolves when all work so far has ended. */
+  /** Resolves when all tasks submitted so far have finished. */
   async drain(): Promise<void> {
     await this.#last;
   }

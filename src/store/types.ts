@@ -1,4 +1,4 @@
-/** The store as the node sees it. `openStore` implements `NodeStore`. */
+/** The interface between the node and its store. `openStore` returns a `NodeStore`. */
 
 import type { CounterRow, ItemOutcome, Totals } from "../counter/index.ts";
 import type {
@@ -13,32 +13,39 @@ import type {
   Term,
 } from "../raft/index.ts";
 
-/** One member as this node's data directory knows it. */
+/** A cluster member, as recorded in this node's identity.json. */
 export interface KnownMember {
   readonly id: NodeId;
   readonly peer: string;
   readonly api: string;
-  /** Learnt at the first contact and never changed; undefined until then. */
+  /** Recorded at the first contact with the member and never changed. Undefined until then. */
   readonly incarnation: string | undefined;
 }
 
 /**
- * `identity.json`: the node that a data directory belongs to. Unknown fields are kept when it is written again.
+ * The contents of `identity.json`, which names the node that owns a data directory. Unknown fields
+ * survive a rewrite.
  */
 export interface Identity {
-  /** Follows the cluster version (1 for version 2, and so on), so that a program that is too old refuses the directory. */
+  /**
+   * Rises with the cluster version (format 1 for version 2, and so on), so that a release that is
+   * too old refuses the directory.
+   */
   readonly format: 1 | 2 | 3;
   readonly clusterId: string;
   readonly id: NodeId;
-  /** 32 hex digits, drawn when the directory was initialised. */
+  /** 32 random hex digits, generated when the directory was initialised. */
   readonly incarnation: string;
-  /** Whether the log exists: all initial members have met, or this node has become a member by joining. */
+  /**
+   * Whether the log has been created. That happens once all initial members have made contact, or
+   * once this node has joined a cluster.
+   */
   readonly formed: boolean;
-  /** Whether it joined a cluster that was there already: its log began with no configuration. */
+  /** Set if the node joined an existing cluster. Its log then started without a configuration. */
   readonly joined?: true;
   /**
-   * All initial members, or those of the cluster when this node joined it, this one included, in order of id. Once
-   * formed the log's configuration is the truth.
+   * The initial members, or the members at the time this node joined, sorted by id and including
+   * this node. Once the cluster has formed, the configuration in the log takes precedence.
    */
   readonly members: readonly KnownMember[];
 }
@@ -48,18 +55,20 @@ export interface JoiningIdentity {
   readonly format: 1;
   readonly joining: true;
   readonly id: NodeId;
-  /** 32 hex digits, drawn when the directory was initialised. */
+  /** 32 random hex digits, generated when the directory was initialised. */
   readonly incarnation: string;
 }
 
-/** What the log, the snapshots and state.db held at open, checked against each other. */
+/**
+ * The contents of the log, the snapshots and state.db at startup, after they were cross-checked.
+ */
 export interface Recovered {
   readonly hardState: HardState;
   readonly base: SnapshotMeta;
   readonly snapshot: SnapshotMeta | undefined;
   readonly entries: readonly Entry[];
   readonly applied: Index;
-  /** Bytes cut from a torn tail, 0 as a rule. */
+  /** Bytes truncated from a torn tail of the log; usually 0. */
   readonly tornBytes: number;
 }
 
@@ -68,12 +77,17 @@ export type Query =
   | {
       readonly kind: "get";
       readonly key: string;
-      /** The counter of the current period (`perOf`). The state machine is never asked this: the node finds the key. */
+      /**
+       * Selects the counter of the current period (`perOf`). The node resolves this to a key, so
+       * the state machine never sees it.
+       */
       readonly per?: string;
     }
-  /** Several of these at once. */
+  /** Reads several counters at once. */
   | { readonly kind: "getMany"; readonly keys: readonly string[] }
-  /** Counters whose key begins with `prefix`, in order of their UTF-8 bytes, after `after`. */
+  /**
+   * Lists the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order.
+   */
   | {
       readonly kind: "list";
       readonly prefix: string;
@@ -86,32 +100,42 @@ export type Query =
    * revision: at most `limit`.
    */
   | { readonly kind: "changes"; readonly after: number; readonly limit: number }
-  /** All settings of the cluster. `NodeStatus.settingsChanged` says whether they have changed. */
+  /** Reads all cluster settings. `NodeStatus.settingsChanged` shows whether they have changed. */
   | { readonly kind: "settings" };
 
 /**
- * A query that may have to read every counter. A thread of its own answers it, so that neither applying nor other
- * reads wait, from one state that has applied at least everything asked for before.
+ * A query that may have to read every counter. It runs in a separate thread, so that it blocks
+ * neither applies nor other reads. It sees one consistent state, which includes at least every
+ * apply requested before it.
  */
 export type ScanQuery =
   | {
       readonly kind: "scan";
       readonly prefix: string;
-      /** A glob for the whole key (see glob.ts): `*` any text, `?` one character, `[a-z]`; undefined: all. */
+      /**
+       * A glob that must match the whole key (see glob.ts): `*`, `?` and `[a-z]`. Undefined matches
+       * every key.
+       */
       readonly match: string | undefined;
       readonly order: ScanOrder;
-      /** Only counters that come later in this order. */
+      /** Pagination cursor: only counters that sort after it in `order` are returned. */
       readonly after: { readonly key: string; readonly value: bigint } | undefined;
       readonly limit: number;
       /**
-       * Makes `limit` count the counters below `prefix` that are examined instead of those that match, like COUNT in a
-       * Redis SCAN. Only in key order.
+       * Applies `limit` to the number of counters examined under `prefix` instead of the number of
+       * matches, like COUNT in a Redis SCAN. Requires key order.
        */
       readonly limitsExamined?: true;
     }
-  /** Sum and number of the counters below `prefix`, grouped by the next `depth` `:` segments; 0: only the total. */
+  /**
+   * Sums and counts the counters under `prefix`, grouped by the next `depth` colon-separated key
+   * segments. Depth 0 returns only the total.
+   */
   | { readonly kind: "sum"; readonly prefix: string; readonly depth: number; readonly limit: number }
-  /** Counters whose key is one of `keys` or matches one of `globs`, in order of key, each once. */
+  /**
+   * Selects the counters whose key is in `keys` or matches one of `globs`, in key order and without
+   * duplicates.
+   */
   | {
       readonly kind: "select";
       readonly keys: readonly string[];
@@ -119,27 +143,32 @@ export type ScanQuery =
       readonly limit: number;
     };
 
-/** By key (UTF-8 bytes), or by value, upwards or downwards; equal values by key. */
+/** Sort by key (UTF-8 bytes), by ascending value or by descending value. Ties are sorted by key. */
 export type ScanOrder = "key" | "value" | "-value";
 
 export type QueryAnswer =
   | {
       readonly kind: "get";
       readonly row: CounterRow | undefined;
-      /** The counter that was looked for, if the query only named its period. */
+      /** The resolved key, if the query selected the counter by period. */
       readonly key?: string;
     }
-  /** For each key the value, undefined if there is no such counter, and the revision. */
+  /** The value and revision of each key. The value is undefined if the counter does not exist. */
   | {
       readonly kind: "getMany";
       readonly values: readonly (bigint | undefined)[];
       readonly revisions: readonly number[];
-      /** For each key when its counter ends, ms since 1970; absent if none of them does. */
+      /**
+       * The expiry time of each counter, in ms since 1970. Absent if none of the counters expires.
+       */
       readonly ends?: readonly (number | undefined)[];
     }
-  /** `more`: further counters follow the last one given. */
+  /** `more` is true if there are further counters after the last row. */
   | { readonly kind: "list"; readonly rows: readonly CounterRow[]; readonly more: boolean }
-  /** `last`: the key after which to continue, with `limitsExamined` and `more`. */
+  /**
+   * `last` is the key after which to continue. It is set if the query has `limitsExamined` and
+   * `more` is true.
+   */
   | {
       readonly kind: "scan";
       readonly rows: readonly CounterRow[];
@@ -149,7 +178,10 @@ export type QueryAnswer =
   | {
       readonly kind: "sum";
       readonly total: GroupSum;
-      /** In order of prefix; empty at depth 0. A counter without a further segment is a group of its own. */
+      /**
+       * Sorted by prefix; empty at depth 0. A counter whose key has no further segment forms its
+       * own group.
+       */
       readonly groups: readonly GroupSum[];
       /** Whether there were more groups than `limit`. */
       readonly more: boolean;
@@ -158,24 +190,30 @@ export type QueryAnswer =
   | {
       readonly kind: "changes";
       readonly changes: readonly CounterChange[];
-      /** The changes are complete up to here; less than the revision of the state if `limit` was reached. */
+      /**
+       * `changes` is complete up to this revision. It is lower than `revision` if `limit` was
+       * reached.
+       */
       readonly upTo: number;
-      /** The revision of the state that answered. */
+      /** The revision of the state at the time of the query. */
       readonly revision: number;
-      /** History reaches back to here: if `after` is lower, changes may be missing, and none are given. */
+      /**
+       * The history goes back to this revision. If `after` is lower, some changes may be lost, so
+       * none are returned.
+       */
       readonly since: number;
     }
-  /** In order of name. */
+  /** The settings are sorted by name. */
   | { readonly kind: "settings"; readonly settings: ReadonlyMap<string, string> }
   /**
-   * The query took too long. With `busy` it was not tried, because too many others were waiting: try again a little
-   * later.
+   * The query timed out. If `busy` is set, it never ran because too many others were queued, and
+   * can be retried shortly.
    */
   | { readonly kind: "tooMuch"; readonly detail: string; readonly busy?: true };
 
-/** The sum is exact and may leave the 64-bit range. */
+/** The total of a group of counters. The sum is exact and may exceed the 64-bit range. */
 export interface GroupSum {
-  /** When it ends, ms since 1970, if this is one counter and not all below a prefix. */
+  /** The expiry time in ms since 1970. Set only if the group is a single counter, not a prefix. */
   readonly ends?: number;
   /** Ends with `:` unless it is the key of one counter. */
   readonly prefix: string;
@@ -183,19 +221,19 @@ export interface GroupSum {
   readonly counters: number;
 }
 
-/** A counter as its latest change left it. */
+/** The state of a counter after its latest change. */
 export interface CounterChange {
   readonly key: string;
-  /** 0 if it was deleted. */
+  /** 0 if the counter was deleted. */
   readonly value: bigint;
   readonly revision: number;
   readonly deleted: boolean;
-  /** It was deleted because it has ended. */
+  /** Set if the counter was deleted because it expired. */
   readonly expired?: true;
 }
 
 export interface QueryAnswers {
-  /** One for each query, in order. */
+  /** One result per query, in the same order. */
   readonly answers: readonly QueryAnswer[];
   /** The entry that was applied last when the queries ran. */
   readonly index: Index;
@@ -209,14 +247,17 @@ export interface StateDigest {
 
 export interface Applied {
   readonly index: Index;
-  /** For each entry of kind `command`, in order, what became of its items; empty unless asked for. */
+  /**
+   * The outcomes of the items of each `command` entry, in order. Empty unless `wantOutcomes` was
+   * set.
+   */
   readonly outcomes: readonly (readonly ItemOutcome[])[];
-  /** Digests at every 1,024th index that this apply passed. */
+  /** The state digests at every multiple of 1,024 among the applied indexes. */
   readonly digests: readonly StateDigest[];
   readonly totals: Totals;
 }
 
-/** A snapshot file and what it holds. */
+/** Describes a snapshot file and its contents. */
 export interface SnapshotManifest {
   readonly format: 1;
   readonly clusterId: string;
@@ -224,7 +265,7 @@ export interface SnapshotManifest {
   readonly bytes: number;
   /** 64 hex digits. */
   readonly sha256: string;
-  /** Digest of the state inside. */
+  /** The digest of the state in the snapshot. */
   readonly digest: number;
 }
 
@@ -238,36 +279,39 @@ export interface LocalSnapshot {
   readonly origin: "taken" | "received";
 }
 
-/** A snapshot that is arriving. It can be interrupted and resumed. */
+/** A snapshot that is being received. The transfer can be interrupted and resumed. */
 export interface IncomingSnapshot {
-  /** Bytes that are here already: where to resume. */
+  /** The number of bytes received so far, which is the offset at which to resume. */
   readonly offset: number;
   write(chunk: Uint8Array): Promise<void>;
   /**
-   * Verifies the file and makes the snapshot durable. False if it does not match its manifest: it is then removed,
-   * and the next attempt begins again.
+   * Verifies the file and makes the snapshot durable. Returns false if the file does not match its
+   * manifest; the file is then removed, and the next attempt starts over.
    */
   finish(): Promise<boolean>;
-  /** Closes the file without finishing. What has arrived stays. */
+  /** Closes the file without finishing the transfer. The bytes received so far are kept. */
   abandon(): Promise<void>;
 }
 
-/** What went to the log of this directory since it was opened. */
+/** Statistics on the writes to the log since it was opened. */
 export interface LogWritten {
   /** Synced writes to the disk. Several calls of `write` may share one. */
   readonly appends: number;
-  /** Entries in them; an entry that was replaced later counts too. */
+  /** Entries written, including entries that were overwritten later. */
   readonly entries: number;
   readonly bytes: number;
 }
 
 /**
- * Every method that writes rejects only when the disk failed, and then the store is finished: all later calls
- * reject too, and the process has to exit (P12).
+ * A node's log, state machine and snapshots. Methods that write reject only if the disk has failed.
+ * All later calls then reject too, and the process must exit (P12).
  */
 export interface NodeStore {
   readonly recovered: Recovered;
-  /** Appends one batch; resolves when it and all before it are on disk. Calls are carried out in order. */
+  /**
+   * Appends one batch to the log, in call order. Resolves when this batch and all earlier ones are
+   * durable.
+   */
   write(write: LogWrite): Promise<void>;
   /** Sets which compacted entries stay on disk from now on; undefined for none. A restart deletes them. */
   retainLog(retention: LogRetention | undefined): void;
@@ -278,48 +322,54 @@ export interface NodeStore {
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]>;
   /** Applies entries that follow the last applied one, in one transaction. */
   apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<Applied>;
-  /** Runs after every apply asked for before it. */
+  /** Runs the queries after all previously requested applies. */
   query(queries: readonly Query[]): Promise<QueryAnswers>;
   totals(): Promise<Totals>;
-  /** The digests of the state that are remembered, oldest first: of every 1,024th index, at most the last 64. */
+  /**
+   * The stored state digests, oldest first. One is kept for every 1,024th index, up to the last 64.
+   */
   digests(): Promise<readonly StateDigest[]>;
   /**
-   * Copies the state to a durable snapshot at whatever index it finds, while applying goes on. Not to be called before
-   * the state knows a configuration (`Raft.mayTakeSnapshot`): no node could continue from such a snapshot.
-   * @throws {NoRoom} (rejects) if the disk is too full; the only rejection after which the store goes on.
+   * Copies the state to a durable snapshot at its current index, while applies continue. Must not
+   * be called before the state has a configuration (`Raft.mayTakeSnapshot`), because no node could
+   * resume from such a snapshot.
+   * @throws {NoRoom} (rejects) if the disk is too full. This is the only error that the store
+   *   survives.
    */
   takeSnapshot(): Promise<SnapshotManifest>;
   /** Replaces the state by the local snapshot at this position, which `IncomingSnapshot.finish` made durable. */
   restore(meta: SnapshotMeta): Promise<Applied>;
-  /** The latest durable snapshot, to be sent. */
+  /** The latest durable snapshot, for sending to followers. */
   latestSnapshot(): SnapshotManifest | undefined;
-  /** The path of a snapshot's file; it is not deleted until `releaseSnapshot`. */
+  /**
+   * Returns the path of a snapshot's file, and protects the file from deletion until
+   * `releaseSnapshot`.
+   */
   holdSnapshot(meta: SnapshotMeta): string | undefined;
   releaseSnapshot(meta: SnapshotMeta): void;
   /**
-   * Reads a snapshot's file again and compares it with its manifest, in a thread of its own. One that was damaged
-   * is removed at once, held or not, so that the next `takeSnapshot` makes another even if nothing was applied
-   * since; then false. True also if the snapshot is not here (any more).
+   * Checks a snapshot's file against its manifest, in a separate thread. Returns true if it matches
+   * or the snapshot no longer exists. A damaged snapshot is removed immediately, even if it is
+   * held, so that the next `takeSnapshot` creates a new one even if nothing was applied since.
    */
   verifySnapshot(meta: SnapshotMeta): Promise<boolean>;
   receiveSnapshot(manifest: SnapshotManifest): Promise<IncomingSnapshot>;
   /** Bytes of log segments, state and snapshots on disk. */
   diskBytes(): Promise<number>;
-  /** What was written to the log since it was opened. */
   logWritten(): LogWritten;
   close(): Promise<void>;
 }
 
-/** The header of a backup: the snapshot inside, and how much there is to restore. */
+/** The header of a backup: the manifest of its snapshot, plus the size of the state. */
 export interface BackupManifest extends SnapshotManifest {
   /** The version of Raftally that wrote the file. */
   readonly createdBy: string;
   readonly counters: number;
-  /** The number of the last change of a counter. */
+  /** The revision of the last change to any counter. */
   readonly revision: number;
 }
 
-/** A backup file as it is sent or written, from its first byte to its last. To be read once. */
+/** The bytes of a complete backup file. The stream can be read only once. */
 export interface BackupStream extends AsyncIterable<Uint8Array> {
   readonly manifest: BackupManifest;
   /** The length of the whole file. */
@@ -331,28 +381,38 @@ export interface Restored {
   readonly identity: Identity;
   /** The header of the backup, with the ids and addresses of the old cluster. */
   readonly backup: BackupManifest;
-  /** What the log of the new cluster begins after: this node alone votes. */
+  /**
+   * The position at which the new cluster's log starts. This node is the only voter in its
+   * configuration.
+   */
   readonly base: SnapshotMeta;
-  /** Of the restored state; equal to that of the backup, unless settings were left out. */
+  /**
+   * The digest of the restored state. It equals the backup's digest unless settings were omitted.
+   */
   readonly digest: number;
-  /** Counters in it that have ended since the backup, by the clock of this machine. */
+  /**
+   * The number of restored counters that have expired since the backup, by this machine's clock.
+   */
   readonly ended: number;
-  /** The names of all settings in the backup, also of those that were left out. */
+  /** The names of all settings in the backup, including the omitted ones. */
   readonly settings: readonly string[];
 }
 
-/** A data directory that was recovered: what it has, and what may be missing. */
+/** The result of recovering a data directory: what was kept, and what may be missing. */
 export interface Recovery {
   readonly identity: Identity;
   readonly previous: { readonly clusterId: string; readonly incarnation: string };
   /** The last entry that was kept; the log of the new cluster begins after it. */
   readonly base: SnapshotMeta;
   /**
-   * Up to here the node knew that its entries were committed. What the others acknowledged beyond the base without it
-   * is lost.
+   * The highest index that the node knew to be committed. Entries after `base` that the other nodes
+   * acknowledged without this node are lost.
    */
   readonly knownCommitted: Index;
-  /** Entries after {@link knownCommitted} that were kept. Their clients may have been told nothing, or a failure. */
+  /**
+   * The number of entries kept after {@link knownCommitted}. Their clients may have received an
+   * error or no response.
+   */
   readonly unconfirmed: number;
   /** Whether this node had a vote in the old cluster; a learner may be further behind. */
   readonly wasVoter: boolean;

@@ -18,7 +18,7 @@ export function writeCommitNote(directory: string, { index, chain }: EntryName):
   try {
     writeFileSync(join(directory, NOTE_FILE), `${JSON.stringify({ index, chain })}\n`, { mode: 0o640 });
   } catch {
-    // The failure of the entry is the error to report.
+    // Ignore this error, so that the entry's failure is the one reported.
   }
 }
 

@@ -1,4 +1,7 @@
-/** A locked data directory: its identity, the members it has met, and its store. */
+/**
+ * Opens and locks a data directory, and gives access to its identity, its known members and its
+ * store.
+ */
 
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -28,31 +31,36 @@ interface OpenDirectoryOptions {
   readonly clusterId: string;
   readonly id: NodeId;
   /**
-   * All initial members, this one included: the same list on every node, at every start until the cluster has formed.
-   * After that only this node's own row counts, which has its present addresses. The list may then be empty.
+   * All initial members, including this node. Until the cluster has formed, the list must be the
+   * same on every node and at every start. After that only this node's own item is used, for its
+   * current addresses, and the list may be empty.
    */
   readonly members: readonly InitialMember[];
 }
 
 export interface DataDirectory {
   readonly identity: Identity;
-  /** Learns the incarnation of a member at the first contact, for good; durable once it resolves. */
+  /** Permanently records a member's incarnation at the first contact. Durable once it resolves. */
   pinMember(id: NodeId, incarnation: string): Promise<void>;
-  /** Records a cluster version after the first. Programs that are too old for it refuse the directory from then on. */
+  /**
+   * Records an upgrade of the cluster version. Releases that are too old for it then refuse the
+   * directory.
+   */
   recordClusterVersion(version: number): Promise<void>;
   /**
-   * Opens what the node remembers. On the first start of a cluster this forms it: every member is known then.
-   * The store releases the lock when it closes.
+   * Opens the store. On a cluster's first start this also forms the cluster, so every member must
+   * have been pinned by then. The store releases the lock when it closes.
    */
   openStore(options: { readonly onFailure: (failure: Error) => void }): Promise<NodeStore>;
-  /** Lets another process in, if no store was opened. Harmless when repeated. */
+  /** Releases the lock, for when no store was opened. Idempotent. */
   close(): void;
 }
 
 /**
- * Locks a data directory and reads its identity. An empty one becomes that of a new node.
- * @throws {IdentityError} in use, not writable, of another cluster or node, of a newer format, made for other
- *   members and not formed yet, of a node that is joining, or left by a recovery that was interrupted.
+ * Locks a data directory and reads its identity. An empty directory is initialised for a new node.
+ * @throws {IdentityError} if the directory is in use, is not writable, belongs to another cluster
+ *   or node, has a newer format, was created for other members and has not formed yet, belongs to a
+ *   joining node, or holds an interrupted recovery.
  */
 export async function openDirectory(options: OpenDirectoryOptions): Promise<DataDirectory> {
   const { directory, clusterId, id } = options;
@@ -70,14 +78,14 @@ export async function openDirectory(options: OpenDirectoryOptions): Promise<Data
   }
 }
 
-/** The folder in which a recovery makes the new data directory. */
+/** The folder in which a recovery builds the new data directory. */
 export const STAGING_FOLDER = "recovery.tmp";
-/** Its name once it is whole: the recovery only has to be put in place. */
+/** The staging folder gets this name once it is complete and only has to be moved into place. */
 export const RECOVERED_FOLDER = "recovered";
 
 /**
- * Whether a recovery was interrupted while its parts were put in place, so that the directory has parts of both
- * clusters.
+ * Whether a recovery was interrupted while moving files into place, so that the directory mixes
+ * files of the old and the new cluster.
  */
 export function isHalfRecovered(directory: string): boolean {
   return existsSync(join(directory, RECOVERED_FOLDER));
@@ -93,15 +101,18 @@ export function refuseHalfRecovered(directory: string): void {
 }
 
 /**
- * Removes the folder of a recovery that was interrupted early, and the note of a restore that was interrupted at its
- * very end. If identity.json were lost one day, that note would make the next restore delete the rest.
+ * Removes the staging folder of a recovery that was interrupted early, and the marker file of a
+ * restore that was interrupted at its very end. If identity.json were ever lost, a stale marker
+ * would make the next restore delete the remaining data.
  */
 function removeLeftovers(directory: string): void {
   rmSync(join(directory, RESTORING_FILE), { force: true });
   rmSync(join(directory, STAGING_FOLDER), { recursive: true, force: true });
 }
 
-/** A list without this node is that of another one. */
+/**
+ * Refuses a non-empty member list that lacks this node, because it must be meant for another node.
+ */
 function refuseWithoutSelf({ id }: Identity, { directory, members }: OpenDirectoryOptions): void {
   if (members.length === 0 || members.some((member) => member.id === id)) return;
   throw new IdentityError(
@@ -110,7 +121,10 @@ function refuseWithoutSelf({ id }: Identity, { directory, members }: OpenDirecto
   );
 }
 
-/** With another list the node would form another cluster, together with the nodes that have the same list. */
+/**
+ * Refuses a changed member list before the cluster has formed. With it, the node would form a
+ * different cluster with the nodes that share that list.
+ */
 function refuseOtherMembers(identity: Identity, { directory, members }: OpenDirectoryOptions): void {
   const text = (list: readonly InitialMember[]): string =>
     list
@@ -164,35 +178,36 @@ class LockedDirectory implements DataDirectory {
 interface JoinDirectoryOptions {
   readonly directory: string;
   readonly id: NodeId;
-  /** The cluster to join, if it is known beforehand; a directory of another one is refused. */
+  /** The cluster to join, if known in advance. A directory of another cluster is refused. */
   readonly clusterId?: string;
 }
 
-/** A locked directory of a node that no cluster has taken in yet. */
+/** The locked directory of a node that no cluster has added yet. */
 export interface JoiningDirectory {
   readonly kind: "joining";
   readonly identity: JoiningIdentity;
   /**
-   * A cluster has this node in its committed configuration: makes its log, which begins with no configuration at
-   * index 0, and then says so in identity.json. Harmless when repeated after a crash.
-   * @param members those of the cluster, this one included.
+   * Call this once a cluster's committed configuration includes this node. Creates the log, which
+   * starts at index 0 without a configuration, and then updates identity.json. Safe to repeat after
+   * a crash.
+   * @param members the cluster's members, including this node.
    */
   joined(clusterId: string, members: readonly Member[]): Promise<DataDirectory>;
-  /** Lets another process in. Harmless when repeated, and once {@link joined} has been called. */
+  /** Releases the lock. Idempotent, and does nothing after {@link joined}. */
   close(): void;
 }
 
-/** A locked directory of a node that is a member already and need not ask. */
+/** The locked directory of a node that is already a member and does not need to join. */
 interface MemberDirectory {
   readonly kind: "member";
   readonly data: DataDirectory;
 }
 
 /**
- * Locks a data directory for a node that is to join a cluster; an empty one draws its incarnation, and keeps it over
- * restarts.
- * @throws {IdentityError} (rejects) in use, not writable, of another node or cluster, of a newer format, or made for
- *   a new cluster that has not formed.
+ * Locks the data directory of a node that wants to join a cluster. An empty directory gets a new
+ * incarnation, which it keeps across restarts.
+ * @throws {IdentityError} (rejects) if the directory is in use, is not writable, belongs to another
+ *   node or cluster, has a newer format, or was created for a new cluster that has not formed.
  */
 export async function joinDirectory(
   options: JoinDirectoryOptions,
@@ -228,7 +243,7 @@ class Joining implements JoiningDirectory {
   readonly identity: JoiningIdentity;
   readonly #directory: string;
   readonly #lock: DirectoryLock;
-  /** The lock is the member's from then on. */
+  /** Set by `joined`. From then on, the returned `DataDirectory` owns the lock. */
   #isMember = false;
 
   constructor(directory: string, identity: JoiningIdentity, lock: DirectoryLock) {
@@ -253,9 +268,9 @@ class Joining implements JoiningDirectory {
 }
 
 /**
- * Makes the log of a node that has become a member, and then updates identity.json. A crash in between leaves an
- * empty log, which is made again.
- * @throws {StorageFailure} (rejects) the disk failed.
+ * Creates the log of a node that has become a member, and then updates identity.json. A crash in
+ * between leaves an empty log, which is recreated.
+ * @throws {StorageFailure} (rejects) if the disk failed.
  */
 export async function becomeMember(
   disk: Disk,
@@ -271,7 +286,7 @@ export async function becomeMember(
   requireClusterId(clusterId);
   assert(
     members.some((one) => one.id === id && one.incarnation === incarnation),
-    "join: a cluster that takes a node in names it",
+    "join: the member list includes the joining node",
   );
   const { joining: _, ...kept } = joining;
   const identity: Identity = {

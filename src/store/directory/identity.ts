@@ -19,10 +19,10 @@ import { LOG_FOLDER } from "../log/wal-format.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import type { Identity, JoiningIdentity, KnownMember } from "../types.ts";
 
-/** A member as the operator names it when the cluster is made. */
+/** A member as the operator specifies it when bootstrapping a cluster. */
 export interface InitialMember {
   readonly id: NodeId;
-  /** host:port for its peers. */
+  /** The host:port at which peers reach the member. */
   readonly peer: string;
   /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
@@ -38,8 +38,9 @@ interface InitOptions {
 }
 
 /**
- * The base of an empty log. It is equal on all members of a new cluster, because each knows every incarnation before
- * the cluster forms. A node that joins has no configuration until its log brings one.
+ * Returns the base of an empty log. It is the same on all members of a new cluster, because each
+ * learns every incarnation before the cluster forms. A joining node has no configuration until it
+ * receives one through the log.
  */
 export function initialBase({ members, joined }: Pick<Identity, "members" | "joined">): SnapshotMeta {
   const start = { index: index(0), term: term(0), chain: 0, configurationIndex: index(0) };
@@ -62,9 +63,9 @@ export function initialBase({ members, joined }: Pick<Identity, "members" | "joi
 }
 
 /**
- * Makes an empty directory (or none yet) the data directory of a new node of a new cluster. It takes no part in
- * anything until `IdentityFile.form` has made its log.
- * @throws {IdentityError} the directory holds a node already, or cannot be written.
+ * Initialises an empty or missing directory for a node of a new cluster. The node does not take
+ * part in Raft until `IdentityFile.form` has created its log.
+ * @throws {IdentityError} if the directory already belongs to a node, or cannot be written.
  */
 export async function initIdentity(options: InitOptions, disk: Disk = realDisk): Promise<Identity> {
   const { directory, clusterId, id } = options;
@@ -90,9 +91,9 @@ export async function initIdentity(options: InitOptions, disk: Disk = realDisk):
 }
 
 /**
- * Makes an empty directory (or none yet) that of a node which looks for a cluster to join. It keeps its incarnation
- * over restarts, because a cluster may have taken it in under that one.
- * @throws {IdentityError} the directory holds a node already, or cannot be written.
+ * Initialises an empty or missing directory for a node that wants to join a cluster. The
+ * incarnation is kept across restarts, because a cluster may already have added the node under it.
+ * @throws {IdentityError} if the directory already belongs to a node, or cannot be written.
  */
 export async function initJoining(
   directory: string,
@@ -104,12 +105,15 @@ export async function initJoining(
   return identity;
 }
 
-/** identity.json of a running node. It changes when a member is met, and when the cluster forms. */
+/**
+ * The identity.json of a running node. It changes at the first contact with a member, and when the
+ * cluster forms.
+ */
 export class IdentityFile {
   readonly #directory: string;
   readonly #disk: Disk;
   #identity: Identity;
-  /** One change at a time: each is read, changed and written as a whole. */
+  /** Serializes the updates, because each one is a read-modify-write of the whole file. */
   readonly #serial = new SerialQueue();
 
   constructor(directory: string, identity: Identity, disk: Disk = realDisk) {
@@ -123,28 +127,29 @@ export class IdentityFile {
   }
 
   /**
-   * Learns the incarnation of a member at the first contact, for good. Durable once it resolves.
-   * @throws {IdentityError} (rejects) `id` is no member, or is known under another incarnation.
-   * @throws {StorageFailure} (rejects) the disk failed.
+   * Permanently records a member's incarnation at the first contact. Durable once it resolves.
+   * @throws {IdentityError} (rejects) if `id` is not a member, or is known under another
+   *   incarnation.
+   * @throws {StorageFailure} (rejects) if the disk failed.
    */
   pinMember(id: NodeId, incarnation: string): Promise<Identity> {
     return this.#serial.run(() => this.#pin(id, incarnation));
   }
 
   /**
-   * All members have met: makes the log, which begins with the configuration that names every incarnation, and then
-   * updates identity.json. Harmless when repeated. A crash in between leaves a log that nobody relies on; it is made
-   * again.
-   * @throws {StorageFailure} (rejects) the disk failed.
+   * Forms the cluster, once every member is pinned. Creates the log, whose initial configuration
+   * names every incarnation, and then updates identity.json. Idempotent. A crash in between leaves
+   * an unused log, which is recreated.
+   * @throws {StorageFailure} (rejects) if the disk failed.
    */
   form(): Promise<Identity> {
     return this.#serial.run(() => this.#form());
   }
 
   /**
-   * Raises the format of the file with the cluster version, because an older program could not read what the directory holds
-   * from now on. Harmless when repeated.
-   * @throws {StorageFailure} (rejects) the disk failed.
+   * Raises the file's format to match the cluster version, because older releases cannot read what
+   * the directory will hold from now on. Idempotent.
+   * @throws {StorageFailure} (rejects) if the disk failed.
    */
   recordClusterVersion(version: number): Promise<Identity> {
     const format = version > TIMED_VERSION ? 3 : 2;
@@ -227,23 +232,24 @@ async function writeFirst(
 }
 
 /**
- * Makes the name of a data directory durable, so that a power failure does not remove the whole directory after its
- * node has acknowledged something.
+ * Syncs the parent of a data directory, so that a power failure cannot remove the whole directory
+ * after its node has acknowledged writes.
  */
 export async function syncParent(disk: Disk, directory: string): Promise<void> {
   try {
     await disk.syncDirectory(dirname(resolve(directory)));
   } catch (error) {
-    // This user has not changed a parent that it may not read, or that is read-only with another file system mounted
-    // on it. Squashfs and others like it sync nothing (EINVAL in fsync(2)).
+    // These errors are safe to ignore. If the parent is unreadable, or is read-only with another
+    // file system mounted on it, this user cannot have changed it. Squashfs and similar file
+    // systems do not support syncing (EINVAL in fsync(2)).
     const untouched = ["EACCES", "EPERM", "EINVAL", "EROFS"];
     if (!untouched.includes(String((error as NodeJS.ErrnoException).code))) throw error;
   }
 }
 
 /**
- * Refuses a directory with data in it. Leftovers of an interrupted initialisation are accepted.
- * @param ignorable further names that are accepted.
+ * Refuses a directory that contains data. Leftovers of an interrupted initialisation are accepted.
+ * @param ignorable additional file names to accept.
  * @throws {IdentityError}
  */
 export async function refuseData(
@@ -272,21 +278,21 @@ export async function refuseData(
 }
 
 /**
- * Whether a node that starts on this directory would be a new one: it does not exist, or has only leftovers of an
- * interrupted initialisation.
- * @throws {IdentityError} it cannot be read.
+ * Whether a node started on this directory would be a new node: the directory is missing, or
+ * contains only leftovers of an interrupted initialisation.
+ * @throws {IdentityError} if the directory cannot be read.
  */
 export async function holdsNothing(directory: string, disk: Disk = realDisk): Promise<boolean> {
   return (await list(disk, directory)).every(isIgnorable);
 }
 
-/** Stands in a data directory while it is being restored from a backup. */
+/** A marker file that exists while a data directory is being restored from a backup. */
 export const RESTORING_FILE = "restoring.json";
 
 /**
- * Whether a name is no data: temporary files, the lock, and what systems put at the top of a volume: `lost+found` of
- * mke2fs(8), and names with a dot, such as `.snapshot` of a filer, `.zfs`, and `.nfs…` of a file that was removed
- * while open.
+ * Whether a directory entry does not count as data: temporary files, the lock, and what systems put
+ * at the root of a volume. That includes `lost+found` (mke2fs(8)) and dot files such as `.snapshot`
+ * on a NAS, `.zfs`, and the `.nfs…` file left by deleting an open file.
  */
 function isIgnorable(name: string): boolean {
   const ignorable = [`${IDENTITY_FILE}.tmp`, `${RESTORING_FILE}.tmp`, "lost+found"];
@@ -300,9 +306,9 @@ interface ExpectedIdentity {
 }
 
 /**
- * Reads the identity of a data directory; undefined if it was never initialised.
- * @throws {IdentityError} it is another cluster's or another node's, still joining, of a newer format, or cannot be
- *   read.
+ * Reads the identity of a data directory. Returns undefined if it was never initialised.
+ * @throws {IdentityError} if it belongs to another cluster or node, is still joining, has a newer
+ *   format, or cannot be read.
  */
 export async function loadIdentity(
   directory: string,
@@ -359,7 +365,6 @@ async function list(disk: Disk, directory: string): Promise<readonly string[]> {
   }
 }
 
-/** The refusal of a directory that cannot be written. */
 function unwritable(directory: string, cause: unknown): IdentityError {
   return new IdentityError(
     "unwritable",
@@ -368,12 +373,13 @@ function unwritable(directory: string, cause: unknown): IdentityError {
   );
 }
 
-/** What an error of the system says. */
 function reason(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/* The file itself: read with every field checked, and replaced as a whole. */
+/*
+ * Reading and writing the file. Reads validate every field, and writes replace the file atomically.
+ */
 
 export const IDENTITY_FILE = "identity.json";
 const INCARNATION = /^[0-9a-f]{32}$/;
@@ -389,9 +395,10 @@ export async function replaceIdentity(
 }
 
 /**
- * Fields that this version does not know stay in what is returned, so that writing it again keeps them.
- * @param path for the sentence.
- * @throws {IdentityError} it is damaged, or of a newer format.
+ * Decodes identity.json. Unknown fields stay in the result, so that rewriting the file preserves
+ * them.
+ * @param path used in error messages.
+ * @throws {IdentityError} if the file is damaged or has a newer format.
  */
 export function decodeIdentity(bytes: Uint8Array, path: string): Identity | JoiningIdentity {
   const read = parseJson(decodeText(bytes, path));
@@ -412,7 +419,7 @@ export function decodeIdentity(bytes: Uint8Array, path: string): Identity | Join
     : decodeMemberOfCluster({ ...fields, format }, path);
 }
 
-/** Someone may have opened the file in an editor that saved it in another encoding. */
+/** Detects the encoding, because someone may have saved the file from an editor that changed it. */
 function decodeText(bytes: Uint8Array, path: string): string {
   const encoding = encodingOf(bytes);
   try {

@@ -38,18 +38,21 @@ type StoppingEntry = FailingEntry &
     readonly isCommitted: boolean;
   };
 
-/** What was found in a data directory. */
+/** The result of inspecting a data directory. */
 export interface DirectoryReport {
   readonly directory: string;
-  /** Undefined if no node was ever made here, or its identity cannot be read (then `damage` says so). */
+  /**
+   * Undefined if the directory was never initialised, or if its identity is unreadable (`damage`
+   * then reports that).
+   */
   readonly identity: Identity | JoiningIdentity | undefined;
   /** Whether a process holds the directory now. */
   readonly inUse: boolean;
-  /** Something that was begun and not finished, which keeps a node from starting. */
+  /** An interrupted operation that prevents the node from starting. */
   readonly unfinished: "restore" | "recovery" | undefined;
   /** Whether this user may write here. */
   readonly isWritable: boolean;
-  /** Undefined where it could not be read, or there is none yet. */
+  /** Undefined if the log is unreadable or does not exist yet. */
   readonly log:
     | {
         readonly entries: number;
@@ -57,36 +60,47 @@ export interface DirectoryReport {
         readonly base: number;
         readonly term: number;
         readonly segments: number;
-        /** Bytes after the last whole append: what a crash in the middle of a write leaves; a start cuts them off. */
+        /**
+         * Bytes after the last complete append, left by a crash during a write. The next start
+         * truncates them.
+         */
         readonly tornBytes: number;
       }
     | undefined;
   readonly snapshots: number;
-  /** Of state.db, if it was looked at. */
+  /** A summary of state.db, if it was inspected. */
   readonly state:
     | { readonly applied: number; readonly counters: number; readonly digest: number }
     | undefined;
-  /** Why state.db was not looked at, as a clause. */
+  /** The reason why state.db was not inspected, for use inside a longer message. */
   readonly stateSkipped: string | undefined;
-  /** What is missing and will be made again by a start, out of what is there. */
+  /** The missing files that the next start will rebuild from the remaining data. */
   readonly rebuilt: readonly ("state.db" | "snapshot")[];
-  /** In log order. Empty if the node is running or its state could not be copied. */
+  /**
+   * The entries that would stop the node, in log order. Empty if the node is running or its state
+   * could not be copied.
+   */
   readonly failing: readonly StoppingEntry[];
   /** The indexes of the entries that an operator has skipped here. */
   readonly skipped: readonly number[];
-  /** What is damaged, contradicts itself, or cannot be read: whole sentences that say what to do. */
+  /**
+   * Errors for damaged, inconsistent or unreadable files. Each message tells the operator what to
+   * do.
+   */
   readonly damage: readonly Error[];
-  /** Of the file system, in bytes, for this user. */
+  /** The size of the file system and the space available to this user. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number };
 }
 
-/** A larger state is not copied only to be looked at, bytes. */
+/** A state larger than this is not copied for inspection. */
 const STATE_BYTES_MAX = 2 * 1024 ** 3;
-/** While the node runs, a file may go or grow while it is read: then it is read again. */
+/**
+ * A running node may delete or extend a file while it is being read, so a failed read is retried.
+ */
 const READ_ATTEMPTS = 3;
 
 /**
- * @throws {Error} (rejects) of the file system: there is no such directory, or it cannot be looked at.
+ * @throws {Error} (rejects) the file system's error, if the directory is missing or inaccessible.
  */
 export async function inspectDirectory(directory: string): Promise<DirectoryReport> {
   const scratch = new Scratch();
@@ -187,7 +201,10 @@ function summarizeLog({ shape, entries, segments, tornBytes }: LogOnDisk): Direc
   return { ...outline, segments: segments.length, tornBytes };
 }
 
-/** What a running node changes while it is read looks like damage once, but not again and again. */
+/**
+ * Retries a failed read if the node is running. A concurrent change can look like damage once, but
+ * not repeatedly.
+ */
 async function readWithRetries<T>(inUse: boolean, read: () => Promise<T>): Promise<T> {
   for (let times = 1; ; times++) {
     try {
@@ -199,14 +216,19 @@ async function readWithRetries<T>(inUse: boolean, read: () => Promise<T>): Promi
 }
 
 type FoundState =
-  /** `begins`: a start makes it anew, out of the latest snapshot and the log. */
+  /**
+   * `isRebuilt` is true if the next start rebuilds state.db from the latest snapshot and the log.
+   */
   | { readonly skipped: string; readonly isRebuilt: boolean }
   | {
       readonly position: SnapshotMeta;
       readonly summary: { readonly applied: number; readonly counters: number; readonly digest: number };
     };
 
-/** Reads a copy, because SQLite makes files beside a database that it only reads. */
+/**
+ * Inspects a copy of state.db, because SQLite creates files next to a database even when it only
+ * reads.
+ */
 async function inspectState(
   directory: string,
   { clusterId }: Identity,
@@ -237,7 +259,7 @@ function readState(copy: string, clusterId: string): FoundState {
     try {
       if (isBlank(database)) return { skipped: "it is empty", isRebuilt: true };
       const { position, totals } = readMeta(database, clusterId);
-      // A damaged index hides rows from look-ups by key, which only SQLite can find.
+      // A damaged index hides rows from lookups by key. Only SQLite's integrity check detects that.
       const found = database.pragma("integrity_check(1)", { simple: true });
       if (found !== "ok") throw stateDamage(STATE_FILE, `SQLite finds it damaged (${String(found)})`);
       verifyRows(database, totals, STATE_FILE);
@@ -252,7 +274,7 @@ function readState(copy: string, clusterId: string): FoundState {
   }
 }
 
-/** Names the original instead of the copy. */
+/** Replaces the path of the temporary copy with "state.db" in the error message. */
 function withOriginalPath(error: Error, copy: string): Error {
   error.message = error.message.replaceAll(copy, STATE_FILE);
   return error;
@@ -268,7 +290,7 @@ interface StartPlan {
 
 /**
  * Returns undefined if the position of the state is unknown.
- * @throws {CorruptionError} what a start would find.
+ * @throws {CorruptionError} if starting the node would throw it.
  */
 function planStart(
   log: LogOnDisk,
@@ -282,7 +304,7 @@ function planStart(
   const found = { hardState, base, entries: log.entries, state: position, snapshots: ordered };
   const repair = planRepair(found);
   const rebuilt: DirectoryReport["rebuilt"][number][] = [];
-  // A node that has just been made has no state yet.
+  // A newly created node has no state.db yet, so that does not count as a rebuild.
   if ("skipped" in state && log.shape.last.index > 0) rebuilt.push("state.db");
   if (repair.takeSnapshot) rebuilt.push("snapshot");
   return { rebuilt, restore: repair.restore, log: repairedLog(repair, found) };
@@ -317,8 +339,9 @@ async function replay({ restore, log }: StartPlan, source: ReplaySource): Promis
 }
 
 /**
- * A start looks at a snapshot's length only: its content is read when it is needed, which may be too late.
- * @throws {CorruptionError} it is not what its manifest says.
+ * Verifies a snapshot's content. Startup checks only its length, so damage would otherwise go
+ * unnoticed until the snapshot is needed.
+ * @throws {CorruptionError} if the file does not match its manifest.
  */
 async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inUse: boolean): Promise<void> {
   const name = join("snapshots", snapshotName(manifest.meta));
@@ -328,14 +351,15 @@ async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inU
     if (found === undefined || isGone()) return;
     throw new CorruptionError({ file: `${name}.db`, found, advice: SNAPSHOT_ADVICE });
   } catch (error) {
-    // A running node removes it once there is a later one.
+    // A running node deletes a snapshot once it has a newer one, which is not damage.
     if (!isGone()) throw error;
   }
 }
 
 /**
- * identity.json has no checksum, and the links to peers rely on it.
- * @throws {CorruptionError} it knows a member as another node than the log does.
+ * Compares identity.json with the log, because the file has no checksum and the peer links rely on
+ * it.
+ * @throws {CorruptionError} if the two disagree on a member's incarnation.
  */
 function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): void {
   const changed = entries.findLast((entry) => entry.kind === "configuration");
@@ -349,7 +373,7 @@ function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): voi
   throw new CorruptionError({ file: IDENTITY_FILE, found });
 }
 
-/** @throws {CorruptionError} the file that is only locked holds something, and then cannot be locked. */
+/** @throws {CorruptionError} if the lock file is not empty, which prevents locking it. */
 async function checkLock(directory: string): Promise<void> {
   const size = await fileSize(join(directory, LOCK_FILE));
   if (size === undefined || size === 0) return;

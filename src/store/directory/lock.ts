@@ -1,4 +1,4 @@
-/** One process for each data directory. */
+/** Ensures that only one process uses a data directory at a time. */
 
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -10,17 +10,20 @@ export const LOCK_FILE = "lock";
 
 export interface DirectoryLock {
   readonly directory: string;
-  /** Lets another process in. Harmless when repeated. */
+  /** Releases the lock. Idempotent. */
   release(): void;
 }
 
 /**
- * Takes a data directory for this process until it releases it or dies, creating the directory where missing.
+ * Locks a data directory until this process releases it or exits. Creates the directory if it is
+ * missing.
  *
- * The lock is an exclusive transaction on an empty SQLite file: the kernel releases it with the process,
- * however that ends, so there is no stale lock to clear away. No other code may open this file, because
- * closing any descriptor of it would release the lock (a rule of POSIX locks).
- * @throws {IdentityError} another process has it, the directory cannot be written, or no node runs on this system.
+ * The lock is an exclusive transaction on an empty SQLite file. The kernel releases it however the
+ * process ends, so there are no stale locks. No other code may open this file, because with POSIX
+ * locks, closing any descriptor of the file releases the lock.
+ *
+ * @throws {IdentityError} if another process holds the lock, the directory cannot be written, or
+ *   this platform is not supported.
  */
 export function lockDirectory(directory: string): DirectoryLock {
   loadDatabase();
@@ -50,9 +53,9 @@ export function lockDirectory(directory: string): DirectoryLock {
 }
 
 /**
- * Checks that a node can run here, which every node does first. SQLite comes as a binary for some systems; that for
- * glibc needs GLIBC_2.34 (`objdump -T`). On Windows no directory can be synced (FlushFileBuffers wants a handle that
- * may write).
+ * Checks that this platform can run a node. Every node does this first. SQLite is prebuilt for only
+ * some platforms, and the glibc build needs GLIBC_2.34 (`objdump -T`). Windows cannot sync a
+ * directory (FlushFileBuffers needs a writable handle).
  * @throws {IdentityError}
  */
 function loadDatabase(): void {
@@ -73,8 +76,9 @@ function loadDatabase(): void {
 }
 
 /**
- * Whether another process has a data directory. Creates nothing; false if it cannot be known. Must not be called by the
- * process that has it: see {@link lockDirectory} on closing the file.
+ * Whether another process has locked a data directory. Creates nothing, and returns false if it
+ * cannot tell. The process that holds the lock must not call this, because closing the file would
+ * release its lock (see {@link lockDirectory}).
  */
 export function isInUse(directory: string): boolean {
   if (!existsSync(join(directory, LOCK_FILE))) return false;

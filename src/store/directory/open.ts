@@ -1,4 +1,6 @@
-/** Opens what a data directory holds: log, state.db and snapshots, checked against each other. */
+/**
+ * Opens the log, state.db and snapshots of a data directory, and checks them against each other.
+ */
 
 import { join } from "node:path";
 import { assert, defined } from "../../base/index.ts";
@@ -46,17 +48,19 @@ interface OpenStoreOptions {
   readonly directory: string;
   /** From `loadIdentity` or `initIdentity` of this directory. */
   readonly identity: Identity;
-  /** Of this directory, if it is locked already; the store releases it when it closes or cannot be opened. */
+  /**
+   * The directory's lock, if the caller already holds it. The store releases it when it closes or
+   * fails to open.
+   */
   readonly lock?: DirectoryLock;
   /** Called once when the store fails, even if no call is waiting. The process must exit. */
   readonly onFailure?: (failure: Error) => void;
   /** Bytes after which the log begins a new segment; 8 MiB by default. */
   readonly segmentBytes?: number;
-  /** Where the log and the names of snapshots are written; a test's own, or the file system. */
+  /** The file system used for the log and the snapshot folder. Tests pass their own. */
   readonly disk?: Disk;
 }
 
-/** The parts of an open store. */
 interface StoreParts {
   readonly wal: Wal;
   readonly state: StateStore;
@@ -64,11 +68,13 @@ interface StoreParts {
 }
 
 /**
- * Opens the data directory of a node, finishes what a crash interrupted, and gives what the node remembers.
- * @throws {CorruptionError} something acknowledged is damaged or missing; the node must not start.
- * @throws {NewerFormatError} a later version of Raftally wrote it.
- * @throws {IdentityError} it is in use by another process, or has files of another cluster or incarnation.
- * @throws {StorageFailure} it cannot be read or written.
+ * Opens a node's data directory, finishes any work that a crash interrupted, and recovers the
+ * stored state.
+ * @throws {CorruptionError} if acknowledged data is damaged or missing. The node must not start.
+ * @throws {NewerFormatError} if a later version of Raftally wrote the data.
+ * @throws {IdentityError} if the directory is in use, or has files of another cluster or
+ *   incarnation.
+ * @throws {StorageFailure} if the directory cannot be read or written.
  */
 export async function openStore(options: OpenStoreOptions): Promise<NodeStore> {
   const lock = options.lock ?? lockDirectory(options.directory);
@@ -85,7 +91,7 @@ async function readWholeLog(disk: Disk, directory: string, identity: Identity): 
   try {
     return await readLog(disk, directory, identity);
   } catch (error) {
-    // Any other error comes from the file system.
+    // Wrap file system errors. The store's own errors pass through unchanged.
     if (error instanceof Error && "code" in error && "syscall" in error)
       throw new StorageFailure("read the log", error);
     throw error;
@@ -138,7 +144,8 @@ class OpenStore implements NodeStore {
       });
       opened.push(snapshots);
       const { hardState, base } = log.shape;
-      // A new state begins where the log does. If the log begins later, the state is restored at once.
+      // A new state.db starts with the log's initial configuration. If the log starts after index
+      // 0, the state is restored from a snapshot right away.
       const initial = base.index === 0 ? base.configuration : NO_CONFIGURATION;
       const state = await StateStore.open({
         path: join(directory, "state.db"),
@@ -154,7 +161,8 @@ class OpenStore implements NodeStore {
         state: state.opened,
         snapshots: snapshots.all(),
       };
-      // Before the torn tail is cut: a tail that was committed can still be saved.
+      // Run the checks before truncating the torn tail, so that a tail that was in fact committed
+      // can still be salvaged.
       const repair = planRepair(found);
       const wal = await Wal.open(
         { disk, directory, owner: identity, ...(segmentBytes && { segmentBytes }) },
@@ -183,7 +191,7 @@ class OpenStore implements NodeStore {
     const { wal, snapshots } = this.#parts;
     return this.#run(() => {
       const { install, compact } = write;
-      // P10, P11: the log may only forget what a durable snapshot remembers.
+      // The log may drop only entries that a durable snapshot covers (P10, P11).
       if (install !== undefined) {
         assert(snapshots.find(install) !== undefined, "store: only a snapshot that is here is installed");
       }
@@ -277,7 +285,10 @@ class OpenStore implements NodeStore {
     }
   }
 
-  /** Runs `work` unless some part has failed; the first failure of any part is that of the whole. */
+  /**
+   * Runs `work` unless the store has failed. The first failure of any component fails the whole
+   * store.
+   */
   async #run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#failure !== undefined) throw this.#failure;
     try {
@@ -292,7 +303,7 @@ class OpenStore implements NodeStore {
       this.#failure = error instanceof Error ? error : new StorageFailure("go on", error);
       if (error instanceof EntryFailure && this.#committed !== undefined)
         writeCommitNote(this.#lock.directory, this.#committed);
-      // Errors of parts that are being closed are no failure of the store.
+      // Errors that occur while the store is closing are not reported as failures.
       if (this.#closing === undefined) this.#onFailure?.(this.#failure);
     }
     return this.#failure;
@@ -300,8 +311,8 @@ class OpenStore implements NodeStore {
 }
 
 async function restoreFrom({ state, snapshots }: StoreParts, meta: SnapshotMeta): Promise<Applied> {
-  const snapshot = defined(snapshots.find(meta), "store: only a snapshot that is here is restored");
-  const file = defined(snapshots.hold(meta), "store: a snapshot that is here can be held");
+  const snapshot = defined(snapshots.find(meta), "store: only a local snapshot is restored");
+  const file = defined(snapshots.hold(meta), "store: a local snapshot can be held");
   try {
     return await state.restore(file, snapshot.manifest);
   } finally {
@@ -309,7 +320,7 @@ async function restoreFrom({ state, snapshots }: StoreParts, meta: SnapshotMeta)
   }
 }
 
-/** Does what a crash left undone, and says what the node then remembers. */
+/** Finishes the work that a crash interrupted, and returns the recovered state. */
 async function applyRepair(
   repair: ReturnType<typeof planRepair>,
   found: Parameters<typeof planRepair>[0],
@@ -351,32 +362,35 @@ async function completeSkip(
   return { hardState, base: meta, snapshot: meta, entries, applied: meta.index };
 }
 
-/* Checking the parts against each other, and what is left to finish. No I/O. */
+/* Consistency checks between the log, state.db and the snapshots, and repair planning. No I/O. */
 
-/** What was found in a data directory, part by part. */
+/** The contents of a data directory at startup. */
 export interface StoreContent {
   readonly hardState: HardState;
   readonly base: SnapshotMeta;
-  /** Contiguous, from the one after `base` on. */
+  /** The consecutive entries after `base`. */
   readonly entries: readonly Entry[];
-  /** How far state.db has been applied. */
+  /** The last applied position of state.db. */
   readonly state: SnapshotMeta;
   readonly snapshots: readonly LocalSnapshot[];
 }
 
 /** What must be done before the node can start. */
 interface Repair {
-  /** Arrived whole, but its installation was not recorded in the log yet: record it. */
+  /** A fully received snapshot whose installation still has to be recorded in the log. */
   readonly install: SnapshotMeta | undefined;
-  /** Replace state.db by this snapshot. */
+  /** The snapshot from which state.db must be restored. */
   readonly restore: LocalSnapshot | undefined;
-  /** The snapshot that the log relies on is gone, though the state is at hand: take another. */
+  /**
+   * Whether to take a new snapshot, because the one that the log relies on is gone but state.db is
+   * usable.
+   */
   readonly takeSnapshot: boolean;
 }
 
 /**
- * Judges what was found.
- * @throws {CorruptionError} the parts contradict each other, or something acknowledged is missing.
+ * Cross-checks the log, state.db and the snapshots, and decides which repairs are needed.
+ * @throws {CorruptionError} if they contradict each other, or acknowledged data is missing.
  */
 export function planRepair(found: StoreContent): Repair {
   const { base, entries, state, snapshots } = found;
@@ -414,8 +428,9 @@ function knownCommitted({ hardState, base, entries, state, snapshots }: StoreCon
 }
 
 /**
- * Whether a snapshot within the log replaces it (T45): the entries of the log there were never committed. The
- * snapshot is, and arrived before its installation was recorded.
+ * Whether a received snapshot replaces a log that has a conflicting, uncommitted entry at the
+ * snapshot's index (T45). This happens if the node crashed after receiving the snapshot but before
+ * recording its installation.
  */
 function supersedesLog(
   { manifest, origin }: LocalSnapshot,
@@ -425,11 +440,12 @@ function supersedesLog(
   const { meta } = manifest;
   if (origin === "taken" || meta.index <= known) return false;
   const held = entries[meta.index - base.index - 1];
-  // One index in one term is one entry: with another chain there, one of the two is damaged.
+  // Index and term identify an entry. If the terms match but the chain hashes differ, either the
+  // log or the snapshot is damaged.
   return held !== undefined && held.term !== meta.term;
 }
 
-/** Whether a position that was reached once is one that the log knows too. */
+/** Throws unless the log agrees with a position that state.db or a snapshot has reached. */
 function checkAgreement(
   file: string,
   at: EntryId & { readonly chain: number },
@@ -448,7 +464,10 @@ function checkAgreement(
   });
 }
 
-/** The log as it is once `repair` has been carried out, and the write that records that, if there is one. */
+/**
+ * Returns the log as it will be after `repair`, and the log write that records the repair, if one
+ * is needed.
+ */
 export function repairedLog(
   { install }: Repair,
   { hardState, base, entries }: Pick<StoreContent, "hardState" | "base" | "entries">,
@@ -459,13 +478,19 @@ export function repairedLog(
   return { hardState: after, base: install, entries: [], write };
 }
 
-/** The hard state with which a snapshot's installation is recorded: nothing in the log is of a later term. */
+/**
+ * Returns the hard state to record with a snapshot's installation. The term is raised if necessary,
+ * because the log must not contain a later term than the hard state.
+ */
 export function hardStateAfterInstall(hardState: HardState, snapshot: SnapshotMeta): HardState {
   if (snapshot.term <= hardState.term) return { ...hardState, commit: snapshot.index };
   return { term: term(snapshot.term), vote: undefined, commit: snapshot.index };
 }
 
-/** The hard state with the commit index raised to all that is known to be committed (P8: it is written late). */
+/**
+ * Raises the commit index to the highest index known to be committed. The stored one may lag,
+ * because it is written lazily (P8).
+ */
 export function withKnownCommit(hardState: HardState, applied: Index, base: SnapshotMeta): HardState {
   const commit = index(Math.max(hardState.commit, applied, base.index));
   return commit === hardState.commit ? hardState : { ...hardState, commit };

@@ -1,7 +1,8 @@
 /**
- * Makes the first node of a new cluster from the rows of an old one: out of a surviving data directory, when a
- * majority of the old cluster is lost for good ({@link recoverDirectory}), or out of a backup ({@link
- * restoreBackup}). What a recovery keeps and why, and what a crash at any step leaves, is in DESIGN.md.
+ * Creates the first node of a new cluster from the data of an old one. The source is either a
+ * surviving data directory, when the old cluster has permanently lost its majority
+ * ({@link recoverDirectory}), or a backup ({@link restoreBackup}). DESIGN.md explains what a
+ * recovery keeps and why, and what a crash at each step leaves behind.
  */
 
 import { existsSync, renameSync, rmSync } from "node:fs";
@@ -57,17 +58,23 @@ const SNAPSHOT_FOLDER = "snapshots";
 
 interface RecoverOptions {
   readonly directory: string;
-  /** Of the new cluster; never that of the old one. May be left out only where an interrupted recovery is finished. */
+  /**
+   * The id of the new cluster, which must differ from the old one. Optional only when finishing an
+   * interrupted recovery.
+   */
   readonly clusterId?: string;
-  /** Where its peers reach it from now on, host:port; as before if left out. */
+  /** The new host:port at which peers reach the node. Defaults to the old address. */
   readonly peer?: string;
-  /** The URL that clients are sent to; as before if left out. */
+  /** The URL that clients are redirected to. Defaults to the old URL. */
   readonly api?: string;
 }
 
 /** The result of the recovery, kept until everything is in place. */
 const REPORT_FILE = "report.json";
-/** In the order in which they are put in place; identity.json makes the rest valid. */
+/**
+ * The files of a data directory, in the order in which they are moved into place. identity.json
+ * comes last, because it makes the others valid.
+ */
 const PARTS: readonly string[] = [LOG_FOLDER, SNAPSHOT_FOLDER, STATE_FILE, IDENTITY_FILE];
 
 const NEEDS_CLUSTER_ID = "recovery: a new recovery needs a cluster id";
@@ -76,15 +83,18 @@ const DAMAGE_ADVICE =
   "another surviving node, or restore a backup with `raftally restore`";
 
 /**
- * Turns the data directory of a stopped node into a one-node cluster under a new cluster id, with a fresh incarnation.
- * The other nodes of the old cluster are removed ones in it, so that none of them can ever join or vote.
- * One that was interrupted is finished under the cluster id that it was begun with.
- * @throws {IdentityError} (rejects) it is no data directory, its node is running, or never was in a cluster, or
- *   `clusterId` is the old one, or another than that of the recovery that it finished.
- * @throws {CorruptionError} (rejects) it is damaged; nothing was changed.
- * @throws {NewerFormatError} (rejects) a later version of Raftally wrote it.
- * @throws {EntryFailure} (rejects) an entry cannot be applied; the old node is unchanged.
- * @throws {StorageFailure} (rejects) the disk failed; the next recovery begins again or goes on.
+ * Turns the data directory of a stopped node into a one-node cluster with a new cluster id and a
+ * fresh incarnation. The other nodes of the old cluster are marked as removed, so that they can
+ * never join or vote. An interrupted recovery is finished under the cluster id that it started
+ * with.
+ *
+ * @throws {IdentityError} (rejects) if this is not a data directory, its node is running or was
+ *   never in a cluster, or `clusterId` is the old id or differs from that of the interrupted
+ *   recovery.
+ * @throws {CorruptionError} (rejects) if the directory is damaged. Nothing was changed.
+ * @throws {NewerFormatError} (rejects) if a later version of Raftally wrote it.
+ * @throws {EntryFailure} (rejects) if an entry cannot be applied. The old node is unchanged.
+ * @throws {StorageFailure} (rejects) if the disk failed. The next recovery restarts or resumes.
  */
 export async function recoverDirectory(options: RecoverOptions, disk: Disk = realDisk): Promise<Recovery> {
   const { directory, clusterId } = options;
@@ -109,20 +119,21 @@ export async function recoverDirectory(options: RecoverOptions, disk: Disk = rea
 export interface RecoveryOutlook {
   readonly identity: Identity;
   /**
-   * The last entry it holds. Of several survivors, the one whose last entry has the highest term, and then the highest
-   * index, has every acknowledged entry that any of them has: they would elect it (§5.4.1).
+   * The last entry in the log. Among several survivors, the one whose last entry has the highest
+   * term, and then the highest index, has every acknowledged entry that any of them has. It is the
+   * node they would elect (§5.4.1).
    */
   readonly last: EntryId;
-  /** Up to here this node knows that its entries were acknowledged. */
+  /** The highest index that this node knows to be committed. */
   readonly knownCommitted: Index;
-  /** Those of the old cluster, in the latest configuration that this node holds. */
+  /** The voters of the old cluster, according to this node's latest configuration. */
   readonly voters: readonly NodeId[];
 }
 
 /**
- * Reads what {@link recoverDirectory} would start from, as the node itself would at its start; nothing else is changed.
- * Undefined if a recovery of this directory was interrupted and only has to be finished.
- * @throws as {@link recoverDirectory}.
+ * Previews a {@link recoverDirectory}. It opens the directory like a normal start and changes
+ * nothing else. Returns undefined if an interrupted recovery only has to be finished.
+ * @throws the same errors as {@link recoverDirectory}.
  */
 export async function recoveryOutlook(
   directory: string,
@@ -168,7 +179,10 @@ function withAdvice(error: unknown): unknown {
   });
 }
 
-/** An interrupted recovery is finished under its own cluster id, and the operator has to know. */
+/**
+ * Tells the operator if an interrupted recovery was finished under a different cluster id than the
+ * one requested now.
+ */
 function refuseOtherRecovery({ identity }: Recovery, { directory, clusterId }: RecoverOptions): void {
   if (clusterId === undefined || identity.clusterId === clusterId) return;
   throw new IdentityError(
@@ -180,7 +194,10 @@ function refuseOtherRecovery({ identity }: Recovery, { directory, clusterId }: R
 
 type NewRecovery = RecoverOptions & { readonly clusterId: string };
 
-/** Steps 1 to 3 of the crash table: a whole directory of the new cluster in `recovered`. */
+/**
+ * Builds the new cluster's complete data directory in `recovered` (steps 1 to 3 of the crash table
+ * in DESIGN.md).
+ */
 async function stageRecovery(disk: Disk, options: NewRecovery, lock: DirectoryLock): Promise<void> {
   const { directory, clusterId } = options;
   const staging = join(directory, STAGING_FOLDER);
@@ -243,18 +260,21 @@ async function oldIdentity({ directory, clusterId }: NewRecovery): Promise<Ident
   return old;
 }
 
-/** What the old node holds. */
+/** The log of the surviving node. */
 interface SurvivorLog {
   readonly hardState: HardState;
-  /** The latest entry, or what the log begins after if there is none. */
+  /** The last entry, or the base if the log is empty. */
   readonly last: EntryId & { readonly chain: number };
   /** The latest configuration in the log, committed or not (§6). */
   readonly configuration: Configuration;
-  /** What state.db has not applied. */
+  /** The entries that state.db has not applied yet. */
   readonly entries: readonly Entry[];
 }
 
-/** Opens the directory as its node would: what a crash interrupted is finished, what is damaged refused. */
+/**
+ * Opens the directory like a normal start, which finishes interrupted work and refuses damaged
+ * data.
+ */
 async function readSurvivorLog(
   disk: Disk,
   directory: string,
@@ -287,14 +307,17 @@ function receivedNothing(directory: string, { clusterId }: Identity): IdentityEr
   );
 }
 
-/** This node as it will be, where it was unless told otherwise. */
+/**
+ * Returns this node as a member of the new cluster. It keeps its addresses unless the options
+ * override them.
+ */
 function recoveredMember(old: Identity, configuration: Configuration, { peer, api }: RecoverOptions): Member {
   const known = memberOf(configuration, old.id) ?? old.members.find(({ id }) => id === old.id);
   const { peer: oldPeer, api: oldApi } = defined(known, "recovery: identity.json names its own node");
   return { id: old.id, incarnation: randomIncarnation(), peer: peer ?? oldPeer, api: api ?? oldApi };
 }
 
-/** Brings the copy of the state to the end of the log. */
+/** Applies the rest of the log to the copy of the state. */
 async function applyRemaining(staging: string, clusterId: string, entries: readonly Entry[]): Promise<void> {
   const state = await StateStore.open({
     path: join(staging, STATE_FILE),
@@ -305,21 +328,25 @@ async function applyRemaining(staging: string, clusterId: string, entries: reado
     for (let at = 0; at < entries.length; at += CHUNK_ENTRIES) {
       await state.apply(entries.slice(at, at + CHUNK_ENTRIES), false);
     }
-    // There is no log behind this copy to replay what was not committed.
+    // Commit explicitly: this copy has no log from which uncommitted changes could be replayed.
     await state.commit();
   } finally {
     await state.close();
   }
 }
 
-/** Steps 4 and 5: each part takes the place of the old one. */
+/**
+ * Replaces each old file with its recovered version (steps 4 and 5 of the crash table in
+ * DESIGN.md).
+ */
 async function installRecovery(disk: Disk, directory: string): Promise<Recovery> {
   const folder = join(directory, RECOVERED_FOLDER);
-  // It was written whole before the folder got this name.
+  // The report needs no validation: it was fully written before the folder got this name.
   const recovery = JSON.parse(await readFile(join(folder, REPORT_FILE), "utf8")) as Recovery;
   for (const part of PARTS) {
     if (!existsSync(join(folder, part))) continue;
-    // identity.json is replaced in one step, so that the directory is that of a node at every moment.
+    // identity.json is replaced atomically by the rename, so that the directory always has an
+    // identity.
     if (part !== IDENTITY_FILE) rmSync(join(directory, part), { recursive: true, force: true });
     if (part === STATE_FILE) {
       // SQLite would replay the old state's WAL onto the new file.
@@ -332,7 +359,8 @@ async function installRecovery(disk: Disk, directory: string): Promise<Recovery>
     await disk.syncDirectory(directory);
     await disk.syncDirectory(folder);
   }
-  // In one step, because a folder of this name without its report would stand in the way for good.
+  // Rename before deleting. A crash during deletion could otherwise leave `recovered` without its
+  // report, which would block the directory permanently.
   renameSync(folder, join(directory, STAGING_FOLDER));
   await disk.syncDirectory(directory);
   rmSync(join(directory, STAGING_FOLDER), { recursive: true, force: true });
@@ -342,22 +370,25 @@ async function installRecovery(disk: Disk, directory: string): Promise<Recovery>
 /* Restoring a backup. */
 
 interface RestoreOptions {
-  /** The backup. */
+  /** The path of the backup file. */
   readonly file: string;
-  /** Empty, or not there yet, or left by a restore that was interrupted. */
+  /** Must be empty, missing, or left over from an interrupted restore. */
   readonly directory: string;
-  /** Of the new cluster; never that of the old one. */
+  /** The id of the new cluster, which must differ from the old one. */
   readonly clusterId: string;
   readonly id: NodeId;
-  /** host:port for its peers. */
+  /** The host:port at which peers reach the node. */
   readonly peer: string;
   /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
-  /** Leaves out the settings of the cluster whose names begin with this. */
+  /** Omits the cluster settings whose names start with this prefix. */
   readonly withoutSettings?: string | undefined;
 }
 
-/** What a restore makes in a data directory, and what a crash in the middle of it may leave. */
+/**
+ * The files that a restore creates in a data directory, including those that a crash may leave
+ * behind.
+ */
 const RESTORED_PARTS: readonly string[] = [
   LOG_FOLDER,
   SNAPSHOT_FOLDER,
@@ -365,12 +396,14 @@ const RESTORED_PARTS: readonly string[] = [
 ];
 
 /**
- * Restores a backup to a one-node cluster. The nodes of the old cluster are removed ones in it, so that none of them
- * can ever join or vote; further nodes join it as they would join any other.
- * @throws {BackupError} (rejects) the backup is not whole, see `readBackup`.
- * @throws {IdentityError} (rejects) the directory is in use, not writable or not empty, or `clusterId` is the old one.
- * @throws {StorageFailure} (rejects) the disk failed. In every case a directory that was empty is so again, or left to
- *   be cleared away by the next restore.
+ * Restores a backup as a one-node cluster. The nodes of the old cluster are marked as removed, so
+ * that they can never join or vote. New nodes join in the usual way. After any error, a directory
+ * that was empty is either empty again or is cleared by the next restore.
+ *
+ * @throws {BackupError} (rejects) if the backup is invalid; see `readBackup`.
+ * @throws {IdentityError} (rejects) if the directory is in use, not writable or not empty, or
+ *   `clusterId` is the old id.
+ * @throws {StorageFailure} (rejects) if the disk failed.
  */
 export async function restoreBackup(options: RestoreOptions, disk: Disk = realDisk): Promise<Restored> {
   const { directory, clusterId, file } = options;
@@ -390,18 +423,21 @@ export async function restoreBackup(options: RestoreOptions, disk: Disk = realDi
   }
 }
 
-/** Clears away what a failed restore has made, if possible. The next restore does the same first. */
+/** Tries to remove the files of a failed restore. If that fails, the next restore removes them. */
 function cleanUp(directory: string): void {
   if (!existsSync(join(directory, RESTORING_FILE)) || existsSync(join(directory, IDENTITY_FILE))) return;
   try {
     removeParts(directory);
     rmSync(join(directory, RESTORING_FILE));
   } catch {
-    // The first failure is the one to report.
+    // Ignore this error, so that the original failure is the one reported.
   }
 }
 
-/** Two clusters of one id could be mixed up by their nodes. */
+/**
+ * Refuses to reuse the backup's cluster id, because nodes could confuse two clusters with the same
+ * id.
+ */
 function refuseOldCluster(clusterId: string, backup: BackupManifest): void {
   if (clusterId !== backup.clusterId) return;
   throw new IdentityError(
@@ -428,7 +464,7 @@ async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restore
   const path = join(directory, STATE_FILE);
   await writeRestoreMarker(disk, options);
   const backup = await extractBackup(file, path, disk);
-  // It may have been replaced since it was looked at.
+  // Check again, because the file may have been replaced since it was inspected.
   refuseOldCluster(clusterId, backup);
   const settings = withStateDatabase(path, (database) => removeSettings(database, withoutSettings));
   const self: Member = { id, incarnation: randomIncarnation(), peer, api };
@@ -440,13 +476,14 @@ async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restore
   await replaceIdentity(disk, directory, identity);
   await disk.remove(join(directory, RESTORING_FILE));
   await disk.syncDirectory(directory);
-  // The new cluster removes them as soon as it serves.
+  // The new cluster removes the expired counters as soon as it starts serving.
   const ended = withStateDatabase(path, (database) => countExpired(database, Date.now()));
   return { identity, backup, base, digest, ended, settings };
 }
 
 function withStateDatabase<T>(path: string, work: (database: Database) => T): T {
-  // To read a file in WAL mode alone would leave files beside it.
+  // Open for writing, because a read-only connection in WAL mode would leave -wal and -shm files
+  // behind.
   const database = openToWrite(path);
   try {
     return work(database);
@@ -465,25 +502,25 @@ async function writeRestoreMarker(
 }
 
 /*
- * What both have in common: the same rows at the same position of the log, under another cluster id, and a log that
- * begins there with this node as the only voter.
+ * Shared by recovery and restore. Both keep the rows and the log position, change the cluster id,
+ * and start a new log at that position with this node as the only voter.
  */
 
 /**
- * Session ids that a new cluster skips. The old cluster may have opened some that the copy of its state does not
- * know, and a client that continues in one of them must be refused.
+ * The number of session ids that a new cluster skips. The old cluster may have opened sessions
+ * after its state was copied, and clients that still use those sessions must be refused.
  */
 const SESSION_IDS_SKIPPED: number = 2 ** 32;
 
-/** A new cluster's identity of this node: it is alone and formed. */
+/** The identity of the only node of a new, already formed cluster. */
 function soleIdentity(clusterId: string, self: Member): Identity {
   const { id, incarnation } = self;
   return { format: 1, clusterId, id, incarnation, formed: true, members: [self] };
 }
 
 /**
- * The configuration in which `self` is the only voter, and every other node that the old one lists is removed, so
- * that none of them can come back (R9).
+ * Returns a configuration in which `self` is the only voter. Every other node of the old
+ * configuration is marked as removed, so that it cannot come back (R9).
  */
 function soleConfiguration(old: Configuration, self: Member): Configuration {
   const gone = [...old.members, ...old.removed]
@@ -500,22 +537,22 @@ function soleConfiguration(old: Configuration, self: Member): Configuration {
   };
   assert(
     configurationProblem(configuration) === undefined,
-    "generation: a sole voter is a valid configuration",
+    "recovery: a sole voter is a valid configuration",
   );
   return configuration;
 }
 
-/** Where the new cluster begins: at an entry of the old one's log, with a configuration of its own. */
+/** The base of the new cluster's log: a position in the old log, with the new configuration. */
 function soleBase(at: EntryId & { readonly chain: number }, configuration: Configuration): SnapshotMeta {
   return { index: at.index, term: at.term, chain: at.chain, configuration, configurationIndex: at.index };
 }
 
 /**
- * Makes the rest of what `identity` remembers around the copy of a state, `state.db` in `directory`: everything but
- * identity.json, durably. Nothing else may be there.
- * @param termAtLeast the highest term that this node has known.
- * @returns the totals of the state, read from the store that was opened to verify it.
- * @throws {CorruptionError | StorageFailure} (rejects) as `openStore`.
+ * Durably creates a store for `identity` around the copied `state.db` in `directory`: every file
+ * except identity.json. The directory must contain no other data.
+ * @param termAtLeast the highest term that this node has seen.
+ * @returns the totals of the state, read while verifying the new store.
+ * @throws {CorruptionError | StorageFailure} (rejects) like `openStore`.
  */
 async function createStoreFromState(
   disk: Disk,
@@ -534,7 +571,10 @@ async function createStoreFromState(
   return totals;
 }
 
-/** Opens the store as a node would; where the log does not begin at 0 that takes the snapshot it relies on. */
+/**
+ * Opens the store like a normal start. If the log starts after index 0, that also takes the
+ * snapshot that the log relies on.
+ */
 async function verify(
   disk: Disk,
   directory: string,
@@ -546,11 +586,11 @@ async function verify(
   const store = await openStore({ directory, identity, disk, lock });
   try {
     const { recovered } = store;
-    assert(recovered.applied === base.index, "generation: state and log stand at the same entry");
-    assert(recovered.entries.length === 0, "generation: the log begins empty");
+    assert(recovered.applied === base.index, "recovery: the state and the log are at the same entry");
+    assert(recovered.entries.length === 0, "recovery: the new log is empty");
     assert(
       recovered.base.index === index(0) || recovered.snapshot?.index === base.index,
-      "generation: a log that begins later has its snapshot",
+      "recovery: a log that starts after index 0 has a snapshot",
     );
     return await store.totals();
   } finally {
@@ -558,7 +598,7 @@ async function verify(
   }
 }
 
-/** Gives a state to another cluster, at a position of its choosing. */
+/** Rewrites the cluster id and log position stored in a state.db. */
 function relabel(path: string, clusterId: string, position: SnapshotMeta): void {
   const database = openToWrite(path);
   try {

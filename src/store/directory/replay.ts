@@ -8,7 +8,7 @@ import { StateDatabase } from "../state/state-database.ts";
 import type { StateWorkerOptions } from "../state/state-protocol.ts";
 import { WAL_BYTES_MAX } from "../state/state-store.ts";
 
-/** Entries that are applied at once. Their payloads may be in memory twice. */
+/** The number of entries applied per call. Their payloads may be in memory twice. */
 export const CHUNK_ENTRIES = 1_000;
 /** The replay ends after this many failures: a bug that fails every entry would otherwise list the whole log. */
 const FAILURES_MAX = 10;

@@ -137,8 +137,9 @@ function findEntry(
 }
 
 /**
- * Replays the log up to the entry on a copy of the state. A stored skip behind another failing entry could never be
- * completed, and skipping a sound entry would make this node diverge.
+ * Replays the log up to the entry on a copy of the state, before the skip is stored. A skip that
+ * comes after another failing entry could never be completed, and skipping a valid entry would make
+ * this node diverge.
  * @throws {SkipRefused | NoRoom} (rejects)
  */
 async function dryRun({ clusterId }: Identity, log: readonly Entry[], options: SkipOptions): Promise<void> {

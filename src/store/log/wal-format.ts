@@ -1,6 +1,6 @@
 /**
- * The write-ahead log as bytes: segment names and headers, appends, and the records in them. Diagrams are in
- * DESIGN.md.
+ * The binary format of the write-ahead log: segment names and headers, appends, and the records in
+ * them. DESIGN.md has diagrams.
  */
 
 import { createHash } from "node:crypto";
@@ -30,14 +30,14 @@ export const SEGMENT_HEADER_BYTES = 80;
 export const APPEND_HEADER_BYTES = 20;
 
 const SEGMENT_MAGIC: Buffer = Buffer.from("RFTLYWAL", "latin1");
-/** It has no zero byte, so that unwritten parts of the file cannot look like an append. */
+/** The magic has no zero byte, so that unwritten parts of the file cannot look like an append. */
 const APPEND_MAGIC: Buffer = Buffer.from([0xb7, 0x52, 0x61, 0x66]);
-/** The checksum covers the header from here on, and the payload. */
+/** The checksum covers the header from this offset on, and the payload. */
 const APPEND_CHECKED_FROM = 8;
 const SEGMENT_NAME = /^(\d{20})\.wal$/;
 const TEMPORARY_SUFFIX = ".tmp";
 
-/** The node that a log belongs to. It is never read under another identity. */
+/** The node that owns a log. A node with another identity refuses to read the log. */
 export interface WalOwner {
   readonly clusterId: string;
   /** 32 hex digits. */
@@ -45,15 +45,14 @@ export interface WalOwner {
 }
 
 export interface SegmentHeader {
-  /** 1, 2, 3, …; never used twice in a directory. */
+  /** Segments are numbered from 1, and a number is never reused within a directory. */
   readonly segment: number;
   /** The number of the first append in this segment. */
   readonly firstAppend: number;
-  /** How long the segment before this one is, in bytes; 0 for the first. */
+  /** The length of the previous segment in bytes; 0 for the first segment. */
   readonly previousBytes: number;
 }
 
-/** The file name of a segment. */
 export function segmentName(segment: number): string {
   return `${String(segment).padStart(20, "0")}.wal`;
 }
@@ -63,7 +62,7 @@ export function retainedName(segment: number): string {
   return segmentName(segment) + TEMPORARY_SUFFIX;
 }
 
-/** The number in a segment's file name; undefined if it is not one. */
+/** Parses the number from a segment's file name. Returns undefined for any other name. */
 export function segmentNumber(name: string): number | undefined {
   const digits = SEGMENT_NAME.exec(name)?.[1];
   return digits === undefined ? undefined : Number(digits);
@@ -78,7 +77,6 @@ function clusterHash(clusterId: string): Buffer {
   return createHash("sha256").update(clusterId).digest().subarray(0, 16);
 }
 
-/** The first bytes of a segment. */
 export function encodeSegmentHeader(owner: WalOwner, header: SegmentHeader): Buffer {
   const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES);
   bytes.set(SEGMENT_MAGIC, 0);
@@ -94,17 +92,18 @@ export function encodeSegmentHeader(owner: WalOwner, header: SegmentHeader): Buf
 }
 
 /**
- * Reads and checks the first bytes of a segment. `file` names it in errors.
- * @throws {CorruptionError} the header is damaged.
- * @throws {NewerFormatError} a later version wrote it.
- * @throws {IdentityError} it belongs to another cluster or another incarnation.
+ * Decodes and validates a segment header. `file` is used in error messages.
+ * @throws {CorruptionError} if the header is damaged.
+ * @throws {NewerFormatError} if a later version wrote it.
+ * @throws {IdentityError} if it belongs to another cluster or incarnation.
  */
 export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner): SegmentHeader {
   const damaged = (found: string) => new CorruptionError({ file, offset: 0, found });
   if (bytes.length < SEGMENT_HEADER_BYTES) throw damaged("the segment header is cut short");
   if (!bytes.subarray(0, 8).equals(SEGMENT_MAGIC))
     throw damaged("the segment does not begin as a log segment");
-  // Every format keeps these two fields and ends its header with the checksum, so that "damaged" and "newer" differ.
+  // Every format keeps these two fields and ends its header with the checksum, so that a damaged
+  // header can be distinguished from a newer one.
   const version = bytes.readUInt32LE(8);
   const length = bytes.readUInt32LE(12);
   if (length < SEGMENT_HEADER_BYTES || length > bytes.length) throw damaged("the segment header is damaged");
@@ -136,15 +135,16 @@ export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner
 }
 
 /**
- * What the checksums of a segment's appends start from. It differs by segment and incarnation, so that no append of
- * another file (in a client's key, in an old block of the disk) passes for one of this segment.
+ * Returns the CRC seed for a segment's appends. The seed depends on the segment and the
+ * incarnation, so that an append from another file (embedded in a client's key, or left in an old
+ * disk block) is not mistaken for an append of this segment.
  */
 export function appendSeed(header: Uint8Array): number {
-  // Without its own checksum: the CRC of anything followed by its CRC is the same for everything.
+  // Exclude the header's own checksum: the CRC of any data followed by its CRC is a constant.
   return crc32c(header.subarray(0, SEGMENT_HEADER_BYTES - 4));
 }
 
-/** Fills in the header of an append whose payload is in place. */
+/** Fills in the header of an append whose payload has already been written to the buffer. */
 export function sealAppend(append: Buffer, number: number, seed: number): void {
   append.set(APPEND_MAGIC, 0);
   append.writeUInt32LE(append.length - APPEND_HEADER_BYTES, 8);
@@ -155,11 +155,11 @@ export function sealAppend(append: Buffer, number: number, seed: number): void {
 
 type AppendRead =
   | { readonly kind: "append"; readonly number: number; readonly payload: Buffer; readonly end: number }
-  /** Only zeros from here on, or the end of the file: nothing was written here. */
+  /** The rest of the file is empty or all zeros, so nothing was written at this offset. */
   | { readonly kind: "unwritten" }
   | { readonly kind: "damaged"; readonly found: string };
 
-/** Reads the append at `at`. */
+/** Decodes and validates the append at byte offset `at`. */
 export function readAppend(bytes: Buffer, at: number, seed: number): AppendRead {
   if (isZero(bytes, at)) return { kind: "unwritten" };
   if (at + APPEND_HEADER_BYTES > bytes.length)
@@ -176,7 +176,7 @@ export function readAppend(bytes: Buffer, at: number, seed: number): AppendRead 
   return { kind: "append", number, payload: bytes.subarray(at + APPEND_HEADER_BYTES, end), end };
 }
 
-/** The first intact append at or after `from`, at any byte. */
+/** Searches byte by byte for the first intact append at or after `from`. */
 export function findAppend(
   bytes: Buffer,
   from: number,
@@ -191,7 +191,7 @@ export function findAppend(
 
 const ZEROS: Buffer = Buffer.alloc(65_536);
 
-/** Whether nothing but zeros follows `from`. */
+/** Whether all bytes from offset `from` on are zero. */
 export function isZero(bytes: Buffer, from: number): boolean {
   for (let at = from; at < bytes.length; at += ZEROS.length) {
     const end = Math.min(at + ZEROS.length, bytes.length);
@@ -204,24 +204,32 @@ export function isZero(bytes: Buffer, from: number): boolean {
 
 export type LogRecord =
   | { readonly kind: "hardState"; readonly hardState: HardState }
-  /** Entries from here on are dropped. */
+  /** Drops the entries from index `from` on. */
   | { readonly kind: "truncate"; readonly from: Index }
   | { readonly kind: "entry"; readonly entry: Entry }
-  /** The log is empty and begins after this snapshot, which came from a leader. */
+  /** Discards the whole log, which restarts after this snapshot from a leader. */
   | { readonly kind: "install"; readonly base: SnapshotMeta }
-  /** The log begins after this position; what follows it stays. */
+  /** Drops the entries up to and including `base`, and keeps the later ones. */
   | { readonly kind: "compact"; readonly base: SnapshotMeta }
-  /** Opens a segment. Sums up the segments before it, so that they can be deleted. */
+  /**
+   * The first record of every segment. It summarizes the earlier segments, so that they can be
+   * deleted.
+   */
   | {
       readonly kind: "restate";
       readonly last: LastEntry;
       readonly base: SnapshotMeta;
       readonly hardState: HardState;
     }
-  /** The store was closed in order. So the append before this one is not the last, and damage to it is seen. */
+  /**
+   * Marks a clean shutdown. Because this record follows the last real append, damage to that append
+   * is not mistaken for a torn tail.
+   */
   | { readonly kind: "close" };
 
-/** The last entry of the log. Its term is not known only if the segment that held it was deleted. */
+/**
+ * The last entry of the log. Its term is undefined only if the segment that held it was deleted.
+ */
 export interface LastEntry {
   readonly index: Index;
   readonly term: Term | undefined;
@@ -247,10 +255,10 @@ const COMMAND_FIXED_BYTES = 28;
 /** Index, term, chain hash and configuration index. */
 const META_FIXED_BYTES = 32;
 const HARD_STATE_FIXED_BYTES = 17;
-/** Written for a term that is not known. No term is ever this high. */
+/** Stored in place of an unknown term. No real term reaches this value. */
 const TERM_UNKNOWN: number = Number.MAX_SAFE_INTEGER;
 
-/** A later version wrote this record: its checksum is right. */
+/** A record has a valid checksum but an unknown kind, so a later version must have written it. */
 export class UnknownRecordKind extends Error {
   override readonly name: string = "UnknownRecordKind";
 
@@ -259,14 +267,17 @@ export class UnknownRecordKind extends Error {
   }
 }
 
-/** The checksum of a record is right, and its content impossible. The message is a clause. */
+/** A record has a valid checksum but invalid content. Callers embed the message in their own. */
 export class MalformedRecord extends Error {
   override readonly name: string = "MalformedRecord";
 }
 
 const configurationTexts = new WeakMap<Configuration, Buffer>();
 
-/** The configuration as JSON. Kept, because it is needed for the size and again for the bytes. */
+/**
+ * Returns the configuration as JSON. The result is cached, because it is needed twice: to size the
+ * record and to encode it.
+ */
 function configurationText(configuration: Configuration): Buffer {
   let text = configurationTexts.get(configuration);
   if (text === undefined) {
@@ -315,7 +326,7 @@ function entryPayloadBytes(entry: Entry): number {
 }
 
 function hardStateBytes(hardState: HardState): number {
-  // A node id is ASCII, so its length is its bytes.
+  // A node id is ASCII, so its string length equals its length in bytes.
   return HARD_STATE_FIXED_BYTES + (hardState.vote?.length ?? 0);
 }
 
@@ -323,7 +334,10 @@ function metaBytes(meta: SnapshotMeta): number {
   return META_FIXED_BYTES + configurationText(meta.configuration).length;
 }
 
-/** Writes a record at `at`, which has room for it, and returns where the next one goes. */
+/**
+ * Encodes a record at offset `at`, and returns the offset after it. The buffer must be large
+ * enough.
+ */
 export function encodeRecord(record: LogRecord, into: Buffer, at: number): number {
   into.writeUInt32LE(payloadBytes(record), at + 1);
   const payload = at + RECORD_HEADER_BYTES;
@@ -401,9 +415,9 @@ function putMeta(into: Buffer, at: number, meta: SnapshotMeta): number {
 }
 
 /**
- * Reads the records of one append, in order.
- * @throws {UnknownRecordKind} a later version wrote this.
- * @throws {MalformedRecord} the bytes are intact but make no sense.
+ * Decodes the records of one append, in order.
+ * @throws {UnknownRecordKind} if a later version wrote a record.
+ * @throws {MalformedRecord} if the bytes are intact but invalid.
  */
 export function decodeRecords(payload: Buffer): LogRecord[] {
   const records: LogRecord[] = [];
@@ -488,7 +502,7 @@ function decodeEntry(kind: number, bytes: Buffer): Entry {
       configuration: decodeConfiguration(bytes.subarray(ENTRY_FIXED_BYTES)),
     };
   }
-  // A copy: a view would keep the whole segment in memory.
+  // Copy the data, because a view would keep the whole segment in memory.
   const data = new Uint8Array(bytes.subarray(COMMAND_FIXED_BYTES));
   return { kind: "command", ...at, data, crc: bytes.readUInt32LE(ENTRY_FIXED_BYTES) };
 }

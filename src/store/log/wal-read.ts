@@ -1,4 +1,7 @@
-/** Reads the log at start and judges it: whole, torn at its end, or damaged. Changes nothing on disk. */
+/**
+ * Reads the log at startup and determines whether it is intact, has a torn tail, or is corrupt.
+ * Changes nothing on disk.
+ */
 
 import { join } from "node:path";
 import { crc32c, defined, type Hash52, InvariantViolation } from "../../base/index.ts";
@@ -27,47 +30,49 @@ import { LogShape } from "./wal-shape.ts";
 
 export interface SegmentOnDisk {
   readonly segment: number;
-  /** Up to the end of its last intact append. */
+  /** The length of the segment up to the end of its last intact append. */
   readonly bytes: number;
 }
 
 /** A whole append, its header included. */
 interface AppendOnDisk {
-  /** Where it begins in its segment's file. */
+  /** The byte offset of the append in its segment file. */
   readonly at: number;
   /** A copy, which does not keep the rest of the segment in memory. */
   readonly bytes: Uint8Array;
 }
 
-/** The log as it was found. */
+/** The result of reading the log at startup. */
 export interface LogOnDisk {
   readonly shape: LogShape;
   /** The entries after `shape.base`, in order. */
   readonly entries: Entry[];
-  /** In order; the last one is written on. */
+  /** Oldest first. New appends go to the last segment. */
   readonly segments: readonly SegmentOnDisk[];
-  /** What the checksums of the last segment's appends start from. */
+  /** The CRC seed for the appends of the last segment. */
   readonly seed: number;
-  /** The last intact append of the last segment: it may be in the system's cache only (see `Wal.open`). */
+  /**
+   * The last intact append of the last segment. It may exist only in the page cache (see
+   * `Wal.open`).
+   */
   readonly lastAppend: AppendOnDisk;
   /** The number of the next append. */
   readonly nextAppend: number;
   /** Bytes of the last segment's file after its last intact append, zeros included. */
   readonly tailBytes: number;
-  /** The same if they were written to, and 0 if they are only zeros. */
+  /** Equal to `tailBytes` if the tail contains data, and 0 if it is all zeros. */
   readonly tornBytes: number;
   /** Names of segments that were never completed, or were only retained for followers. */
   readonly leftovers: readonly string[];
 }
 
-/** What has been read so far. */
+/** The part of the log that has been read so far. */
 interface ReadState {
   readonly shape: LogShape;
   entries: Entry[];
   nextAppend: number;
 }
 
-/** Where a record is. */
 interface RecordLocation {
   readonly file: string;
   readonly offset: number;
@@ -76,9 +81,9 @@ interface RecordLocation {
 
 /**
  * Reads the log of a data directory.
- * @throws {CorruptionError} something that was acknowledged is damaged or missing.
- * @throws {NewerFormatError} a later version wrote it.
- * @throws {IdentityError} it belongs to another cluster or incarnation.
+ * @throws {CorruptionError} if acknowledged data is damaged or missing.
+ * @throws {NewerFormatError} if a later version wrote the log.
+ * @throws {IdentityError} if the log belongs to another cluster or incarnation.
  */
 export async function readLog(disk: Disk, directory: string, owner: WalOwner): Promise<LogOnDisk> {
   const folder = join(directory, LOG_FOLDER);
@@ -105,8 +110,8 @@ export class LogReader {
   #last: Pick<LogOnDisk, "seed" | "lastAppend" | "tailBytes" | "tornBytes"> | undefined;
 
   /**
-   * @param numbers of all segments that exist, ascending.
-   * @throws {CorruptionError} there is none, or one between them is missing.
+   * @param numbers the numbers of all existing segments, in ascending order.
+   * @throws {CorruptionError} if there is no segment, or the numbers have a gap.
    */
   constructor(owner: WalOwner, numbers: readonly number[]) {
     checkNumbers(numbers);
@@ -114,7 +119,7 @@ export class LogReader {
     this.#numbers = numbers;
   }
 
-  /** Takes in the next segment, in the order of the numbers. Throws as {@link readLog} does. */
+  /** Reads the next segment. Segments must be passed in order. Throws like {@link readLog}. */
   take(segment: number, content: Uint8Array): void {
     const file = `${LOG_FOLDER}/${segmentName(segment)}`;
     const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
@@ -129,7 +134,10 @@ export class LogReader {
     this.#last = { seed, lastAppend, tailBytes, tornBytes: isZero(bytes, end) ? 0 : tailBytes };
   }
 
-  /** The log, once every segment was taken in. @throws {CorruptionError} it lacks what it says was committed. */
+  /**
+   * Returns the log, after all segments have been read.
+   * @throws {CorruptionError} if committed entries are missing.
+   */
   end(): Omit<LogOnDisk, "leftovers"> {
     const { shape, entries, nextAppend } = defined(this.#reading, "log: there is at least one segment");
     checkEnd(shape, this.#segments);
@@ -236,8 +244,9 @@ function readSegment(
 }
 
 /**
- * Accepts a torn tail where an append should be, and throws for damage. Only the last append may be unfinished: it was
- * never acknowledged. An intact append behind the place proves that the one there was whole.
+ * Called where an intact append was expected but not found. Returns if this is a torn tail, and
+ * throws if it is corruption. Only the last append can be torn, and it was never acknowledged. An
+ * intact append later in the log proves that this one had been written completely.
  */
 function requireTornTail(
   bytes: Buffer,
@@ -293,7 +302,10 @@ function replayAppend(
   return reading;
 }
 
-/** A restatement replaces all that was read before it, so only the first record of a segment may be one. */
+/**
+ * Replays a record that is not the first of its segment. It must not be a `restate` record, which
+ * would replace everything read so far.
+ */
 function replayLaterRecord(record: LogRecord, location: RecordLocation, reading: ReadState): void {
   if (record.kind === "restate") {
     throw damage(location, "the log before this segment is restated a second time");
@@ -326,7 +338,10 @@ function cutFrom(entries: Entry[], from: Index): void {
   while ((entries.at(-1)?.index ?? 0) >= from) entries.pop();
 }
 
-/** Checks the hashes that tie each entry to the one before it. Returns a clause if they do not fit. */
+/**
+ * Checks the chain hash that links each entry to the previous one. Returns a description of the
+ * mismatch, if any.
+ */
 function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
   if (record.kind === "entry") {
     const { entry } = record;
@@ -334,7 +349,8 @@ function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
       return `the data of entry ${entry.index} does not match its own checksum`;
     }
     const previous = reading.entries.at(-1) ?? reading.shape.base;
-    // Behind a gap left by deleted segments, the next compaction brings the hash to compare with.
+    // After a gap left by deleted segments the previous hash is unknown. The next `compact` record
+    // supplies it, and the link is checked then.
     return previous.index === entry.index - 1 ? checkLink(previous, entry) : undefined;
   }
   if (record.kind === "compact") {

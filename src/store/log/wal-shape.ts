@@ -1,6 +1,6 @@
 /**
- * The outline of the log: everything but the entries' contents. The writer checks each record against it before it is
- * written, and the reader after it was read, so both judge by the same rules.
+ * Tracks the structure of the log, without the entries' contents. The writer validates each record
+ * against it before writing and the reader after reading, so both apply the same rules.
  */
 
 import { assertNever, type Hash52 } from "../../base/index.ts";
@@ -20,9 +20,12 @@ export class LogShape {
   hardState: HardState = { term: term(0), vote: undefined, commit: index(0) };
   base: SnapshotMeta;
   last: LastEntry;
-  /** In order; they cover what lies after `base` up to `last`, and the first may reach below `base`. */
+  /**
+   * The ranges that cover the entries after `base` up to `last`, in order. The first range may
+   * start below `base`.
+   */
   #ranges: EntryRange[] = [];
-  /** In order; they cover the compacted entries whose segments are still on disk. */
+  /** The ranges of compacted entries whose segments are still on disk, in order. */
   #compacted: EntryRange[] = [];
 
   constructor(base: SnapshotMeta) {
@@ -31,8 +34,9 @@ export class LogShape {
   }
 
   /**
-   * Takes a record in. Returns what is wrong with it, as a clause; then the shape must not be used any more.
-   * @param segment where the record is.
+   * Updates the shape with a record. If the record is invalid, returns a description of the
+   * problem, and the shape must not be used again.
+   * @param segment the segment that contains the record.
    */
   take(record: LogRecord, segment: number): string | undefined {
     switch (record.kind) {
@@ -55,7 +59,10 @@ export class LogShape {
     }
   }
 
-  /** Checks what must hold after each whole write. Returns a clause if it does not. */
+  /**
+   * Checks the invariants that must hold after each complete write. Returns a description of the
+   * violation, if any.
+   */
   violation(): string | undefined {
     if (this.hardState.commit > this.last.index) {
       return `entries up to ${this.hardState.commit} were committed but the log ends at ${this.last.index}`;
@@ -66,7 +73,10 @@ export class LogShape {
     return undefined;
   }
 
-  /** Entries after the base that are in no segment at hand; undefined if all are there. */
+  /**
+   * Returns the range of entries after the base that no segment contains, or undefined if none are
+   * missing.
+   */
   missing(): { readonly from: Index; readonly to: Index } | undefined {
     const hole = this.#ranges[0];
     if (hole === undefined || hole.segment !== 0) return undefined;
@@ -96,12 +106,15 @@ export class LogShape {
     this.#compacted = this.#compacted.filter((range) => range.segment > segment);
   }
 
-  /** Everything known, as the record that opens a segment. */
+  /** Returns the `restate` record that opens a new segment and summarizes the log so far. */
   restatement(): LogRecord {
     return { kind: "restate", last: this.last, base: this.base, hardState: this.hardState };
   }
 
-  /** How the record that opens a segment contradicts the segments before it, as a clause; undefined if it does not. */
+  /**
+   * Compares a segment's `restate` record with the earlier segments. Returns a description of the
+   * contradiction, if any.
+   */
   contradiction({ base, last, hardState }: LogRecord & { readonly kind: "restate" }): string | undefined {
     const own = this.hardState;
     if (last.index !== this.last.index) {
@@ -135,7 +148,7 @@ export class LogShape {
     const end = before(from);
     this.last = { index: end, term: this.#termAt(end) };
     while ((this.#ranges.at(-1)?.first ?? 0) >= from) this.#ranges.pop();
-    // A stretch that reached below the base has nothing left above it.
+    // The log is now empty, so also drop a range that started below the base.
     if (end === this.base.index) this.#ranges = [];
     return undefined;
   }
@@ -199,7 +212,9 @@ export class LogShape {
     return undefined;
   }
 
-  /** The term at a position from the base on; undefined where it is not known. */
+  /**
+   * Returns the term of the entry at an index at or after the base, or undefined if it is unknown.
+   */
   #termAt(at: Index): Term | undefined {
     if (at === this.base.index) return this.base.term;
     if (at === this.last.index) return this.last.term;
@@ -208,16 +223,19 @@ export class LogShape {
   }
 }
 
-/** Neighbouring entries of one term in one segment, up to the next stretch. */
+/**
+ * Consecutive entries with the same term in the same segment. A range ends where the next one
+ * starts.
+ */
 interface EntryRange {
   readonly first: Index;
-  /** Undefined for entries in segments that are gone, of which only the number is known. */
+  /** Undefined for entries in deleted segments, where only the number of entries is known. */
   readonly term: Term | undefined;
-  /** 0 for entries in segments that are gone. */
+  /** 0 for entries in deleted segments. */
   readonly segment: number;
 }
 
-/** The chain hash at a position of the log; undefined where the log does not reach. */
+/** Returns the chain hash at an index, or undefined if the index is outside the log. */
 export function chainAt(base: SnapshotMeta, entries: readonly Entry[], at: Index): Hash52 | undefined {
   if (at === base.index) return base.chain;
   return entries[index(at) - base.index - 1]?.chain;

@@ -1,6 +1,6 @@
 /**
- * The write-ahead log, open for writing. One append, which is one synced write to the disk, carries everything that
- * arrived while the append before was under way.
+ * Writes the write-ahead log, with group commit: each append is one synced disk write, and carries
+ * all writes that were queued while the previous append was in progress.
  */
 
 import { join } from "node:path";
@@ -37,11 +37,14 @@ import { type LogOnDisk, readLog, type SegmentOnDisk } from "./wal-read.ts";
 import { RetainedSegments, readEntries } from "./wal-retained.ts";
 import { LogShape } from "./wal-shape.ts";
 
-/** A segment that would grow beyond this is followed by a new one. The log is deleted by whole segments. */
+/**
+ * The log starts a new segment when the current one would exceed this size. Only whole segments are
+ * deleted.
+ */
 const SEGMENT_BYTES_DEFAULT = 8 * 1024 * 1024;
-/** Zeros written behind an append at a time: room for those that follow. */
+/** The number of zero bytes written after an append, to preallocate space for the next ones. */
 const PREALLOCATE_BYTES = 256 * 1024;
-/** Behind a larger append there is no room: it takes so long that nothing would be gained. */
+/** Larger appends do not preallocate: they take so long anyway that it would gain nothing. */
 const PREALLOCATE_APPEND_BYTES_MAX = 32 * 1024;
 /** Maximum size of an append with several writes, so that the first one does not wait too long. */
 const APPEND_BYTES_MAX = 8 * 1024 * 1024;
@@ -51,11 +54,11 @@ interface WalOptions {
   /** The data directory; the log is in its folder `log`. */
   readonly directory: string;
   readonly owner: WalOwner;
-  /** Bytes after which a new segment is begun; {@link SEGMENT_BYTES_DEFAULT} if left out. */
+  /** The maximum segment size in bytes. Defaults to {@link SEGMENT_BYTES_DEFAULT}. */
   readonly segmentBytes?: number;
 }
 
-/** A write that waits for its turn. */
+/** A write that is queued for the next append. */
 interface PendingWrite {
   readonly records: readonly LogRecord[];
   readonly bytes: number;
@@ -92,15 +95,18 @@ export class Wal {
   }
 
   /**
-   * Goes on with a log that was read and found sound: cuts the torn tail, removes unfinished and retained segments,
-   * and makes durable what was found. Otherwise entries that the previous process had written but not synced would be
-   * acknowledged now, and could still vanish when the power fails.
+   * Opens a log for writing after it has been read and validated. Truncates the torn tail, removes
+   * unfinished and retained segments, and makes the rest durable. Otherwise the node could
+   * acknowledge entries that the previous process wrote but never synced, and lose them in a power
+   * failure.
    *
-   * A sync alone is not enough. If the previous process ended because its own sync failed (P12), Linux may keep what
-   * it could not write in its cache as *clean*: it is read as if it were on the disk, and the next sync has nothing
-   * to do and succeeds. So the last intact append is written again, with the same bytes in the same place, which
-   * makes it dirty once more. No other append can be in doubt: each was written only after the one before was
-   * durable, or was written again here; and a segment gets its name only once its beginning is durable.
+   * A sync alone is not enough. If the previous process exited because its own sync failed (P12),
+   * Linux may keep the unwritten pages in its cache and mark them *clean*. Reads then return them
+   * as if they were on disk, and the next sync succeeds without writing anything. So the last
+   * intact append is rewritten with the same bytes at the same offset, which makes its pages dirty
+   * again. No other append is in doubt: each was written only after the previous one was durable or
+   * had been rewritten here, and a segment gets its final name only once its start is durable.
+   *
    * @throws {StorageFailure}
    */
   static async open(options: WalOptions, log: LogOnDisk): Promise<Wal> {
@@ -113,7 +119,7 @@ export class Wal {
       const file = await disk.openDurable(join(folder, name));
       if (log.tailBytes > 0) await file.truncate(last.bytes);
       await file.write(log.lastAppend.bytes, log.lastAppend.at);
-      // For the length of the file, which the previous process may have left unsynced as well.
+      // Also sync the file's length, which the previous process may have left unsynced.
       await file.sync();
       for (const leftover of log.leftovers) await disk.remove(join(folder, leftover));
       await disk.syncDirectory(folder);
@@ -125,7 +131,7 @@ export class Wal {
         bytes: last.bytes,
         allocated: last.bytes,
       });
-      // A crash between compacting and deleting leaves segments that nothing needs.
+      // A crash between compaction and deletion leaves unneeded segments behind.
       wal.#releaseUnneeded();
       return wal;
     } catch (cause) {
@@ -138,15 +144,16 @@ export class Wal {
     return this.#sealed.reduce((sum, { bytes }) => sum + bytes, this.#current.bytes + this.#retained.bytes);
   }
 
-  /** What was appended since it was opened. */
+  /** Statistics on the appends since the log was opened. */
   get written(): LogWritten {
     return { ...this.#written };
   }
 
   /**
-   * Appends one write; resolves when it and all before it are durable, in the order of the calls.
-   * @throws {StorageFailure} (rejects) the disk has failed, now or earlier.
-   * @throws {InvariantViolation} (rejects) the write contradicts the log. Then nothing more is written either.
+   * Appends one write, in call order. Resolves when this write and all earlier ones are durable.
+   * @throws {StorageFailure} (rejects) if the disk has failed, now or earlier.
+   * @throws {InvariantViolation} (rejects) if the write contradicts the log. This also stops all
+   *   later writes.
    */
   append(write: LogWrite): Promise<void> {
     return this.#enqueue(toRecords(write));
@@ -183,14 +190,14 @@ export class Wal {
     const read = (name: string): Promise<Uint8Array | undefined> =>
       disk.read(join(directory, LOG_FOLDER, name));
     try {
-      // In this order, the file is found even if it is renamed in between.
+      // Trying the names in this order finds the file even if it is renamed between the two reads.
       return (await read(segmentName(segment))) ?? (await read(retainedName(segment)));
     } catch (cause) {
       throw new StorageFailure(`read ${LOG_FOLDER}/${segmentName(segment)}`, cause);
     }
   }
 
-  /** Waits for what is under way, marks the log as closed in order, and lets go of the files. */
+  /** Waits for pending writes, records a clean shutdown, and closes the files. */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
@@ -215,7 +222,7 @@ export class Wal {
     });
   }
 
-  /** Writes until nothing waits. Never rejects: a failure goes to the waiting writes. */
+  /** Writes until the queue is empty. Never rejects: errors are passed to the queued writes. */
   async #writeAll(): Promise<void> {
     let writes: PendingWrite[] = [];
     let action = "";
@@ -245,8 +252,9 @@ export class Wal {
   }
 
   /**
-   * The append, with zeros behind it if the room in its segment is used up. A later write into that room changes
-   * neither the file's length nor its blocks, so the file system has no records of its own to make durable.
+   * Returns the append, padded with zeros if the segment's preallocated space is used up. A later
+   * write into that space changes neither the file's length nor its blocks, so the file system has
+   * no metadata to sync.
    */
   #withPreallocation(append: Buffer): Buffer {
     const current = this.#current;
@@ -260,13 +268,16 @@ export class Wal {
     return Buffer.concat([append], current.allocated - current.bytes);
   }
 
-  /** An append longer than a whole segment is written to a fresh one, which is then longer than others. */
+  /**
+   * Whether an append of this size needs a new segment. An append larger than the segment size goes
+   * into a fresh segment, which then exceeds the limit.
+   */
   #isFullFor(bytes: number): boolean {
     const { bytes: used, openingBytes } = this.#current;
     return used > openingBytes && used + bytes > this.#segmentBytes;
   }
 
-  /** The writes of the next append: those that wait, up to its maximum size, and at least one. */
+  /** Dequeues the writes for the next append: as many as fit its maximum size, and at least one. */
   #nextWrites(): PendingWrite[] {
     let bytes = 0;
     const end = this.#queue.findIndex((waiting, at) => {
@@ -276,7 +287,7 @@ export class Wal {
     return this.#queue.splice(0, end === -1 ? this.#queue.length : end);
   }
 
-  /** One append for some writes, checked against the log as it will then be. */
+  /** Encodes the writes as one append, and validates them against the shape of the log. */
   #encode(writes: readonly PendingWrite[]): Buffer {
     const records: LogRecord[] = [];
     for (const waiting of writes) {
@@ -295,13 +306,15 @@ export class Wal {
   }
 
   /**
-   * Begins the next segment. Everything in the present one is durable by now, which the existence of the next proves.
+   * Starts the next segment. The current segment is fully durable by now, and the reader takes the
+   * existence of a later segment as proof of that.
    */
   async #rotate(): Promise<void> {
     const { disk, directory, owner } = this.#options;
     const full = this.#current;
     if (full.allocated > full.bytes) {
-      // Zeros where an append should be are damage in a segment that another follows.
+      // Truncate the preallocated zeros: in any segment but the last, the reader treats them as
+      // corruption.
       await full.file.truncate(full.bytes);
       await full.file.sync();
     }
@@ -339,8 +352,8 @@ export class Wal {
   }
 
   /**
-   * Deletes released segments, or renames those that a follower needs. Oldest first and each durably, so that no crash
-   * leaves a gap in the numbers. Never rejects.
+   * Deletes released segments, or renames them if a follower still needs them. Goes from oldest to
+   * newest and syncs after each, so that a crash cannot leave a gap in the numbers. Never rejects.
    */
   async #deleteReleased(): Promise<void> {
     const { disk, directory } = this.#options;
@@ -376,15 +389,15 @@ export class Wal {
 }
 
 /**
- * The records of one write. The hard state comes last: its commit index may cover the entries just before it,
- * and what is dropped is judged by the commit index before.
+ * Converts a write to log records. The hard state comes last, because its commit index may cover
+ * the entries of this write, while a truncation must be checked against the previous commit index.
  */
 export function toRecords(write: LogWrite): LogRecord[] {
   const records: LogRecord[] = [];
   if (write.truncateFrom !== undefined) records.push({ kind: "truncate", from: write.truncateFrom });
   if (write.install !== undefined) records.push({ kind: "install", base: write.install });
   for (const entry of write.append) records.push({ kind: "entry", entry });
-  // A snapshot in the same write may have overtaken the compaction.
+  // Skip the compaction if a snapshot installed by the same write already covers it.
   const { compact, install } = write;
   const overtaken = compact !== undefined && install !== undefined && compact.index <= install.index;
   if (compact !== undefined && !overtaken) records.push({ kind: "compact", base: compact });
@@ -392,21 +405,21 @@ export function toRecords(write: LogWrite): LogRecord[] {
   return records;
 }
 
-/** A segment that can be written on. */
+/** A segment that is open for writing. */
 interface OpenSegment {
   readonly segment: number;
   readonly file: DiskFile;
-  /** What the checksums of its appends start from. */
+  /** The CRC seed for the segment's appends. */
   readonly seed: number;
-  /** Where its first append after the opening one goes; 0 if it was opened, not created. */
+  /** The size of the header and the opening append; 0 if the segment already existed at startup. */
   readonly openingBytes: number;
-  /** Where the next append goes. */
+  /** The offset of the next append. */
   bytes: number;
-  /** Where the file ends: from `bytes` on it holds zeros, which were written ahead. */
+  /** The length of the file. The part after `bytes` is preallocated zeros. */
   allocated: number;
 }
 
-/** One append of records, ready to be written. */
+/** Encodes records as one append, ready to be written. */
 export function encodeAppend(records: readonly LogRecord[], number: number, seed: number): Buffer {
   let length = APPEND_HEADER_BYTES;
   for (const record of records) length += recordBytes(record);
@@ -417,14 +430,16 @@ export function encodeAppend(records: readonly LogRecord[], number: number, seed
   return append;
 }
 
-/** What a new segment is written with: its header, and the append that opens it. */
+/** The initial content of a new segment: its header and the record for its opening append. */
 interface SegmentStart {
   readonly owner: WalOwner;
   readonly header: SegmentHeader;
   readonly restatement: LogRecord;
 }
 
-/** The first bytes of a segment, and what the checksums of its appends start from. */
+/**
+ * Encodes the header and opening append of a segment, and returns them with the segment's CRC seed.
+ */
 export function encodeSegment({ owner, header, restatement }: SegmentStart): {
   readonly content: Buffer;
   readonly seed: number;
@@ -458,18 +473,18 @@ async function createSegment(disk: Disk, directory: string, start: SegmentStart)
   };
 }
 
-/** What a new log begins with. */
+/** The initial state of a new log. */
 interface LogStart {
   readonly owner: WalOwner;
   readonly base: SnapshotMeta;
-  /** Nothing was ever promised, if left out. Its term is not before that of the base. */
+  /** Defaults to term 0 and no vote. The term must not be lower than the base's term. */
   readonly hardState?: HardState;
 }
 
 /**
- * Creates the log of a new data directory, which begins after `base`: the initial configuration at 0, or what was
- * restored. Harmless when repeated.
- * @throws {CorruptionError} there is a log already, and it is not as it was created.
+ * Creates the log of a new data directory. The log starts after `base`, which is the initial
+ * configuration at index 0 or a restored position. Idempotent.
+ * @throws {CorruptionError} if a log already exists and has changed since it was created.
  */
 export async function createLog(
   disk: Disk,
@@ -485,7 +500,7 @@ export async function createLog(
   }
   const shape = new LogShape(base);
   if (hardState !== undefined) shape.hardState = hardState;
-  assert(shape.violation() === undefined, "log: what a new one begins with does not contradict itself");
+  assert(shape.violation() === undefined, "log: the initial state of a new log is consistent");
   const { file } = await createSegment(disk, directory, {
     owner,
     header: { segment: 1, firstAppend: 1, previousBytes: 0 },

@@ -41,11 +41,12 @@ import { findMismatch } from "./snapshot-job.ts";
 import { SNAPSHOT_ADVICE } from "./snapshot-manifest.ts";
 
 /**
- * The backup of a snapshot, whose file must stay until the last chunk was taken. If the file does not match its
- * manifest, the iteration ends with a {@link CorruptionError} before the trailer, so that the backup is cut short.
+ * Streams a snapshot as a backup. The snapshot's file must exist until the last chunk has been
+ * read. If the file does not match its manifest, the stream throws a {@link CorruptionError} before
+ * the trailer, which leaves the backup truncated.
  * @param path the snapshot's file.
  * @param createdBy this program's version.
- * @throws {CorruptionError} the file is no snapshot of this cluster.
+ * @throws {CorruptionError} if the file is not a snapshot of this cluster.
  */
 export function writeBackup(manifest: SnapshotManifest, path: string, createdBy: string): BackupStream {
   const { counters, revision } = readTotals(path, manifest.clusterId);
@@ -98,14 +99,15 @@ async function* backupChunks(
 }
 
 /**
- * Verifies a backup: its length, its checksums, and the digest of the rows inside. For that it is unpacked into a
- * temporary folder beside itself or, if that is not possible, in that of the system.
- * @throws {BackupError} (rejects) it cannot be read, is none, of a newer format, cut short, or damaged, or there is
- *   no room to unpack it.
- * @param folder to unpack it in, which whoever can be interrupted has to remove. Otherwise one beside the file.
+ * Verifies a backup's length, its checksums, and the digest of its rows. This unpacks it into a
+ * temporary folder next to the file or, failing that, in the system's temporary directory.
+ * @param folder overrides the temporary folder, so that a caller that may be interrupted can remove
+ *   it.
+ * @throws {BackupError} (rejects) if the file is unreadable, not a backup, of a newer format,
+ *   truncated or damaged, or if there is no room to unpack it.
  */
 export async function readBackup(file: string, folder?: string): Promise<BackupManifest> {
-  // First without unpacking, so that other files are refused quickly.
+  // Check the header before unpacking, so that a file that is not a backup is refused quickly.
   await inspectBackup(file);
   const scratch = makeScratch(file, folder);
   try {
@@ -116,8 +118,8 @@ export async function readBackup(file: string, folder?: string): Promise<BackupM
 }
 
 /**
- * The counters in a backup whose keys begin with `prefix`, as readers saw them and in the order of their keys, once all of the
- * backup was verified. Throws as {@link readBackup}.
+ * Verifies a whole backup, then yields its unexpired counters whose keys start with `prefix`, in
+ * key order. Throws like {@link readBackup}.
  */
 export async function* countersIn(
   file: string,
@@ -153,7 +155,10 @@ function makeScratch(file: string, folder: string | undefined): string {
   }
 }
 
-/** What a backup says about itself, after its header and its length were checked. Throws as {@link readBackup}. */
+/**
+ * Returns a backup's manifest, checking only the header and the file length. Throws like
+ * {@link readBackup}.
+ */
 export async function inspectBackup(path: string): Promise<BackupManifest> {
   return await withBackup(path, async (_, { manifest }) => manifest);
 }
@@ -190,7 +195,10 @@ export async function extractBackup(
   });
 }
 
-/** A state that matches its checksums and still cannot be read is newer, not damaged. */
+/**
+ * Reports a state of a newer format as such, so that it is not mistaken for damage. The checksums
+ * have already matched.
+ */
 function refuseNewerState(path: string, target: string, { clusterId }: BackupManifest): void {
   try {
     readTotals(target, clusterId);
@@ -201,7 +209,10 @@ function refuseNewerState(path: string, target: string, { clusterId }: BackupMan
   }
 }
 
-/** An error of the target is the disk's, not the backup's. */
+/**
+ * Opens the target file for writing. Write errors are reported as a problem of the disk, not of the
+ * backup.
+ */
 async function startWriting(
   disk: Disk,
   target: string,
@@ -252,7 +263,9 @@ function checkLength(path: string, manifest: BackupManifest, header: number, siz
   if (size > expected) throw damaged(path, `it has ${size - expected} bytes more than it should`);
 }
 
-/** The error of reading a backup, as a {@link BackupError} with a sentence for the operator. */
+/**
+ * Converts an error from reading a backup to a {@link BackupError} with advice for the operator.
+ */
 async function toBackupError(path: string, error: unknown): Promise<unknown> {
   if (error instanceof BackupError && ["damaged", "truncated"].includes(error.code)) {
     const changed = await detectTextConversion(path, error.code === "truncated");
@@ -261,7 +274,7 @@ async function toBackupError(path: string, error: unknown): Promise<unknown> {
     return new BackupError("damaged", message, error);
   }
   if (!(error instanceof Error && "code" in error)) return error;
-  // As zlib names its errors: https://nodejs.org/api/zlib.html#error-codes
+  // These are zlib's error codes: https://nodejs.org/api/zlib.html#error-codes
   if (error.code === "Z_BUF_ERROR") return truncated(path, "it ends within its compressed data");
   if (error.code === "Z_DATA_ERROR") return damaged(path, "its compressed data are", error);
   if (!("syscall" in error)) return error;
@@ -274,10 +287,13 @@ async function toBackupError(path: string, error: unknown): Promise<unknown> {
   return new BackupError("unreadable", `${path} cannot be read (${error.message}).`, error);
 }
 
-/** Hashing one chunk must not hold up the event loop. */
+/** Small enough that hashing one chunk does not block the event loop noticeably. */
 const CHUNK_BYTES = 262_144;
 
-/** Up to `length` bytes of a file from its beginning; fewer if it ends before. Each chunk is memory of its own. */
+/**
+ * Reads the first `length` bytes of a file, or the whole file if it is shorter. Each chunk is a new
+ * buffer.
+ */
 async function* readChunks(
   file: FileHandle,
   length: number = Number.POSITIVE_INFINITY,
@@ -291,9 +307,12 @@ async function* readChunks(
   }
 }
 
-/** Reads a backup from its first byte to its last, also one that gzip has compressed. */
+/** Reads a backup sequentially, and decompresses it if it is gzipped. */
 class BackupReader {
-  /** Of the whole backup; undefined for a compressed one, whose length only reading tells. */
+  /**
+   * The size of the backup. Undefined if it is compressed, because the size is then known only
+   * after reading.
+   */
   readonly bytes: number | undefined;
   readonly #file: FileHandle;
   readonly #chunks: AsyncIterator<Buffer>;
@@ -305,7 +324,10 @@ class BackupReader {
     this.bytes = bytes;
   }
 
-  /** @throws {BackupError} (rejects) it is compressed in a way that is not read here, or was saved as a text. */
+  /**
+   * @throws {BackupError} (rejects) if the file uses an unsupported compression, or was saved as
+   *   text.
+   */
   static async open(path: string): Promise<BackupReader> {
     const file = await open(path, "r");
     try {
@@ -319,7 +341,7 @@ class BackupReader {
         return new BackupReader(file, readChunks(file), (await file.stat()).size);
       }
       const gunzip = createGunzip({ chunkSize: CHUNK_BYTES });
-      // Iterating over gunzip throws the errors of both.
+      // Iterating over gunzip throws the errors of both streams, so the callback can ignore them.
       pipeline(Readable.from(readChunks(file)), gunzip, () => undefined);
       return new BackupReader(file, gunzip.iterator(), undefined);
     } catch (error) {
@@ -328,7 +350,7 @@ class BackupReader {
     }
   }
 
-  /** The next bytes, up to `length`; fewer only at the end. */
+  /** Yields the next `length` bytes, or fewer at the end of the file. */
   async *chunks(length: number): AsyncGenerator<Buffer, undefined> {
     for (let missing = length; missing > 0; ) {
       if (this.#rest.length === 0) {
@@ -343,7 +365,7 @@ class BackupReader {
     }
   }
 
-  /** The same in one piece. */
+  /** Like {@link chunks}, but returns the bytes as one buffer. */
   async take(length: number): Promise<Buffer> {
     const chunks: Buffer[] = [];
     for await (const chunk of this.chunks(length)) chunks.push(chunk);
@@ -356,13 +378,13 @@ class BackupReader {
   }
 }
 
-/** RFC 1952, section 2.3.1. */
+/** The gzip magic number (RFC 1952, section 2.3.1). */
 const GZIP: Buffer = Buffer.from([0x1f, 0x8b]);
 
 const AS_TEXT = "a backup that was saved as a text, which cannot be undone";
 const COPY_AGAIN = "copy the original again in binary mode, or take another backup";
 
-/** How files begin that may hold a backup and cannot be read here. */
+/** The magic numbers of formats that may contain a backup but that this reader does not support. */
 const UNSUPPORTED_FORMATS: readonly {
   readonly magic: Buffer;
   readonly what: string;
@@ -376,15 +398,18 @@ const UNSUPPORTED_FORMATS: readonly {
   { magic: Buffer.from("\ufeffRFTLY", "utf8"), what: AS_TEXT, advice: COPY_AGAIN },
 ];
 
-/* Backups that were sent or saved as a text. */
+/* Detecting backups that were transferred or saved in text mode. */
 
-/** Line ends or characters of one kind that cannot be chance in the bytes of a database. */
+/**
+ * The number of converted line endings or characters that rules out coincidence in a database file.
+ */
 const EVIDENCE_MIN = 4;
 
 /**
- * What was changed in a damaged backup if it was treated as a text; undefined if it was not. The original may still be
- * whole. Stops reading once it is certain that it was not, which is soon.
- * @param isShort whether bytes are missing.
+ * Detects whether a damaged backup was converted as text, in which case the original may still be
+ * intact. Returns what the conversion changed, or undefined if there was none. Stops reading as
+ * soon as a conversion is ruled out, which is usually early.
+ * @param isShort whether the file is shorter than expected.
  */
 async function detectTextConversion(
   path: string,
@@ -430,32 +455,34 @@ class LineEndings {
     return this.#unix > 0 && this.#windows > 0;
   }
 
-  /** Whether each line end has become one of Windows. */
+  /** Whether every LF was converted to CRLF. */
   get areAllCrlf(): boolean {
     return this.#windows >= EVIDENCE_MIN && this.#unix === 0;
   }
 
-  /** Whether none of Windows is left, in a file that was not cut short: the end is in its place. */
+  /**
+   * Whether every CRLF was converted to LF. The trailer must be in place, which rules out a
+   * truncated file.
+   */
   get areAllLf(): boolean {
     return this.#unix >= EVIDENCE_MIN && this.#windows === 0 && this.#last.indexOf(END) === 0;
   }
 }
 
 const MAGIC: Buffer = Buffer.from("RFTLYBAK", "latin1");
-/** What the bytes after the snapshot begin with. */
+/** The magic at the start of the trailer. */
 const END: Buffer = Buffer.from("RFTLYEND", "latin1");
 const FORMAT = 1;
 const CRC_BYTES = 4;
 const SHA256 = /^[0-9a-f]{64}$/;
 
-/** Magic, format and length of the header: what has to be read before anything else. */
+/** The size of the magic, format and header length fields, which are read first. */
 export const PREFIX_BYTES = 16;
-/** The end magic and the SHA-256 of all before it. */
+/** The size of the trailer: its magic and the SHA-256 of everything before it. */
 const TRAILER_BYTES = 40;
-/** A header beyond this is none: that of 1,000 members takes 200 kB. */
+/** A longer header is treated as damage. A header with 1,000 members takes 200 kB. */
 const HEADER_BYTES_MAX = 16_777_216;
 
-/** The bytes before the snapshot. */
 export function encodeHeader(manifest: BackupManifest): Buffer {
   const { createdBy, clusterId, bytes, sha256, digest, counters, revision } = manifest;
   const { index, term, chain, configuration, configurationIndex } = manifest.meta;
@@ -472,15 +499,15 @@ export function encodeHeader(manifest: BackupManifest): Buffer {
   return header;
 }
 
-/** The bytes after the snapshot. @param sha256 of all bytes before them. */
+/** @param sha256 the hash of all bytes before the trailer. */
 export function encodeTrailer(sha256: Buffer): Buffer {
   return Buffer.concat([END, sha256]);
 }
 
 /**
- * The length of the header in bytes, as its first {@link PREFIX_BYTES} say.
- * @param path for the sentence.
- * @throws {BackupError} this is no backup, or cut short within these bytes.
+ * Reads the header length in bytes from the first {@link PREFIX_BYTES} of a file.
+ * @param path used in error messages.
+ * @throws {BackupError} if the file is not a backup, or ends within the prefix.
  */
 export function headerLength(prefix: Buffer, path: string): number {
   const start = prefix.subarray(0, MAGIC.length);
@@ -498,9 +525,9 @@ export function headerLength(prefix: Buffer, path: string): number {
 }
 
 /**
- * What a whole header says.
- * @param path for the sentence.
- * @throws {BackupError} it is damaged or of a newer format.
+ * Decodes a complete header.
+ * @param path used in error messages.
+ * @throws {BackupError} if the header is damaged or has a newer format.
  */
 export function decodeHeader(header: Buffer, path: string): BackupManifest {
   const end = header.length - CRC_BYTES;
@@ -540,12 +567,10 @@ function parseManifest(text: string): BackupManifest {
 
 const ADVICE = "take another backup, or use an older one";
 
-/** The refusal of a backup that is not as it was written. @param found a clause. */
 function damaged(path: string, found: string, cause?: unknown): BackupError {
   return new BackupError("damaged", `${path} is damaged (${found}); ${ADVICE}.`, cause);
 }
 
-/** The refusal of a backup that is cut short. @param found a clause. */
 function truncated(path: string, found: string): BackupError {
   return new BackupError("truncated", `${path} is cut short (${found}); ${ADVICE}.`);
 }

@@ -1,4 +1,4 @@
-/** Reads snapshot files whole: every row and every byte. Blocks its thread. */
+/** Reads and verifies entire snapshot files, every row and every byte. Blocks the thread. */
 
 import { createHash } from "node:crypto";
 import { closeSync, openSync, readSync } from "node:fs";
@@ -8,7 +8,10 @@ import { samePosition } from "../json.ts";
 import { openToRead, readMeta, type StateMeta, verifyRows } from "../state/sqlite-schema.ts";
 import type { SnapshotManifest } from "../types.ts";
 
-/** Position and totals of a copy of state.db, after checking every row. @param name what to call it in errors. */
+/**
+ * Verifies every row of a copy of state.db, and returns its position and totals.
+ * @param name the file name to use in error messages.
+ */
 export function inspect(file: string, name: string): StateMeta {
   const database = openToRead(file);
   try {
@@ -20,7 +23,7 @@ export function inspect(file: string, name: string): StateMeta {
   }
 }
 
-/** How a file differs from its manifest, as a clause; undefined if it does not. */
+/** Describes how a file differs from its manifest. Returns undefined if it matches. */
 export function findMismatch(file: string, manifest: SnapshotManifest): string | undefined {
   const { bytes, sha256 } = readWhole(file);
   if (bytes !== manifest.bytes) return `it has ${bytes} bytes and not ${manifest.bytes}`;
@@ -36,17 +39,16 @@ export function findMismatch(file: string, manifest: SnapshotManifest): string |
   }
 }
 
-/** Whether an error says that the bytes are wrong, and not that they could not be read. */
+/** Whether an error means that the file's content is invalid, as opposed to an I/O error. */
 function isContentError(error: unknown): error is Error {
   if (error instanceof SqliteError) return /^SQLITE_(CORRUPT|NOTADB|ERROR)/.test(error.code);
   const kinds = [CorruptionError, IdentityError, NewerFormatError];
   return kinds.some((kind) => error instanceof kind);
 }
 
-/** Bytes that are read at once. */
 const CHUNK_BYTES = 1_048_576;
 
-/** Length and SHA-256 of a file; what was read is handed to `each` on the way. */
+/** Returns the length and SHA-256 of a file, and passes each chunk to `each` as it is read. */
 export function readWhole(
   file: string,
   each?: (chunk: Uint8Array) => void,

@@ -1,18 +1,21 @@
-/** Work on whole snapshot files, each in a thread of its own: it reads every row and hashes every byte. */
+/**
+ * Copies and verifies snapshot files. Each job runs in its own thread, because it reads every row
+ * and hashes every byte.
+ */
 
 import { NoRoom } from "../errors.ts";
 import type { SnapshotManifest } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import type { SnapshotCalls } from "./snapshot-worker.ts";
 
-/** What has to stay free for what the log and the state write during a copy. */
+/** The disk space that must stay free for writes to the log and the state during a copy. */
 export const SPARE_BYTES: number = 16 * 2 ** 20;
 
 /**
- * Copies state.db at `source` to the new, fsynced file `target` and describes it.
- * @param spareBytes how much must be left of the disk.
- * @throws {NoRoom} if it would not be.
- * @throws {CorruptionError} if the rows are not those that the state's digest was made of.
+ * Copies state.db from `source` to the new file `target`, fsyncs it, and returns its manifest.
+ * @param spareBytes the disk space that must remain free.
+ * @throws {NoRoom} if less space would remain.
+ * @throws {CorruptionError} if the rows do not match the state's digest.
  */
 export async function copyState(
   source: string,
@@ -24,7 +27,7 @@ export async function copyState(
   return copied;
 }
 
-/** How a file differs from its manifest, as a clause; undefined if it does not. */
+/** Describes how a file differs from its manifest. Returns undefined if it matches. */
 export function findMismatch(file: string, manifest: SnapshotManifest): Promise<string | undefined> {
   return inThread(file, (worker) => worker.call("mismatch", [manifest]));
 }
@@ -42,7 +45,7 @@ async function inThread<T>(
   try {
     return await work(worker);
   } finally {
-    // Once the thread has ended it has let go of all files.
+    // Wait for the thread to exit, so that all its files are closed.
     await worker.close();
   }
 }

@@ -1,4 +1,4 @@
-/** The names of a snapshot's files, and the manifest that makes a snapshot exist. */
+/** Snapshot file names and manifests. A snapshot counts as complete once its manifest exists. */
 
 import { assert, crc32c } from "../../base/index.ts";
 import type { EntryId } from "../../raft/index.ts";
@@ -28,20 +28,27 @@ export function snapshotName({ index, term }: EntryId): string {
   return `${String(index).padStart(20, "0")}-${term}`;
 }
 
-/** The name under which a snapshot arrives: `<20 digits of index>-<term>-<sha256>.part`. */
+/**
+ * The file name of a snapshot that is being received: `<20 digits of index>-<term>-<sha256>.part`.
+ */
 export function partName({ meta, sha256 }: SnapshotManifest): string {
-  // The manifest came from another node and its checksum becomes the name of a file.
+  // Validate the checksum, because it comes from another node and becomes part of a file name.
   assert(SHA256.test(sha256), "snapshot: a checksum is 64 hex digits");
   return `${snapshotName(meta)}-${sha256}.part`;
 }
 
-/** The index of the snapshot that arrives under this name; undefined for any other name. */
+/**
+ * Parses the snapshot index from the name of a `.part` file. Returns undefined for any other name.
+ */
 export function indexOfPart(name: string): number | undefined {
   const digits = /^(\d{20})-\d+-[0-9a-f]{64}\.part$/.exec(name)?.[1];
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** The manifest as JSON, with the CRC32C of the same JSON without that field. Keeps unknown fields. */
+/**
+ * Encodes the manifest as JSON, with a `crc` field that holds the CRC32C of the other fields.
+ * Preserves unknown fields.
+ */
 export function encodeManifest({ manifest, origin }: LocalSnapshot): Uint8Array {
   const { format, clusterId, meta: position, bytes, sha256, digest, ...unknown } = manifest;
   const { index, term, chain, configuration, configurationIndex } = position;
@@ -55,7 +62,10 @@ function fieldsCrc(fields: object): number {
   return crc32c(encoder.encode(JSON.stringify(fields)));
 }
 
-/** The same for fields that were read, which may be nested too deeply to be written. @throws {MalformedJson} */
+/**
+ * Computes the CRC of parsed fields, which may be nested too deeply for `JSON.stringify`.
+ * @throws {MalformedJson}
+ */
 function readCrc(fields: object): number {
   try {
     return fieldsCrc(fields);
@@ -65,9 +75,9 @@ function readCrc(fields: object): number {
 }
 
 /**
- * @param file the manifest's path, for the sentence.
- * @throws {CorruptionError} if no version of Raftally wrote this.
- * @throws {NewerFormatError} if a newer one did.
+ * @param file the manifest's path, used in error messages.
+ * @throws {CorruptionError} if the manifest is invalid.
+ * @throws {NewerFormatError} if a newer version of Raftally wrote it.
  */
 export function decodeManifest(file: string, bytes: Uint8Array): LocalSnapshot {
   try {
@@ -88,7 +98,7 @@ function parseManifest(file: string, text: string): LocalSnapshot {
   const sha256 = stringField(fields, "sha256");
   if (!SHA256.test(sha256)) throw new MalformedJson("sha256 is not 64 hex digits");
   const { crc, ...checked } = Object.fromEntries(fields);
-  // Over all fields that were read: a later version may have added some.
+  // The CRC covers unknown fields too, because a later version may have added some.
   if (crc !== readCrc(checked)) throw new MalformedJson("its fields do not match their checksum");
   const { origin: _, ...kept } = checked;
   const known: SnapshotManifest = {

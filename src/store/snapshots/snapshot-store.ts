@@ -1,6 +1,6 @@
 /**
- * The snapshots of this node: whole copies of state.db, each at one index, in a folder of their own. Their files, and
- * what a crash at any step leaves, are in DESIGN.md.
+ * Manages this node's snapshot folder. A snapshot is a complete copy of state.db at one index.
+ * DESIGN.md describes the files, and what a crash at each step leaves behind.
  */
 
 import { join } from "node:path";
@@ -22,19 +22,19 @@ import {
 } from "./snapshot-manifest.ts";
 
 interface SnapshotStoreOptions {
-  /** The folder of the snapshots; made if it is missing. */
+  /** The snapshot folder. It is created if it is missing. */
   readonly directory: string;
   readonly clusterId: string;
   readonly disk?: Disk;
-  /** How much a snapshot has to leave free on the disk. */
+  /** The disk space that must remain free after taking a snapshot. */
   readonly spareBytes?: number;
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure?: (failure: Error) => void;
 }
 
 /**
- * All complete snapshots of this node, and those that are arriving. An error of the disk is final: every later call
- * that writes rejects with it (P12).
+ * This node's complete snapshots and the ones being received. A disk error is fatal: every later
+ * call that writes rejects with the same error (P12).
  */
 export class SnapshotStore {
   readonly #directory: string;
@@ -46,13 +46,16 @@ export class SnapshotStore {
   #snapshots: LocalSnapshot[];
   /** The number of holds on a snapshot's file, by name. */
   readonly #holds = new Map<string, number>();
-  /** Names of superseded snapshots. A held one is removed when it is released. */
+  /** The names of superseded snapshots. If one is held, it is removed when it is released. */
   readonly #superseded = new Set<string>();
   readonly #parts = new Map<string, PartFile>();
   #taking: Promise<SnapshotManifest> | undefined;
-  /** By name: a second call must not read a file that the first is about to remove. */
+  /**
+   * The running verifications by snapshot name. Concurrent calls share one, so that a second call
+   * does not read a file that the first is about to remove.
+   */
   readonly #verifying = new Map<string, Promise<boolean>>();
-  /** Changes of the folder are made one after the other. */
+  /** Serializes changes to the folder. */
   readonly #serial = new SerialQueue();
   #failure: Error | undefined;
 
@@ -84,7 +87,7 @@ export class SnapshotStore {
     this.#snapshots = snapshots;
   }
 
-  /** Why the store has stopped for good; undefined while it works. */
+  /** The error that stopped the store permanently, or undefined while it works. */
   get failure(): Error | undefined {
     return this.#failure;
   }
@@ -99,7 +102,7 @@ export class SnapshotStore {
     return this.#snapshots.at(-1);
   }
 
-  /** A complete snapshot, also one that is superseded and held. */
+  /** Finds a complete snapshot, including one that is superseded but still held. */
   find(meta: EntryId): LocalSnapshot | undefined {
     return this.#snapshots.find(
       ({ manifest }) => manifest.meta.index === meta.index && manifest.meta.term === meta.term,
@@ -107,10 +110,12 @@ export class SnapshotStore {
   }
 
   /**
-   * Copies the state at its present index, while it goes on changing. Simultaneous calls share one snapshot.
-   * @throws {NoRoom} if the disk is too full. The store goes on.
-   * @throws {CorruptionError} if a row of the state, or one that is missing, is found damaged on the way.
-   * @throws {InvariantViolation} if the state knows no configuration yet, as on a node that has just joined.
+   * Takes a snapshot of the state at its current index, while applies continue. Concurrent calls
+   * share one snapshot.
+   * @throws {NoRoom} if the disk is too full. The store remains usable.
+   * @throws {CorruptionError} if a row of the state is damaged or missing.
+   * @throws {InvariantViolation} if the state has no configuration yet, as on a node that has just
+   *   joined.
    */
   take(state: StateStore): Promise<SnapshotManifest> {
     this.#taking ??= this.#take(state).finally(() => {
@@ -124,13 +129,14 @@ export class SnapshotStore {
     return this.#orFail("take a snapshot", async () => {
       const manifest = await state.shareFile((source) => copyState(source, target, this.#spareBytes));
       const { configuration } = manifest.meta;
-      assert(!isNoConfiguration(configuration), "snapshot: a state that knows no configuration is none");
-      // This copy is sound. One that is here already may not be, and then is removed.
+      assert(!isNoConfiguration(configuration), "snapshot: the state must have a configuration");
+      // The new copy is verified, but an existing snapshot at the same index may be damaged.
+      // Verifying it removes it in that case.
       await this.verify(manifest.meta);
       return this.#serial.run(async () => {
         const same = this.find(manifest.meta);
         if (same !== undefined) {
-          // Nothing was applied since, and the snapshot that is there may be held.
+          // Nothing was applied since the existing snapshot. Keep that one, because it may be held.
           await this.#disk.remove(target);
           return same.manifest;
         }
@@ -140,7 +146,10 @@ export class SnapshotStore {
     });
   }
 
-  /** The path of a snapshot's file, which stays until {@link release}; undefined if there is no such snapshot. */
+  /**
+   * Returns the path of a snapshot's file, and protects it from deletion until {@link release}.
+   * Returns undefined if there is no such snapshot.
+   */
   hold(meta: EntryId): string | undefined {
     const name = snapshotName(meta);
     if (this.find(meta) === undefined) return undefined;
@@ -152,7 +161,7 @@ export class SnapshotStore {
   release(meta: EntryId): void {
     const name = snapshotName(meta);
     const holds = this.#holds.get(name);
-    assert(holds !== undefined, "snapshot: only what is held can be let go of");
+    assert(holds !== undefined, "snapshot: only a held snapshot can be released");
     if (holds > 1) {
       this.#holds.set(name, holds - 1);
       return;
@@ -165,8 +174,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Whether the file of a snapshot still matches its manifest; true if there is no such snapshot. A damaged one is
-   * removed, even if it is held.
+   * Checks that a snapshot's file still matches its manifest. Returns true if there is no such
+   * snapshot. A damaged snapshot is removed, even if it is held.
    */
   verify(meta: EntryId): Promise<boolean> {
     const name = snapshotName(meta);
@@ -192,10 +201,10 @@ export class SnapshotStore {
   }
 
   /**
-   * Begins or resumes receiving the snapshot of this manifest. A second call for the same one takes over from the
-   * first, whose writes then do nothing. Unfinished files of other snapshots are removed.
-   * @throws {InvariantViolation} for a manifest of another cluster, without a configuration, or whose checksum is
-   *   none; nothing changes.
+   * Starts or resumes receiving a snapshot. A second call for the same snapshot takes over from the
+   * first, whose writes are then ignored. Partial files of other snapshots are removed.
+   * @throws {InvariantViolation} if the manifest belongs to another cluster, has no configuration,
+   *   or has a malformed checksum. Nothing is changed.
    */
   async receive(manifest: SnapshotManifest): Promise<IncomingSnapshot> {
     assert(manifest.clusterId === this.#clusterId, "snapshot: only this cluster's snapshots are received");
@@ -240,7 +249,8 @@ export class SnapshotStore {
       this.#parts.delete(name);
       await this.#disk.rename(join(this.#directory, name), file);
       await part.finish();
-      // A snapshot at the same index was taken here meanwhile. It may be held, so this one must not replace it.
+      // This node took a snapshot at the same index in the meantime. That one may be held, so do
+      // not replace it.
       const here = this.#findAt(manifest.meta);
       if (here !== undefined) {
         await this.#disk.remove(file);
@@ -256,8 +266,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Removes unfinished snapshots that do not go beyond `applied`: no leader will send the rest. To be called before
-   * any is received.
+   * Removes partial snapshots at or below `applied`, because no leader will send the rest. Must be
+   * called before receiving any snapshot.
    */
   async removePartsUpTo(applied: Index): Promise<void> {
     return this.#orFail("remove an unfinished snapshot", () =>
@@ -270,7 +280,7 @@ export class SnapshotStore {
     );
   }
 
-  /** Lets go of the open `.part` files, and removes those that are not named `keep`. */
+  /** Closes the open `.part` files, and deletes all of them except `keep`. */
   async #dropParts(keep: string): Promise<void> {
     for (const part of this.#parts.values()) await part.close();
     this.#parts.clear();
@@ -279,7 +289,10 @@ export class SnapshotStore {
     }
   }
 
-  /** Gives a whole, fsynced file its name and its manifest, and removes older snapshots. */
+  /**
+   * Renames a complete, fsynced file to its final name, writes its manifest, and removes older
+   * snapshots.
+   */
   async #publish(file: string, snapshot: LocalSnapshot): Promise<void> {
     const path = join(this.#directory, snapshotName(snapshot.manifest.meta));
     await this.#disk.rename(file, `${path}.db`);
@@ -302,12 +315,12 @@ export class SnapshotStore {
     this.#snapshots = this.#snapshots.filter(({ manifest }) => snapshotName(manifest.meta) !== name);
     const path = join(this.#directory, name);
     await this.#disk.remove(`${path}.json`);
-    // A manifest without its file would be damage at the next open.
+    // Sync first: a manifest without its file would count as corruption at the next start.
     await this.#disk.syncDirectory(this.#directory);
     await this.#disk.remove(`${path}.db`);
   }
 
-  /** Bytes of everything in the folder. */
+  /** The total size of the files in the folder. */
   async bytes(): Promise<number> {
     let total = 0;
     for (const name of (await this.#disk.list(this.#directory)) ?? []) {
@@ -316,7 +329,10 @@ export class SnapshotStore {
     return total;
   }
 
-  /** Waits for a snapshot being taken or verified and lets go of all files. What has arrived of others stays. */
+  /**
+   * Waits for running copies and verifications, and closes all files. Partially received snapshots
+   * are kept.
+   */
   async close(): Promise<void> {
     await Promise.allSettled([this.#taking, ...this.#verifying.values()]);
     await this.#serial.drain();
@@ -329,7 +345,9 @@ export class SnapshotStore {
     return this.#snapshots.find(({ manifest }) => manifest.meta.index === index);
   }
 
-  /** Runs `work` unless the store has failed; its first error is the store's last. */
+  /**
+   * Runs `work` unless the store has failed. Any error except `NoRoom` fails the store permanently.
+   */
   async #orFail<T>(action: string, work: () => Promise<T>): Promise<T> {
     if (this.#failure !== undefined) throw this.#failure;
     try {
@@ -346,8 +364,8 @@ export class SnapshotStore {
 }
 
 /**
- * For an index at which a snapshot is complete here already: nothing is left to send. One of another state is
- * refused, since one of the two nodes must be wrong.
+ * Returns a transfer that is already complete, for an index at which this node has a snapshot.
+ * `finish` returns false if the two states differ, since one of the nodes must then be wrong.
  */
 function alreadyHere(here: SnapshotManifest, wanted: SnapshotManifest): IncomingSnapshot {
   return {
@@ -368,7 +386,7 @@ function byPosition({ manifest: a }: LocalSnapshot, { manifest: b }: LocalSnapsh
 
 /** The name of the copy while it is being made. */
 const TAKING = "taking.tmp";
-/** The name of a snapshot that has arrived, until it is durable and verified. */
+/** The name of a fully received snapshot until it is durable and verified. */
 const ARRIVED = "arrived.tmp";
 
 /** The complete snapshots of a folder, in no particular order. Throws as `SnapshotStore.open` does. */
@@ -419,17 +437,17 @@ async function removeUnfinished(
   }
 }
 
-/** A file of known length that arrives in pieces. Calls are carried out in order. */
+/** A file of known length that is received in chunks. Calls run in order. */
 class PartFile {
   readonly #file: DiskFile;
   readonly #length: number;
   #offset: number;
-  /** Whether more has come than there should be. */
+  /** Whether more bytes were received than expected. */
   #overflowed = false;
   #closed = false;
   readonly #serial = new SerialQueue();
 
-  /** Opens or makes the file at `path`. One that is longer than `length` begins again. */
+  /** Opens or creates the file at `path`. A file longer than `length` is emptied. */
   static async open(disk: Disk, path: string, length: number): Promise<PartFile> {
     const size = await fileSize(path);
     if (size === undefined || size > length) return new PartFile(await disk.create(path), length, 0);
@@ -442,17 +460,20 @@ class PartFile {
     this.#offset = offset;
   }
 
-  /** Bytes that are here. */
+  /** The number of bytes received so far. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** Whether all bytes are here, and no more. */
+  /** Whether exactly the expected number of bytes was received. */
   get isComplete(): boolean {
     return this.#offset === this.#length && !this.#overflowed;
   }
 
-  /** Adds bytes at the end. What is beyond the length is not written; after a close nothing is. */
+  /**
+   * Appends a chunk. Bytes beyond the expected length are dropped, and so is any chunk after
+   * `close`.
+   */
   append(chunk: Uint8Array): Promise<void> {
     return this.#serial.run(async () => {
       if (this.#closed) return;
@@ -463,7 +484,7 @@ class PartFile {
     });
   }
 
-  /** Makes what has arrived durable and closes the file. */
+  /** Syncs and closes the file. */
   finish(): Promise<void> {
     return this.#serial.run(async () => {
       if (this.#closed) return;
@@ -473,7 +494,7 @@ class PartFile {
     });
   }
 
-  /** Closes the file; what has arrived stays. */
+  /** Closes the file and keeps the bytes received so far. */
   close(): Promise<void> {
     return this.#serial.run(async () => {
       if (this.#closed) return;

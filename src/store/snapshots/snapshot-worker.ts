@@ -13,19 +13,26 @@ import { findMismatch, inspect, readWhole } from "./snapshot-content.ts";
 
 /** The thread works on one file, and `workerData` is its path. */
 export interface SnapshotCalls {
-  /** Copies state.db to the new, fsynced file `target`, and describes the copy; or says that too little room would be left. */
+  /**
+   * Copies state.db to the new, fsynced file `target` and returns its manifest. Returns a `Room`
+   * instead if the disk is too full.
+   */
   readonly copy: (target: string, spareBytes: number) => SnapshotManifest | Room;
-  /** How a snapshot differs from its manifest, as a clause; undefined if it does not. */
+  /** Describes how a snapshot differs from its manifest. Returns undefined if it matches. */
   readonly mismatch: (manifest: SnapshotManifest) => string | undefined;
   readonly close: () => void;
 }
 
-/** Copies the state within one read transaction, without its free pages, and describes the copy. */
+/**
+ * Copies the state in one read transaction, without its free pages, and returns the copy's
+ * manifest.
+ */
 function copy(source: string, target: string, spareBytes: number): SnapshotManifest | Room {
   rmSync(target, { force: true });
   const state = openToRead(source);
   try {
-    // A copy that fills the disk would end the node: its log could not be written any more.
+    // Check the free space first. A copy that filled the disk would make log writes fail and stop
+    // the node.
     const count = (pragma: string): number => Number(state.pragma(pragma, { simple: true }));
     const neededBytes = (count("page_count") - count("freelist_count")) * count("page_size");
     const { bavail, bsize } = statfsSync(dirname(target));
@@ -37,26 +44,26 @@ function copy(source: string, target: string, spareBytes: number): SnapshotManif
   }
   lowerPriority();
   syncNow(target);
-  // Everything is read from the copy: entries have been applied to the state in the meantime.
+  // Read the manifest's fields from the copy, because the live state has moved on in the meantime.
   const { clusterId, position, totals } = inspect(target, source);
   const { bytes, sha256 } = readWhole(target);
   return { format: 1, clusterId, meta: position, bytes, sha256, digest: totals.digest };
 }
 
 /**
- * Lowers the priority of this thread, which holds nothing of the state any more. All nodes of a cluster take their
- * snapshots at about the same entry, and increments would wait for a core.
+ * Lowers this thread's priority, once it holds no lock on the state. All nodes of a cluster take
+ * their snapshots at about the same entry, so increments would otherwise wait for a CPU core.
  */
 function lowerPriority(): void {
-  // On other systems only the whole process has a priority.
+  // Only Linux has per-thread priorities.
   if (process.platform !== "linux") return;
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
   try {
-    // 0 is the thread that calls (setpriority(2), "C library/kernel differences"); the process may have a low one
-    // already.
+    // Pid 0 means the calling thread (setpriority(2), "C library/kernel differences"). The change
+    // is relative, because the process may already have a low priority.
     setPriority(0, Math.min(getPriority(0) + PRIORITY_BELOW_NORMAL, PRIORITY_LOW));
   } catch {
-    // A service manager may forbid it (systemd's @resources).
+    // A service manager may forbid the call (systemd's @resources filter).
   }
 }
 

@@ -1,37 +1,42 @@
 /**
- * The latest change of each counter, in memory, for clients that watch counters. Beyond the limit the oldest are
- * forgotten, and a client that missed them has to read its counters again.
+ * Keeps the latest change of each counter in memory, for clients that watch counters. Beyond the
+ * limit the oldest changes are evicted, and a client that missed them must reread its counters.
  */
 
 import { assert } from "../../base/index.ts";
 import type { CounterChange, QueryAnswer } from "../types.ts";
 
-/** Counters of which the latest change is remembered. */
+/** The maximum number of counters whose latest change is kept. */
 const CHANGES_MAX = 65_536;
 
 export class ChangeHistory {
   readonly #max: number;
   readonly #latest: Map<string, CounterChange> = new Map();
-  /** In order of revision, with changes that a later one of the same counter has replaced. */
+  /**
+   * Sorted by revision. Includes changes that a later change of the same counter has superseded.
+   */
   #log: CounterChange[] = [];
-  /** Where the log begins: what lies before was forgotten. */
+  /** The index of the first item of `#log` that has not been evicted. */
   #head = 0;
-  /** Every change after this one is here. */
+  /** The history is complete for all revisions after this one. */
   #since: number;
   #pending: CounterChange[] = [];
 
-  /** @param since the revision of the state at which it begins. */
+  /** @param since the state's revision when the history starts. */
   constructor(since: number, max: number = CHANGES_MAX) {
     this.#since = since;
     this.#max = max;
   }
 
-  /** Adds a change, in any order until {@link commit}, and each counter once. */
+  /**
+   * Stages a change for the next {@link commit}. Changes may come in any order, but only one per
+   * counter.
+   */
   note(change: CounterChange): void {
     this.#pending.push(change);
   }
 
-  /** Puts the changes that were noted behind all earlier ones. */
+  /** Appends the staged changes to the history, in revision order. */
   commit(): void {
     const pending = this.#pending;
     if (pending.length === 0) return;
@@ -44,9 +49,12 @@ export class ChangeHistory {
     this.#evict();
   }
 
-  /** The latest changes after revision `after`, at most `limit`, of a state whose revision is `revision`. */
+  /**
+   * Returns up to `limit` of the latest changes after revision `after`. `revision` is the state's
+   * current revision.
+   */
   after(after: number, limit: number, revision: number): Extract<QueryAnswer, { readonly kind: "changes" }> {
-    assert(Number.isSafeInteger(limit) && limit > 0, "changes: at least one is asked for");
+    assert(Number.isSafeInteger(limit) && limit > 0, "changes: the limit is at least 1");
     const since = this.#since;
     if (after < since) return { kind: "changes", changes: [], upTo: after, revision, since };
     const changes: CounterChange[] = [];
@@ -65,7 +73,7 @@ export class ChangeHistory {
     return this.#latest.get(change.key) === change;
   }
 
-  /** Where in the log the first change after `revision` lies. */
+  /** Returns the index in `#log` of the first change after `revision`. */
   #firstAfter(revision: number): number {
     let low = this.#head;
     let high = this.#log.length;
@@ -84,7 +92,7 @@ export class ChangeHistory {
       this.#latest.delete(oldest.key);
       this.#since = oldest.revision;
     }
-    // At least half of the log was replaced, so the cost of copying is spread over as many changes.
+    // Compact only when at least half of the log is stale, which amortizes the cost of copying.
     if (this.#log.length < 2 * this.#max) return;
     this.#log = this.#log.slice(this.#head).filter((change) => this.#isLatest(change));
     this.#head = 0;

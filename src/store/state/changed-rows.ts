@@ -1,6 +1,6 @@
 /**
- * Changed rows on their way into state.db. Counters, sessions and remembered outcomes stay in memory until a commit, so that each is
- * written once however often it has changed.
+ * Buffers changed rows until they are written to state.db. Counters, sessions and stored outcomes
+ * stay in memory until a commit, so that each row is written once however often it changed.
  */
 
 import type { Database, Statement } from "better-sqlite3";
@@ -20,14 +20,16 @@ export interface Deleted {
   readonly expired: boolean;
 }
 
-/** Rows that SQLite does not have yet. */
+/** Changed rows that have not been written to SQLite yet. */
 export class UnwrittenRows {
   readonly counters: Map<string, CounterRow | Deleted> = new Map();
-  /** By idempotency key, in order of serial. */
+  /** Keyed by idempotency key, in serial order. */
   readonly outcomes: Map<string, RememberedOutcome> = new Map();
-  /** Serials of outcomes to be removed, which SQLite has by then. */
+  /**
+   * The serials of outcomes to delete. SQLite will contain them by the time this batch is written.
+   */
   readonly goneOutcomes: Set<number> = new Set();
-  /** Null for one to be removed. */
+  /** Null marks a session to delete. */
   readonly sessions: Map<number, SessionRow | null> = new Map();
 
   get size(): number {
@@ -35,29 +37,38 @@ export class UnwrittenRows {
   }
 }
 
-/** {@link UnwrittenRows} in columns: as objects, they would take a thread as long to hand over as to write. */
+/**
+ * {@link UnwrittenRows} in columnar form. Sending them to another thread as objects would take as
+ * long as writing them.
+ */
 export interface PackedRows {
   readonly counters: {
-    /** A key a line: no key has control characters, and many strings would hold up the thread. */
+    /**
+     * The keys, joined by newlines. Keys contain no control characters, and sending many separate
+     * strings would block the thread.
+     */
     readonly keys: string;
     readonly values: BigInt64Array;
     readonly revisions: Float64Array;
     readonly gone: readonly string[];
   };
-  /** {@link OUTCOME_NUMBERS} and {@link SESSION_NUMBERS} for each row. The last one is the length of its part of `bytes`. */
+  /**
+   * `numbers` has {@link OUTCOME_NUMBERS} or {@link SESSION_NUMBERS} values per row. The last value
+   * is the length of the row's data in `bytes`.
+   */
   readonly outcomes: {
     readonly keys: readonly string[];
     readonly numbers: Float64Array;
     readonly gone: Float64Array;
   };
   readonly sessions: { readonly numbers: Float64Array; readonly gone: Float64Array };
-  /** What all outcomes are, and then what all sessions remember. */
+  /** The encoded outcomes, followed by the stored responses of the sessions. */
   readonly bytes: Uint8Array;
 }
 
-/** Serial, fingerprint, time, length. */
+/** The values per outcome: serial, fingerprint, time and length. */
 const OUTCOME_NUMBERS = 4;
-/** Id, last use, first unanswered number, hash, length. */
+/** The values per session: id, last use, first unanswered sequence number, hash and length. */
 const SESSION_NUMBERS = 5;
 
 export function packRows({ counters, outcomes, goneOutcomes, sessions }: UnwrittenRows): PackedRows {
@@ -117,7 +128,7 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** Writes packed rows, within a transaction of its owner. */
+/** Writes packed rows. The caller manages the transaction. */
 export class RowWriter {
   readonly #sql: ReturnType<typeof prepareWrites>;
 
@@ -129,7 +140,7 @@ export class RowWriter {
     const { putCounter, deleteCounter, deleteOutcome, putSession, deleteSession } = this.#sql;
     const { values, revisions } = counters;
     const keys = counters.keys === "" ? [] : counters.keys.split("\n");
-    // In order, SQLite finds the next row in half of the time.
+    // Writing in key order halves the time that SQLite needs to find each row.
     for (const at of sortedIndexes(keys)) {
       const row: CounterRow = { key: keys[at] ?? "", value: values[at] ?? 0n, revision: revisions[at] ?? 0 };
       putCounter.run(row.key, row.value, row.revision, counterRowHash(row));
@@ -146,7 +157,7 @@ export class RowWriter {
     }
   }
 
-  /** Returns where the bytes of the sessions begin. */
+  /** Returns the offset in `bytes` at which the sessions' data starts. */
   #putOutcomes({ keys, numbers }: PackedRows["outcomes"], bytes: Uint8Array): number {
     let from = 0;
     for (const [index, key] of keys.entries()) {
@@ -161,7 +172,7 @@ export class RowWriter {
   }
 }
 
-/** Places of the keys in their order. */
+/** Returns the indexes of `keys`, sorted by key. */
 function sortedIndexes(keys: readonly string[]): readonly number[] {
   const indexes = keys.map((_, at) => at);
   return indexes.sort((a, b) => ((keys[a] ?? "") < (keys[b] ?? "") ? -1 : 1));

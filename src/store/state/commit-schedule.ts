@@ -1,24 +1,28 @@
 /**
- * Decides when what was applied is committed, and in which thread. Few rows are committed where they were applied, which is cheaper. Many
- * would hold up the applies, so the other thread commits them. It gets more at once: neighbours share pages, and each page is written
- * once for a commit.
+ * Decides when applied changes are committed to SQLite, and in which thread. Small batches are
+ * committed in the apply thread, which is cheaper. Large batches would block applies, so they go to
+ * the commit thread. That thread gets more rows at a time, because neighbouring rows share pages
+ * and a commit writes each page once.
  */
 
 import type { CommitThread } from "./commit-thread.ts";
 import type { StateDatabase } from "./state-database.ts";
 
 /**
- * Maximum time from an apply to its commit, ms. A longer one writes more changes of a counter as one, and leaves more
- * of the log to replay after a crash.
+ * The maximum delay between an apply and its commit. A longer delay merges more changes of a
+ * counter into one write, but leaves more of the log to replay after a crash.
  */
 const COMMIT_MS = 500;
-/** The same until the other thread gets it. */
+/** The maximum delay before a large batch is handed to the commit thread. */
 const HAND_OVER_MS = 2_000;
-/** From so many rows on the other thread commits them, or this one at once if it has to. */
+/**
+ * A batch with this many rows goes to the commit thread. If it has to be committed in this thread,
+ * that happens immediately.
+ */
 const MANY_ROWS = 2_048;
-/** The other thread gets them without any wait. */
+/** A batch with this many rows goes to the commit thread without delay. */
 const FULL_ROWS = 32_768;
-/** With more the applies wait for the other thread. */
+/** With this many unwritten rows, applies block until the commit thread is idle. */
 const ROWS_MAX = 131_072;
 
 export class CommitSchedule {
@@ -26,11 +30,11 @@ export class CommitSchedule {
   readonly #thread: CommitThread;
   readonly #onFailure: (error: unknown) => void;
   #timer: NodeJS.Timeout | undefined;
-  /** When the first apply came that waits for a commit, ms. */
+  /** The time of the oldest uncommitted apply, from `performance.now()`. */
   #sinceMs: number | undefined;
   #isStopped = false;
 
-  /** @param onFailure hears of a commit that failed while nobody waited for it. */
+  /** @param onFailure called if a background commit fails. */
   constructor(state: StateDatabase, thread: CommitThread, onFailure: (error: unknown) => void) {
     this.#state = state;
     this.#thread = thread;
@@ -42,26 +46,29 @@ export class CommitSchedule {
     const { unwritten, hasOpenWrite } = this.#state;
     this.#sinceMs ??= performance.now();
     if (unwritten >= ROWS_MAX) this.#thread.waitUntilIdle();
-    // In a microtask, so that the caller has its answer first.
+    // Commit in a microtask, so that the caller gets its response first.
     if (unwritten >= (hasOpenWrite ? MANY_ROWS : FULL_ROWS)) queueMicrotask(() => this.#commitIfDue());
     else this.#timer ??= setTimeout(() => this.#commitIfDue(), COMMIT_MS);
   }
 
-  /** Ends when all that was applied before is in the file. */
+  /**
+   * Commits everything applied so far. Returns a promise if the commit does not finish
+   * synchronously.
+   */
   commit(): Promise<void> | undefined {
     if (this.#thread.isBusy || this.#isLarge) return this.#commitAll(this.#state.position.index);
     this.#commitHere();
     return undefined;
   }
 
-  /** Begins no further commit. */
+  /** Prevents any further commit from starting. */
   stop(): void {
     this.#isStopped = true;
     clearTimeout(this.#timer);
   }
 
   async #commitAll(index: number): Promise<void> {
-    // Once it has ended, the state may have a part of an apply that has failed.
+    // Never commit after `stop`: the state may then contain part of a failed apply.
     while (!this.#isStopped && this.#state.committed < index) {
       if (this.#thread.isBusy) await this.#thread.idle();
       else if (this.#isLarge) this.#handOver();
@@ -69,18 +76,17 @@ export class CommitSchedule {
     }
   }
 
-  /** Whether the other thread should commit. */
+  /** Whether the pending batch should go to the commit thread. */
   get #isLarge(): boolean {
     const { unwritten, hasOpenWrite } = this.#state;
     return !hasOpenWrite && unwritten >= MANY_ROWS;
   }
 
-  /** Commits if it is time. */
   #commitIfDue(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     if (this.#isStopped || this.#sinceMs === undefined) return;
-    // It looks again after that.
+    // Check again when the commit thread is idle.
     if (this.#thread.isBusy) return void this.#thread.idle().then(() => this.#commitIfDue());
     const isLarge = this.#isLarge;
     const leftMs = this.#sinceMs + (isLarge ? HAND_OVER_MS : COMMIT_MS) - performance.now();

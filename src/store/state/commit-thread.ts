@@ -1,8 +1,9 @@
 /**
- * The thread that commits to state.db, as the thread that applies sees it. It starts with the first request.
+ * The apply thread's handle on the commit thread, which starts with the first request.
  *
- * Only one of the two may write at a time. Before the thread that applies writes, it waits here until the other is done: it must not
- * overtake what it has handed over.
+ * Only one of the two threads may write to state.db at a time. Before the apply thread writes, it
+ * waits here until the commit thread is idle, so that its writes do not overtake rows that it
+ * handed over earlier.
  */
 
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
@@ -11,13 +12,13 @@ import type { Commit } from "./committer.ts";
 
 export type CommitRequest =
   | { readonly kind: "commit"; readonly commit: Commit }
-  /** `isPutOff`: a reader that held up the latest one has ended. */
+  /** `isDeferred` means that a reader that blocked the last checkpoint has finished. */
   | { readonly kind: "checkpoint"; readonly isDeferred: boolean }
-  /** Lets go of the file until the next request. */
+  /** Closes the file until the next request. */
   | { readonly kind: "release" }
   | { readonly kind: "stop" };
 
-/** What the thread answers, in order. */
+/** The commit thread's reply to a request. Replies arrive in request order. */
 export interface CommitReply {
   readonly error?: { readonly message: string; readonly code: unknown };
 }
@@ -27,20 +28,26 @@ export interface CommitWorkerOptions {
   readonly path: string;
   readonly walBytesMax: number;
   readonly port: MessagePort;
-  /** One 32-bit number: how many requests were answered. */
+  /** A 32-bit counter of the requests that the commit thread has completed. */
   readonly answered: SharedArrayBuffer;
 }
 
 interface CommitThreadOptions extends Pick<CommitWorkerOptions, "path" | "walBytesMax"> {
-  /** Something has failed that nobody waited for. */
+  /** Called for an error that no caller is waiting for. */
   readonly onFailure: (error: unknown) => void;
-  /** Shorter in tests. */
+  /** Overrides {@link POLL_MS} in tests. */
   readonly pollMs?: number;
 }
 
-/** How often {@link CommitThread.waitUntilIdle} looks whether it has waited too long, ms. A pause of the process counts as one look. */
+/**
+ * The timeout of each poll in {@link CommitThread.waitUntilIdle}. Counting polls instead of elapsed
+ * time means that a pause of the process costs only one poll.
+ */
 const POLL_MS = 1_000;
-/** Nobody hears of a thread that has died while this one waits for it. No commit takes as long. */
+/**
+ * The wait fails after this many polls, because a blocked thread is not notified if the commit
+ * thread dies. No commit takes this long.
+ */
 const POLLS_MAX = 60;
 
 export class CommitThread {
@@ -48,9 +55,9 @@ export class CommitThread {
   readonly #answered = new Int32Array(new SharedArrayBuffer(4));
   #received = 0;
   #port: MessagePort | undefined;
-  /** What to do once each request is done, in order. */
+  /** The completion callbacks of the pending requests, in order. */
   readonly #waiting: (() => void)[] = [];
-  /** Who waits until everything is done. */
+  /** Callbacks to run when no request is pending. */
   readonly #idle: (() => void)[] = [];
 
   constructor(options: CommitThreadOptions) {
@@ -61,7 +68,10 @@ export class CommitThread {
     return this.#waiting.length > 0;
   }
 
-  /** @param done is called in this thread, by {@link waitUntilIdle} if that comes first. */
+  /**
+   * @param done called in this thread when the reply arrives, possibly from within
+   *   {@link waitUntilIdle}.
+   */
   send(request: CommitRequest, done: () => void = () => undefined): void {
     this.#port ??= this.#start();
     this.#waiting.push(done);
@@ -69,8 +79,8 @@ export class CommitThread {
   }
 
   /**
-   * Blocks this thread until everything that was asked for is done.
-   * @throws {Error} if something has failed.
+   * Blocks this thread until all pending requests are complete.
+   * @throws {Error} if a request failed.
    */
   waitUntilIdle(): void {
     while (this.isBusy) {
@@ -87,7 +97,7 @@ export class CommitThread {
     throw new Error("the thread that commits to state.db does not answer");
   }
 
-  /** Resolves when nothing is left to do. Never, if something has failed. */
+  /** Resolves when no request is pending. Never resolves if a request failed. */
   idle(): Promise<void> {
     return new Promise((resolve) => {
       if (this.isBusy) this.#idle.push(resolve);
@@ -95,14 +105,14 @@ export class CommitThread {
     });
   }
 
-  /** Lets go of the file. */
+  /** Makes the commit thread close the file, and waits for that. */
   release(): void {
     if (this.#port === undefined) return;
     this.send({ kind: "release" });
     this.waitUntilIdle();
   }
 
-  /** Ends the thread after everything that was asked for. Waits for nothing. */
+  /** Stops the thread after its pending requests. Does not wait. */
   stop(): void {
     this.#port?.postMessage({ kind: "stop" } satisfies CommitRequest);
     this.#port?.unref();

@@ -15,12 +15,15 @@ interface Opened {
 
 let opened: Opened | undefined;
 
-/** The thread that applies reads for a few milliseconds at a time, and would hold up most checkpoints. */
+/**
+ * How long a checkpoint waits for readers. The apply thread reads for a few milliseconds at a time,
+ * and would otherwise block most checkpoints.
+ */
 const CHECKPOINT_WAIT_MS = 100;
 
 function open(): Opened {
   const database = openToWrite(path);
-  // It writes in the order of keys, and comes back to few pages.
+  // A 16 MiB page cache is enough: rows are written in key order, so few pages are revisited.
   database.pragma("cache_size = -16384");
   return { database, committer: new Committer(database, walBytesMax, CHECKPOINT_WAIT_MS) };
 }
@@ -50,7 +53,7 @@ function replyTo(request: CommitRequest): CommitReply {
 port.on("message", (request: CommitRequest) => {
   const reply = replyTo(request);
   port.postMessage(reply);
-  // The other thread may be waiting for this number. It has the message by then.
+  // Wake the apply thread, which may be blocked on this counter. The reply is already in its port.
   Atomics.add(new Int32Array(answered), 0, 1);
   Atomics.notify(new Int32Array(answered), 0);
   if (request.kind === "stop") port.close();

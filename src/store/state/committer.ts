@@ -1,4 +1,7 @@
-/** Writes what was applied into state.db, and bounds SQLite's WAL, in whichever thread. */
+/**
+ * Commits applied changes to state.db and limits the size of SQLite's WAL. Both the apply thread
+ * and the commit thread use it.
+ */
 
 import { statSync } from "node:fs";
 import type { Database } from "better-sqlite3";
@@ -6,14 +9,14 @@ import type { StateDigest } from "../types.ts";
 import { type PackedRows, RowWriter } from "./changed-rows.ts";
 import { BUSY_MS, MetaWriter, type StateMeta } from "./sqlite-schema.ts";
 
-/** Everything that has changed since the last commit, without what was written at once. */
+/** All changes since the last commit, except the rows that were written to SQLite immediately. */
 export interface Commit {
   readonly rows: PackedRows;
   readonly meta: StateMeta;
   readonly digests: readonly StateDigest[];
 }
 
-/** Before each page in SQLite's WAL (its file format, §4.1). */
+/** The size of the header before each page in SQLite's WAL (SQLite file format, §4.1). */
 const FRAME_HEAD_BYTES = 24;
 
 interface Checkpoint {
@@ -32,12 +35,12 @@ export class Committer {
   #checkpointAt: number;
 
   /**
-   * @param walBytesMax bytes of SQLite's WAL beyond which a checkpoint is made.
+   * @param walBytesMax the size of SQLite's WAL that triggers a checkpoint.
    * @param checkpointWaitMs how long a checkpoint waits for readers.
    */
   constructor(database: Database, walBytesMax: number, checkpointWaitMs = 0) {
     this.#database = database;
-    // A long read may have made the WAL longer.
+    // Shrink the WAL file back to this size after a long read has made it grow.
     database.pragma(`journal_size_limit = ${walBytesMax}`);
     this.#rows = new RowWriter(database);
     this.#meta = new MetaWriter(database);
@@ -46,7 +49,7 @@ export class Committer {
     this.#checkpointAt = walBytesMax;
   }
 
-  /** All of it or nothing, with what the transaction already has, if one is open. */
+  /** Commits the changes atomically, together with any writes in the open transaction. */
   commit({ rows, meta, digests }: Commit): void {
     if (!this.#database.inTransaction) this.#database.exec("BEGIN IMMEDIATE");
     this.#rows.write(rows);
@@ -56,22 +59,22 @@ export class Committer {
   }
 
   /**
-   * Whether SQLite's WAL is so long that a checkpoint is due.
-   * @param isDeferred whether a reader that held up the latest one has ended.
+   * Whether SQLite's WAL is large enough to need a checkpoint.
+   * @param isDeferred whether a reader that blocked the last checkpoint has finished.
    */
   isDue(isDeferred: boolean = false): boolean {
     if (isDeferred) this.#checkpointAt = Math.min(this.#checkpointAt, this.#walBytesMax);
     if (statSync(`${this.#database.name}-wal`).size < this.#walBytesMax) return false;
     const bytes = this.#walBytes();
-    // SQLite has started at the beginning since a reader held up the latest checkpoint.
+    // Reset the threshold if the WAL has restarted since a reader blocked the last checkpoint.
     if (bytes < this.#walBytesMax) this.#checkpointAt = this.#walBytesMax;
     return bytes >= this.#checkpointAt;
   }
 
   /**
-   * Bounds SQLite's WAL: moves it into the database, so that the next commit starts at its beginning, unless a
-   * snapshot or scan is reading from it. The file keeps its length: blocks that were cut off would have to be
-   * allocated again.
+   * Checkpoints SQLite's WAL if it is too large, so that the next commit restarts it from the
+   * beginning, unless a snapshot or scan is still reading it. The file is not truncated, because
+   * its blocks would have to be allocated again.
    */
   checkpointIfDue(isDeferred: boolean = false): void {
     if (!this.isDue(isDeferred)) return;
@@ -79,7 +82,7 @@ export class Committer {
     this.#checkpointAt = this.#walBytesMax + (isDone ? 0 : this.#walBytes());
   }
 
-  /** Returns whether no reader held it up. */
+  /** Runs a checkpoint. Returns false if a reader blocked it. */
   checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
     this.#database.pragma(`busy_timeout = ${this.#checkpointWaitMs}`);
     const [result] = this.#checkpoint(mode);
@@ -87,14 +90,17 @@ export class Committer {
     return result?.busy === 0;
   }
 
-  /** Bytes of SQLite's WAL that wait for a checkpoint, with those before them; 0 if the database has everything. */
+  /** Returns the used size of SQLite's WAL in bytes, or 0 if all of it has been checkpointed. */
   #walBytes(): number {
     const [wal] = this.#checkpoint("NOOP");
     if (wal === undefined || wal.log === wal.checkpointed) return 0;
     return wal.log * (Number(this.#database.pragma("page_size", { simple: true })) + FRAME_HEAD_BYTES);
   }
 
-  /** What became of it; `log` and `checkpointed` are frames of the WAL, and those that are in the database too. */
+  /**
+   * In the result, `log` is the number of frames in the WAL, and `checkpointed` the number already
+   * copied to the database.
+   */
   #checkpoint(mode: "NOOP" | "RESTART" | "TRUNCATE"): Checkpoint[] {
     return this.#database.pragma(`wal_checkpoint(${mode})`) as Checkpoint[];
   }

@@ -1,6 +1,6 @@
 /**
- * The queue of scans, and the thread that answers them: in order, a bounded number, and never while state.db is being
- * replaced. The thread starts with the first scan.
+ * Queues scans and runs them in order in the scan thread, which starts with the first scan. The
+ * queue has a maximum length, and no scan runs while state.db is being replaced.
  */
 
 import type { QueryAnswer, QueryAnswers, ScanQuery } from "../types.ts";
@@ -9,11 +9,11 @@ import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
 
 /** How long one scan may take, ms. */
 const SCAN_MS = 2_000;
-/** Scans that may wait for their turn. */
+/** The maximum number of queued scans. */
 const WAITING_MAX = 32;
-/** Maximum wait for its turn, ms. The client has given up by then. */
+/** The maximum time that a scan waits in the queue. The client has given up by then. */
 const WAIT_MS_MAX = 3_000;
-/** Interval of the gaps between scans in which SQLite's WAL can be emptied, ms. */
+/** How often scans pause, so that SQLite's WAL can be checkpointed. */
 const GAP_EVERY_MS = 1_000;
 
 interface ScanQueueOptions {
@@ -22,18 +22,18 @@ interface ScanQueueOptions {
   readonly clusterId: string;
   /** How long one scan may take, ms; 2 s by default. */
   readonly scanMs?: number;
-  /** Runs while no scan reads: time for a checkpoint. */
+  /** Called between scans, when a checkpoint can run without being blocked. */
   readonly onGap: () => Promise<unknown>;
-  /** The thread has failed, which is final. */
+  /** Called if the scan thread fails, which is fatal. */
   readonly onFailure: (failure: Error) => void;
 }
 
-/** What became of a scan; without `answers` it was not tried, and `refused` says why. */
+/** The result of a scan, or the reason why it was refused without running. */
 type ScanResult = QueryAnswers | { readonly refused: Extract<QueryAnswer, { kind: "tooMuch" }> };
 
 interface WaitingScan {
   readonly query: ScanQuery;
-  /** Resolves when everything asked for before is in the file. Never rejects. */
+  /** Resolves when all earlier applies are committed to state.db. Never rejects. */
   readonly ready: Promise<unknown>;
   readonly sinceMs: number;
   readonly resolve: (result: ScanResult) => void;
@@ -45,7 +45,7 @@ export class ScanQueue {
   readonly #stop = new SharedArrayBuffer(4);
   readonly #queue: WaitingScan[] = [];
   #worker: WorkerClient<ScanCalls> | undefined;
-  /** Resolves when no scan is running any more; undefined while none is. */
+  /** Resolves when the running scans have finished. Undefined while no scan is running. */
   #round: Promise<void> | undefined;
   #isPaused = false;
   #failure: Error | undefined;
@@ -55,7 +55,7 @@ export class ScanQueue {
     this.#options = options;
   }
 
-  /** Answers a query from the state as it is once `ready` has resolved, or a later one. `ready` never rejects. */
+  /** Queues a scan, which runs after `ready` has resolved. `ready` must never reject. */
   run(query: ScanQuery, ready: Promise<unknown>): Promise<ScanResult> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#queue.length >= WAITING_MAX)
@@ -68,26 +68,26 @@ export class ScanQueue {
     });
   }
 
-  /** Begins no further scan, and closes the file once the present one has ended. */
+  /** Stops starting scans, and closes the file once the current scan has finished. */
   async pause(): Promise<void> {
     this.#isPaused = true;
     await this.#round;
     if (this.#failure === undefined) await this.#worker?.call("release", []);
   }
 
-  /** The file is there again. */
+  /** Resumes scans after state.db has been replaced. */
   resume(): void {
     this.#isPaused = false;
     this.#work();
   }
 
-  /** Ends the present scan early, rejects those that wait, and ends the thread. */
+  /** Aborts the current scan, rejects the queued ones, and stops the thread. */
   async close(why: Error): Promise<void> {
     this.#failure ??= why;
     Atomics.store(new Int32Array(this.#stop), 0, 1);
     for (const { reject } of this.#queue.splice(0)) reject(this.#failure);
     await this.#round;
-    // It only reads, so nothing is lost if it cannot close the file.
+    // The thread only reads, so nothing is lost if it fails to close the file.
     await this.#worker?.close().catch(() => undefined);
   }
 

@@ -1,4 +1,7 @@
-/** The thread that answers scans. It reads state.db beside the worker that applies to it, each scan from one state. */
+/**
+ * The scan thread. It reads state.db concurrently with the apply thread, and each scan sees one
+ * consistent state.
+ */
 
 import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
@@ -10,18 +13,17 @@ import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
 import { VisibleCounters } from "./visible-counters.ts";
 
-/** What the thread is told when it starts. */
 export interface ScanWorkerOptions {
   /** The path of state.db. */
   readonly path: string;
   readonly clusterId: string;
-  /** One 32-bit number: a scan ends early once it is not 0. */
+  /** A 32-bit flag. A non-zero value aborts the running scan. */
   readonly stop: SharedArrayBuffer;
 }
 
 export interface ScanCalls {
   readonly scan: (query: ScanQuery, limitMs: number) => QueryAnswers;
-  /** Lets go of the file, which may then be replaced by another. */
+  /** Closes the file, so that it can be replaced. */
   readonly release: () => void;
   readonly close: () => void;
 }
@@ -39,7 +41,7 @@ let opened: Opened | undefined;
 function open(): Opened {
   const database = openToRead(options.path);
   database.pragma("cell_size_check = ON");
-  // It checks every row against its hash, so that no sum contains damage.
+  // RowReader checks every row against its hash, so that a damaged row cannot end up in a sum.
   return { database, counters: new VisibleCounters(database, new RowReader(database.name)) };
 }
 
@@ -48,7 +50,7 @@ function scan(query: ScanQuery, limitMs: number): QueryAnswers {
   const { database, counters } = opened;
   const deadlineMs = performance.now() + limitMs;
   const isTimedOut = (): boolean => performance.now() >= deadlineMs || Atomics.load(stop, 0) !== 0;
-  // One transaction: the position is that of the very state that the rows are of.
+  // Use one transaction, so that the position and the rows come from the same state.
   return database
     .transaction((): QueryAnswers => {
       const { position, totals } = readMeta(database, options.clusterId);

@@ -1,6 +1,7 @@
 /**
- * Answers queries that may have to read every counter: in one pass in the order of keys, from where the prefix and
- * the fixed beginning of a glob allow. Memory is bounded by the limit of the query, not by the number of counters.
+ * Evaluates queries that may have to read every counter. Each makes one pass in key order, starting
+ * where the prefix and the glob's literal prefix allow. Memory use depends on the query's limit,
+ * not on the number of counters.
  */
 
 import { assert, assertNever, compileGlob, type Glob } from "../../base/index.ts";
@@ -11,7 +12,8 @@ import type { GroupSum, Query, QueryAnswer, ScanQuery } from "../types.ts";
 export interface RowSource {
   row(key: string): CounterRow | undefined;
   /**
-   * Counters whose key begins with `prefix`, in order of their UTF-8 bytes, after `after`. Read as far as it is used.
+   * Lazily yields the counters whose key starts with `prefix` and sorts after `after`, in UTF-8
+   * byte order.
    */
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
 }
@@ -19,21 +21,19 @@ export interface RowSource {
 /** Rows between two checks of the time. Matching one long key against the longest pattern can take several ms. */
 const ROWS_PER_CHECK = 32;
 
-/** The time for a scan is over. */
 class ScanTimeout extends Error {}
 
-/** Whether a query is answered by a scan. */
 export function isScanQuery(query: Query): query is ScanQuery {
   return query.kind === "scan" || query.kind === "sum" || query.kind === "select";
 }
 
 /**
- * The answer to `query`, or `tooMuch` when the time is over.
- * @param isTimedOut checked now and then.
+ * Runs a scan. Returns `tooMuch` if it times out.
+ * @param isTimedOut polled periodically during the scan.
  */
 export function runScan(query: ScanQuery, source: RowSource, isTimedOut: () => boolean): QueryAnswer {
   const { limit } = query;
-  assert(Number.isSafeInteger(limit) && limit > 0, "scan: it asks for at least one row");
+  assert(Number.isSafeInteger(limit) && limit > 0, "scan: the limit is at least 1");
   const limited = { row: source.row.bind(source), rows: withTimeout(source, isTimedOut) };
   try {
     return evaluate(query, limited);
@@ -81,7 +81,8 @@ function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, sou
   const glob = compileGlob(match);
   const rows: CounterRow[] = [];
   let [examined, last] = [0, ""];
-  // Matching happens while the rows are read, because reading is what checks the time.
+  // Match while reading rather than afterwards, because the timeout is checked only as rows are
+  // read.
   for (const row of source.rows(prefix, after?.key)) {
     if (examined++ === limit) return { kind: "scan", rows, more: true, last };
     if (glob.matches(row.key)) rows.push(row);
@@ -99,7 +100,7 @@ function scanByValue({ prefix, match, order, after, limit }: ScanByOrder, source
   return { kind: "scan", rows: rows.slice(0, limit), more: rows.length > limit };
 }
 
-/** Whether a row comes after a place in an order by value. */
+/** Whether a row sorts after the cursor `after` when ordering by value. */
 function isLater(
   row: CounterRow,
   after: NonNullable<ScanByOrder["after"]>,
@@ -121,7 +122,7 @@ function* matching(
   if (match === undefined) return yield* source.rows(prefix, after);
   const glob = compileGlob(match);
   const start = glob.prefix.startsWith(prefix) ? glob.prefix : prefix;
-  // The glob and the prefix exclude each other.
+  // No key can match both the glob and the prefix.
   if (!start.startsWith(glob.prefix)) return;
   yield* globbed(source, glob, { start, after });
 }
@@ -150,7 +151,7 @@ function sum(
   const total = { prefix, sum: 0n, counters: 0 };
   const groups: { -readonly [Field in keyof GroupSum]: GroupSum[Field] }[] = [];
   let more = false;
-  // All counters of one group lie together in the order of keys.
+  // The counters of a group are adjacent in key order, so it is enough to remember the last group.
   let last = "";
   for (const { key, value, expiresAt: ends } of source.rows(prefix, undefined)) {
     total.sum += value;
@@ -171,7 +172,10 @@ function sum(
   return { kind: "sum", total, groups, more };
 }
 
-/** The next `depth` segments of a key behind `prefix`, with the colon behind them; the key itself if it has no more. */
+/**
+ * Returns the key up to and including the `depth`-th colon after `prefix`, or the whole key if it
+ * has fewer colons.
+ */
 function groupPrefix(key: string, prefix: string, depth: number): string {
   let at = prefix.length;
   for (let segment = 0; segment < depth; segment++) {
@@ -193,7 +197,7 @@ function select(
   }
   for (const pattern of globs) {
     const glob = compileGlob(pattern);
-    // The first keys of each glob include the first keys of all.
+    // The first `limit` keys overall must be among the first `limit` matches of each glob.
     const rows = takeFirst(globbed(source, glob, { start: glob.prefix, after: undefined }), limit + 1);
     for (const row of rows) found.set(row.key, row);
   }
@@ -202,13 +206,13 @@ function select(
 }
 
 /**
- * Keeps the rows with the lowest or the highest values. Of equal values it keeps the first, so that keys stay in order.
- *
- * A binary heap with the worst row at its root: a row that is not among the best costs one comparison.
+ * Keeps the rows with the lowest or highest values. Among equal values the earlier row wins, so
+ * that keys stay in order. It is a binary heap with the worst row at the root, so rejecting a row
+ * costs one comparison.
  */
 class TopRows {
   readonly #limit: number;
-  /** 1: the lowest values are the best; -1: the highest. */
+  /** 1 keeps the lowest values, and -1 the highest. */
   readonly #sign: 1 | -1;
   readonly #heap: { readonly row: CounterRow; readonly at: number }[] = [];
   #added = 0;
@@ -285,18 +289,20 @@ class TopRows {
 /** The lowest key that begins with `prefix` and lies after `after`. */
 export function lowerBound(prefix: string, after: string | undefined): string {
   if (after === undefined || compareKeys(after, prefix) < 0) return prefix;
-  // Nothing lies between a key and the same key with a zero byte behind it.
+  // Appending a zero byte gives the smallest key that sorts after `after`.
   return `${after}\0`;
 }
 
 /**
- * The lowest string of bytes above all that begin with `prefix`; undefined if there is none, as for "".
- * It need not be UTF-8: bytes are all that SQLite compares.
+ * Returns the smallest byte string that sorts after every key starting with `prefix`, or undefined
+ * if there is none, as for "". The result need not be valid UTF-8, because SQLite only compares
+ * bytes.
  */
 export function upperBound(prefix: string): Buffer | undefined {
   const bytes = Buffer.from(prefix);
   for (let length = bytes.length; length > 0; length--) {
-    // UTF-8 has no byte 0xFF, so this ends at the last byte; it is right for any bytes.
+    // UTF-8 never contains 0xFF, so the loop ends at the last byte. The check keeps it correct for
+    // arbitrary bytes.
     const last = bytes.readUInt8(length - 1);
     if (last === 0xff) continue;
     bytes.writeUInt8(last + 1, length - 1);
@@ -315,7 +321,10 @@ export function compareKeys(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** UTF-16 has characters beyond U+FFFF, which are surrogates there, before U+E000; UTF-8 has them behind everything else. */
+/**
+ * Maps a UTF-16 code unit to its rank in UTF-8 order. Surrogates (characters above U+FFFF) sort
+ * before U+E000 in UTF-16, but last in UTF-8.
+ */
 function utf8Rank(unit: number): number {
   if (unit < 0xd800) return unit;
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;

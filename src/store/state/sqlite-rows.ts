@@ -1,4 +1,7 @@
-/** Rows of state.db, checked: each carries its hash, and a row that does not match it is damage. */
+/**
+ * Decodes and verifies the rows of state.db. Each row stores its own hash, and a mismatch means
+ * corruption.
+ */
 
 import type { Database, Statement } from "better-sqlite3";
 import type { Hash52 } from "../../base/index.ts";
@@ -22,19 +25,25 @@ import { type CorruptionError, stateDamage } from "../errors.ts";
 /** The columns of one row, in the order of the query. In a damaged file they can be anything. */
 export type Columns = readonly unknown[];
 
-/** In the place of the member, in the row of ends that has the generation of a counter's members. */
+/**
+ * The value of the `member` column that marks the row in `ends` holding the generation of a
+ * counter's IDs.
+ */
 export const GENERATION = "\u0001";
 
 /** Reads rows of one database file. All throw {@link CorruptionError} for a row that is not as it was written. */
 export class RowReader {
   readonly #file: string;
 
-  /** @param file the path of the database, for the sentence. */
+  /** @param file the path of the database, used in error messages. */
   constructor(file: string) {
     this.#file = file;
   }
 
-  /** @param columns key, value, revision, hash, and perhaps the moment of its end and the hash of that; with safe integers. */
+  /**
+   * @param columns key, value, revision, hash, and optionally the expiry time and the expiry row's
+   *   hash. Must be read with `safeIntegers`.
+   */
   counter(columns: Columns): CounterRow {
     const [key, value, revision, hash, at, expiryHash] = columns;
     const typed = typeof key === "string" && typeof value === "bigint";
@@ -45,7 +54,7 @@ export class RowReader {
     return { ...row, expiresAt: this.expiry([key, "", 0n, at, expiryHash]).at };
   }
 
-  /** @param columns key, member, amount, at, hash; with safe integers. */
+  /** @param columns key, member, amount, at, hash. Must be read with `safeIntegers`. */
   expiry(columns: Columns): ExpiryRow {
     const [key, id, by, at, hash] = columns;
     const typed = typeof key === "string" && typeof id === "string";
@@ -58,7 +67,10 @@ export class RowReader {
     return row;
   }
 
-  /** Returns the hash of the row: a member is nothing else. @param columns key, member, hash. */
+  /**
+   * Verifies the row of an ID and returns its hash, since the row has no other data.
+   * @param columns key, member, hash.
+   */
   id(columns: Columns): Hash52 {
     const [key, id, hash] = columns;
     if (typeof key !== "string" || typeof id !== "string") throw this.#damage("members", key);
@@ -111,7 +123,10 @@ export class RowReader {
     return stateDamage(this.#file, `a row of ${table} (${JSON.stringify(String(key))}) is gone`);
   }
 
-  /** The hash ignores fractions, so a damaged number can still match it. */
+  /**
+   * Checks that a column is an integer. The hash ignores fractions, so a damaged number could still
+   * match it.
+   */
   #integer(table: string, key: unknown, column: unknown): number {
     const value = typeof column === "bigint" ? Number(column) : column;
     if (typeof value !== "number" || !Number.isSafeInteger(value)) throw this.#damage(table, key);
@@ -128,10 +143,15 @@ export class RowReader {
   }
 }
 
-/** Bytes before each of a session's outcomes: its number and fingerprint as doubles, and its length. */
+/**
+ * The header size of each stored session outcome: sequence number and fingerprint as doubles, then
+ * the length.
+ */
 const OUTCOME_HEAD_BYTES = 20;
 
-/** A session's outcomes as they are stored: for each, in any order, head and bytes. */
+/**
+ * Encodes a session's outcomes for storage, each as a header followed by its bytes, in any order.
+ */
 export function packSessionOutcomes(row: SessionRow): Uint8Array {
   let length = 0;
   for (const { outcome } of row.outcomes.values()) length += OUTCOME_HEAD_BYTES + outcome.length;
@@ -149,7 +169,7 @@ export function packSessionOutcomes(row: SessionRow): Uint8Array {
   return bytes;
 }
 
-/** What {@link packSessionOutcomes} packed; undefined if it packed no such bytes. */
+/** The inverse of {@link packSessionOutcomes}. Returns undefined if the bytes are malformed. */
 function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const outcomes = new Map<number, SessionResponse>();
@@ -163,7 +183,7 @@ function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | unde
     const fingerprint = view.getFloat64(at + 8);
     // The hash ignores fractions, so it would not find this damage.
     if (!Number.isSafeInteger(seq) || !Number.isSafeInteger(fingerprint)) return undefined;
-    // A copy: one outcome that is kept must not keep the bytes of all.
+    // Copy the bytes, so that keeping one outcome does not keep the whole buffer alive.
     outcomes.set(seq, sessionResponse(fingerprint, new Uint8Array(bytes.subarray(from, to))));
     at = to;
   }
@@ -171,16 +191,21 @@ function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | unde
 }
 
 /*
- * All rows of the two tables that can hold a million of them, in pages. One by one, SQLite's binding takes twice as
- * long, and four times for rows with bytes, because each becomes a buffer.
+ * Paged reads of the two tables that can hold a million rows. Reading row by row through the SQLite
+ * binding takes twice as long, and four times as long for rows with blobs, because each blob
+ * becomes a buffer.
  */
 
-/** An outcome of a full batch is some 20 KiB, and as digits twice that, so that a page of them is some 12 MiB. */
+/**
+ * The outcome of a full batch takes about 20 KiB, and twice that in hex, so a page takes about 12
+ * MiB.
+ */
 const PAGE_ROWS = 200;
 
 /**
- * Columns for `RowReader.counter`, in the order of their keys.
- * @param expected how many there should be. At most one more is given: a damaged file could go on for ever.
+ * Yields the columns for `RowReader.counter`, in key order.
+ * @param expected the expected number of rows. At most one more is returned, because a damaged file
+ *   could yield rows forever.
  */
 export function counterRows(database: Database, expected: number): Iterable<Columns> {
   const select = "SELECT key, value, revision, hash FROM counters";
@@ -192,7 +217,7 @@ export function counterRows(database: Database, expected: number): Iterable<Colu
  * @param expected as for {@link counterRows}.
  */
 export function outcomeRows(database: Database, expected: number): Iterable<Columns> {
-  // Text in the place of bytes is damage, and its digits would be the same.
+  // Text instead of a blob is corruption, but hex() would give the same digits, so check the type.
   const digits = "iif(typeof(outcome) = 'blob', hex(outcome), NULL)";
   const select = `SELECT serial, key, fingerprint, at, ${digits}, hash FROM outcomes`;
   return paged(database, { select, by: "serial", asBigints: false, most: expected + 1 }, withBytes);
@@ -205,10 +230,10 @@ function withBytes([serial, key, fingerprint, at, digits, hash]: Columns): Colum
 
 interface PagedTable {
   readonly select: string;
-  /** The first column, by which the rows are in order. */
+  /** The column to sort and page by. It must be the first one selected. */
   readonly by: string;
   readonly asBigints: boolean;
-  /** Rows given at most. */
+  /** The maximum number of rows to return. */
   readonly most: number;
 }
 
@@ -224,7 +249,8 @@ function* paged(
       .safeIntegers(asBigints);
   const next = page(`WHERE ${by} > ?`);
   let left = most;
-  // The first page has no lower bound: where a file is damaged there may be rows below all that there should be.
+  // The first page has no lower bound, because a damaged file may have rows below the lowest valid
+  // key.
   for (let rows = page("").all(); left > 0 && rows.length > 0; rows = next.all(rows.at(-1)?.[0])) {
     yield* rows.slice(0, left).map(read);
     left -= rows.length;

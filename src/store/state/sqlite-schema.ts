@@ -1,4 +1,4 @@
-/** The tables of state.db, and what they hold besides rows: cluster, applied position, totals, digests. */
+/** The schema of state.db, and its metadata: cluster id, applied position, totals and digests. */
 
 import Sqlite, { type Database, type Statement } from "better-sqlite3";
 import { digestAdd, digestRemove, type Hash52, hash52 } from "../../base/index.ts";
@@ -10,19 +10,27 @@ import type { StateDigest } from "../types.ts";
 import { type Columns, counterRows, outcomeRows, RowReader } from "./sqlite-rows.ts";
 
 /**
- * Written into the header of the file (`user_version`). The first end of a counter raises it to the second format, the first
- * setting to the third. Each has the tables of those before.
+ * The format version, stored in SQLite's `user_version`. The first expiry raises it to 2, and the
+ * first setting to 3. Each format includes the tables of the earlier ones.
  */
 const STATE_FORMAT = 1;
 const FORMAT_WITH_EXPIRY = 2;
 const FORMAT_WITH_SETTINGS = 3;
-/** "RAFT": written into the header of the file, so that no other database is taken for a state. */
+/**
+ * "RAFT" in ASCII. It is stored in the file header, so that no other SQLite database is mistaken
+ * for state.db.
+ */
 const APPLICATION_ID = 0x52414654;
-/** A digest is kept at every index that this divides, so that nodes have some at equal indexes. */
+/**
+ * A digest is stored at every multiple of this index, so that nodes can compare digests at the same
+ * indexes.
+ */
 export const DIGEST_INTERVAL = 1_024;
-/** Digests kept. */
 const DIGESTS_KEPT = 64;
-/** Maximum wait of SQLite for a lock, ms. Snapshots and scans only read, and hold one for microseconds. */
+/**
+ * How long SQLite waits for a lock. Snapshots and scans only read, and hold a lock for
+ * microseconds.
+ */
 export const BUSY_MS = 5_000;
 
 const TABLES = `
@@ -53,7 +61,10 @@ const TABLES = `
   PRAGMA user_version = ${STATE_FORMAT};
 `;
 
-/** The end of a counter itself has no member: "". That of a generation of members has `GENERATION`. */
+/**
+ * Expiry times. The `member` column is "" for the expiry of a counter itself, and `GENERATION` for
+ * a generation of IDs.
+ */
 const EXPIRY_TABLE = `
   CREATE TABLE ends (
     key TEXT NOT NULL, member TEXT NOT NULL, amount INTEGER NOT NULL, at INTEGER NOT NULL, hash INTEGER NOT NULL,
@@ -74,28 +85,34 @@ function readFormat(database: Database): number {
   return Number(database.pragma("user_version", { simple: true }));
 }
 
-/** Whether there is a table of ends. */
 export function hasExpiryTable(database: Database): boolean {
   return readFormat(database) >= FORMAT_WITH_EXPIRY;
 }
 
-/** Whether there is a table of settings. */
 export function hasSettingsTable(database: Database): boolean {
   return readFormat(database) >= FORMAT_WITH_SETTINGS;
 }
 
-/** Within the transaction that writes the first end: until then the release before can open the file. */
+/**
+ * Call this in the transaction that writes the first expiry. Until then, the previous release can
+ * still open the file.
+ */
 export function createExpiryTable(database: Database): void {
   database.exec(EXPIRY_TABLE);
 }
 
-/** Within the transaction that writes the first setting, for the same reason. Makes room for ends as well. */
+/**
+ * Call this in the transaction that writes the first setting, so that older releases can open the
+ * file until then. Also creates the expiry table if it is missing.
+ */
 export function createSettingsTable(database: Database): void {
   if (!hasExpiryTable(database)) createExpiryTable(database);
   database.exec(SETTINGS_TABLE);
 }
 
-/** How many counters have ended by a moment, ms since 1970, and are still there. */
+/**
+ * Counts the counters that have expired by `time` (ms since 1970) but have not been removed yet.
+ */
 export function countExpired(database: Database, time: number): number {
   if (!hasExpiryTable(database)) return 0;
   const count = database.prepare("SELECT count(*) FROM ends WHERE member = '' AND at <= ?").pluck();
@@ -108,8 +125,9 @@ function expiryRows(database: Database): Iterable<Columns> {
 }
 
 /**
- * Columns for `RowReader.setting`, in the order of their names.
- * @param expected how many there should be. At most one more is given: a damaged file could go on for ever.
+ * Returns the columns for `RowReader.setting`, sorted by name.
+ * @param expected the expected number of rows. At most one more is returned, because a damaged file
+ *   could yield rows forever.
  */
 export function settingRows(database: Database, expected: number): readonly Columns[] {
   if (!hasSettingsTable(database)) return [];
@@ -120,8 +138,9 @@ export function settingRows(database: Database, expected: number): readonly Colu
 }
 
 /**
- * Removes the settings whose names begin with `prefix`, from a state that belongs to no node yet: replicas must stay equal.
- * @returns the names of all settings that there were.
+ * Removes the settings whose names start with `prefix`. Use it only on a state that belongs to no
+ * node yet, because replicas must stay identical.
+ * @returns the names of all settings before the removal.
  */
 export function removeSettings(database: Database, prefix: string | undefined): readonly string[] {
   const reader = new RowReader(database.name);
@@ -141,14 +160,14 @@ export function removeSettings(database: Database, prefix: string | undefined): 
   return rows.map(({ name }) => name);
 }
 
-/** How far a state has been applied, and all of it that is not a row. */
+/** The metadata of a state: its cluster, applied position and totals. */
 export interface StateMeta {
   readonly clusterId: string;
   readonly position: SnapshotMeta;
   readonly totals: Totals;
 }
 
-/** Opens a file to read it; it must exist. Creates nothing, unless the file is in WAL mode. */
+/** Opens an existing database read-only. Creates no files, unless the database is in WAL mode. */
 export function openToRead(file: string): Database {
   const database = new Sqlite(file, { readonly: true, fileMustExist: true, timeout: BUSY_MS });
   database.pragma("trusted_schema = OFF");
@@ -161,7 +180,8 @@ export function openToWrite(file: string): Database {
   database.pragma("trusted_schema = OFF");
   database.pragma("cell_size_check = ON");
   database.pragma("journal_mode = WAL");
-  // After a power failure the log replays what is lost here. Set at every open: the default depends on the build.
+  // NORMAL may lose commits in a power failure, but the Raft log replays them. Set it at every
+  // open, because the default depends on the build.
   database.pragma("synchronous = NORMAL");
   // Checkpoints are made between two applies, never inside a commit.
   database.pragma("wal_autocheckpoint = 0");
@@ -174,7 +194,7 @@ export function isBlank(database: Database): boolean {
   return database.prepare("SELECT count(*) FROM sqlite_schema").pluck().get() === 0;
 }
 
-/** Makes the tables of a state that has applied nothing. */
+/** Creates the tables of an empty state at index 0. */
 export function createState(database: Database, clusterId: string, initial: Configuration): void {
   const position: SnapshotMeta = {
     index: index(0),
@@ -190,10 +210,10 @@ export function createState(database: Database, clusterId: string, initial: Conf
 }
 
 /**
- * Reads and checks everything but the rows.
- * @throws {CorruptionError} if this is not a state, or it is damaged.
+ * Reads and verifies the metadata of a state.
+ * @throws {CorruptionError} if the file is not a Raftally state, or is damaged.
  * @throws {NewerFormatError} if a newer version wrote it.
- * @throws {IdentityError} if it belongs to another cluster than `clusterId`, where that is given.
+ * @throws {IdentityError} if `clusterId` is given and the state belongs to another cluster.
  */
 export function readMeta(database: Database, clusterId?: string): StateMeta {
   const file = database.name;
@@ -243,7 +263,7 @@ function parseMeta(file: string, columns: Columns): StateMeta {
 function parseTotals(text: string): Totals {
   const fields = parseObject(parseJsonText(text), "totals");
   const count = (name: keyof Totals): number => countField(fields, name);
-  // The first release does not write these.
+  // Fields that the first release did not write default to 0.
   const later = (name: keyof Totals): number => (fields.has(name) ? count(name) : 0);
   return {
     revision: count("revision"),
@@ -264,12 +284,12 @@ function parseTotals(text: string): Totals {
   };
 }
 
-/** Writes the row of meta and the digests, inside a transaction of its owner. */
+/** Writes the `meta` row and the digests. The caller manages the transaction. */
 export class MetaWriter {
   readonly #put: Statement<unknown[]>;
   readonly #putDigest: Statement<unknown[]>;
   readonly #pruneDigests: Statement<unknown[]>;
-  /** The latest configuration and its text: written with every commit, and hardly ever changed. */
+  /** Caches the configuration's JSON, which is written with every commit but rarely changes. */
   #configuration: Configuration | undefined;
   #text = "";
 
@@ -293,7 +313,7 @@ export class MetaWriter {
     this.#put.run(clusterId, applied, atTerm, chain, this.#text, configurationIndex, text, hash);
   }
 
-  /** Keeps a digest, and of the older ones the latest {@link DIGESTS_KEPT} with it. */
+  /** Stores a digest, and deletes all but the latest {@link DIGESTS_KEPT}. */
   writeDigest({ index: at, digest }: StateDigest): void {
     this.#putDigest.run(at, digest, hash52([at, digest]));
     this.#pruneDigests.run(at - DIGESTS_KEPT * DIGEST_INTERVAL);
@@ -301,9 +321,9 @@ export class MetaWriter {
 }
 
 /**
- * The digests kept, oldest first.
- * @param file what to call the database in the sentence, if it is a copy of another.
- * @throws {CorruptionError} if one is damaged.
+ * Returns the stored digests, oldest first.
+ * @param file the name to use in error messages, if the database is a copy.
+ * @throws {CorruptionError} if a digest is damaged.
  */
 export function readDigests(database: Database, file: string = database.name): StateDigest[] {
   const rows = database.prepare<unknown[], Columns>("SELECT at, digest, hash FROM digests ORDER BY at").raw();
@@ -316,15 +336,15 @@ export function readDigests(database: Database, file: string = database.name): S
 }
 
 /**
- * Reads every row and compares their number and digest with the totals.
- * @param file what to call the database in the sentence, if it is a copy of another.
- * @throws {CorruptionError} if a row is damaged, missing, or one too many.
+ * Reads every row, and compares the row counts and the digest with the totals.
+ * @param file the name to use in error messages, if the database is a copy.
+ * @throws {CorruptionError} if a row is damaged, missing or unexpected.
  */
 export function verifyRows(database: Database, totals: Totals, file: string = database.name): void {
   const rows = new RowReader(file);
   const scan = (sql: string): Iterable<Columns> => database.prepare<unknown[], Columns>(sql).raw().iterate();
   let digest: Hash52 = 0;
-  // Every row ends in its hash, which it was held against when it was read.
+  // The last column of every row is its hash, which `read` verifies.
   const sum = (found: Iterable<Columns>, read: (columns: Columns) => unknown): number => {
     let count = 0;
     for (const columns of found) {
@@ -352,6 +372,6 @@ export function verifyRows(database: Database, totals: Totals, file: string = da
   if (!counted || digest !== totals.digest) {
     throw stateDamage(file, "its rows do not add up to its digest, so some are missing or too many");
   }
-  // No total covers them.
+  // The totals do not cover the digests table, so verify it separately.
   readDigests(database, file);
 }

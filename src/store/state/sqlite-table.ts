@@ -34,26 +34,31 @@ import { VisibleCounters } from "./visible-counters.ts";
 
 type RowQuery = Statement<unknown[], Columns>;
 
-/** For the counters that were used recently: 600,000 with keys of usual length. */
+/** The size of the cache of recently used counters: about 600,000 counters with typical keys. */
 const CACHE_BYTES_MAX = 67_108_864;
 /** Recently used sessions that are kept in memory. */
 const RECENT_SESSIONS_MAX = 4_096;
-/** Maximum bytes of their responses together. */
+/** The maximum total size of the cached sessions' responses. */
 const RECENT_SESSIONS_BYTES_MAX = 33_554_432;
 
 interface TableOptions {
-  /** Called before rows are read one by one. */
+  /** Called before individual rows are read from SQLite. */
   readonly beforeRead?: () => void;
-  /** Called before each row that is written at once. It makes sure that a transaction is open and nothing is under way elsewhere. */
+  /**
+   * Called before each immediate write. It must ensure that a transaction is open and that no other
+   * thread is writing.
+   */
   readonly beforeWrite?: () => void;
-  /** Smaller in tests. */
+  /** Overrides {@link CACHE_BYTES_MAX} in tests. */
   readonly cacheBytesMax?: number;
 }
 
 /**
- * Changed counters, sessions and outcomes stay in memory until their owner has written them, here by {@link flush} or elsewhere
- * between {@link beginFlush} and {@link endFlush}. Members, ends and settings are written at once, because SQL looks them up. The owner
- * writes the totals, with the applied index.
+ * The state machine's table, backed by SQLite. Changed counters, sessions and outcomes are buffered
+ * in memory until the caller writes them, either with {@link flush} or in another thread between
+ * {@link beginFlush} and {@link endFlush}. IDs, expiries and settings are written immediately,
+ * because they are looked up with SQL. The caller writes the totals, together with the applied
+ * index.
  */
 export class SqliteTable implements Table {
   /** Changes of counters since this table was opened. */
@@ -62,36 +67,39 @@ export class SqliteTable implements Table {
   readonly #sql: ReturnType<typeof prepareAll>;
   readonly #database: Database;
   readonly #visible: VisibleCounters;
-  /** Undefined until a counter has an end. */
+  /** Undefined until the first expiry creates its table. */
   #expiries: ReturnType<typeof prepareExpiries> | undefined;
-  /** Undefined until there is a setting. */
+  /** Undefined until the first setting creates its table. */
   #settings: ReturnType<typeof prepareSettings> | undefined;
   readonly #writer: RowWriter;
   readonly #beforeRead: () => void;
   readonly #beforeWrite: () => void;
   #totals: Totals;
-  /** What has changed since the last departure. */
+  /** The rows changed since the last {@link beginFlush}. */
   #latest: UnwrittenRows = new UnwrittenRows();
-  /** What is being written. */
+  /** The rows that are being flushed. */
   #flushing: UnwrittenRows | undefined;
-  /** Each counter in it is as it was at the last departure, or later. */
+  /** Each cached counter is at least as recent as the last {@link beginFlush}. */
   readonly #cache: CounterCache;
-  /** Changed more than once since the last departure: their latest values are only in {@link #latest}. */
+  /**
+   * The keys changed more than once since the last {@link beginFlush}. Their current values are in
+   * {@link #latest}, but not in the cache.
+   */
   readonly #repeated = new Set<string>();
-  /** Counters that are not in {@link changes} yet. */
+  /** Counter changes that have not been added to {@link changes} yet. */
   readonly #unpublished = new Map<string, CounterRow | Deleted>();
-  /** Finds the outcomes that SQLite has. All others are younger. */
+  /** Indexes the outcomes stored in SQLite. All buffered outcomes are newer than these. */
   readonly #byKey = new OutcomeIndex();
-  /** SQLite has no outcome with a lower serial, unless it is about to be removed. */
+  /** Any outcome in SQLite with a lower serial is about to be deleted. */
   #outcomesFrom = 0;
-  /** Members, ends and settings written since the last commit. */
+  /** The number of IDs, expiries and settings written since the last commit. */
   #written = 0;
-  /** As they were last written, the least recently used first. */
+  /** Caches sessions as they were last flushed, least recently used first. */
   readonly #recentSessions = new Map<number, SessionRow>();
   #recentSessionBytes = 0;
-  /** No session was last used before this log time, ms. */
+  /** A lower bound on the last use of every session, in ms of log time. */
   #sessionsUsedSince = 0;
-  /** The remembered outcome with the lowest serial; undefined if it has to be looked up. */
+  /** Caches the stored outcome with the lowest serial. Undefined if it has to be looked up. */
   #oldestOutcome: RememberedOutcome | undefined;
 
   constructor(database: Database, totals: Totals, options: TableOptions = {}) {
@@ -108,7 +116,8 @@ export class SqliteTable implements Table {
     if (hasSettingsTable(database)) this.#settings = prepareSettings(database);
     this.#totals = totals;
     this.changes = new ChangeHistory(totals.revision);
-    // Each is checked: a damaged key would look like one that was never used.
+    // Verify every row while building the index, because a damaged idempotency key would look like
+    // an unused one.
     for (const columns of outcomeRows(database, totals.rememberedKeys)) {
       const { key, serial } = this.#rows.outcome(columns);
       this.#byKey.add(key, serial);
@@ -133,13 +142,16 @@ export class SqliteTable implements Table {
     this.changes.commit();
   }
 
-  /** Writes what stayed in memory. To be called before the commit. */
+  /** Writes the buffered rows to SQLite. Call it before committing. */
   flush(): void {
     this.#writer.write(this.beginFlush());
     this.endFlush();
   }
 
-  /** Gives out all rows that SQLite does not have, to be written elsewhere. Nothing else may be written until {@link endFlush}. */
+  /**
+   * Returns the buffered rows, for the caller to write. Nothing else may be written to SQLite until
+   * {@link endFlush}.
+   */
   beginFlush(): PackedRows {
     assert(this.#flushing === undefined, "state: one commit at a time");
     this.publishChanges();
@@ -158,14 +170,16 @@ export class SqliteTable implements Table {
     return packRows(flushing);
   }
 
-  /** SQLite has everything that has departed, and that was written at once before. */
+  /**
+   * Call this once SQLite has the rows from {@link beginFlush} and all earlier immediate writes.
+   */
   endFlush(): void {
     this.#written = 0;
     for (const { key, serial } of this.#flushing?.outcomes.values() ?? []) this.#byKey.add(key, serial);
     this.#flushing = undefined;
   }
 
-  /** Rows that wait for the commit. */
+  /** The number of uncommitted rows. */
   get unwritten(): number {
     return this.#latest.size + this.#written;
   }
@@ -181,7 +195,7 @@ export class SqliteTable implements Table {
     return row;
   }
 
-  /** One that is new comes into the cache when it is read: of an import most never are. */
+  /** New counters are cached on their first read, so that an import does not flush the cache. */
   putCounter(row: CounterRow): void {
     if (this.#latest.counters.has(row.key)) this.#repeated.add(row.key);
     else this.#cache.update(row.key, row.value, row.revision);
@@ -204,7 +218,7 @@ export class SqliteTable implements Table {
     return true;
   }
 
-  /** To be called before a row is written at once. */
+  /** Must be called before each immediate write to SQLite. */
   #write(): void {
     this.#beforeWrite();
     this.#written++;
@@ -220,7 +234,7 @@ export class SqliteTable implements Table {
     this.#sql.deleteId.run(set, id);
   }
 
-  /** Row by row, so that memory does not grow with their number. */
+  /** Iterates over the rows, so that memory use does not grow with the number of IDs. */
   deleteIds(from: string, to: string, limit: number): DeletedIds {
     let [ids, holds, hash] = [0, 0, 0];
     let last: Columns | undefined;
@@ -286,7 +300,7 @@ export class SqliteTable implements Table {
     return first?.at;
   }
 
-  /** A counter as readers see it: not if it has ended. */
+  /** Returns a counter as clients see it, or undefined if it has expired. */
   read(key: string): CounterRow | undefined {
     const row = this.counter(key);
     const ends = row === undefined || this.#totals.ends === 0 ? undefined : this.expiry(key);
@@ -359,7 +373,7 @@ export class SqliteTable implements Table {
   }
 
   oldestSession(): SessionRow | undefined {
-    // Only SQLite knows the order, so it has to know the rows.
+    // Flush the buffered sessions first, because only SQLite sorts sessions by last use.
     if (this.#latest.sessions.size + (this.#flushing?.sessions.size ?? 0) > 0) {
       this.#write();
       const { unwritten } = this;
@@ -368,7 +382,7 @@ export class SqliteTable implements Table {
     }
     const columns = this.#sql.oldestSession.get();
     const oldest = columns === undefined ? undefined : this.#rows.session(columns);
-    // Those that are opened later are used later.
+    // This remains a lower bound, because sessions opened later also have a later last use.
     this.#sessionsUsedSince = oldest?.usedAt ?? this.#totals.logTime;
     return oldest;
   }
@@ -397,7 +411,7 @@ export class SqliteTable implements Table {
     this.#settings?.remove.run(name);
   }
 
-  /** All of them, in the order of their names' bytes. */
+  /** Returns all settings, sorted by the bytes of their names. */
   settings(): ReadonlyMap<string, string> {
     const rows = settingRows(this.#database, this.#totals.settings).map((columns) =>
       this.#rows.setting(columns),
@@ -424,7 +438,7 @@ export class SqliteTable implements Table {
     const add = (row: CounterRow | undefined): void => {
       if (row !== undefined && found.length < limit) found.push(row);
     };
-    // No transaction can begin while rows are being read.
+    // Begin the transaction now, because that is not possible while iterating over rows.
     this.#beforeRead();
     for (const row of this.#visible.rows(prefix, after, this.#totals)) {
       while (next.done !== true && compareKeys(next.value, row.key) < 0) {
@@ -438,7 +452,7 @@ export class SqliteTable implements Table {
     return found;
   }
 
-  /** Keys of counters that SQLite does not have as they are, in the order of their bytes. */
+  /** Returns the keys of the counters with buffered changes, in UTF-8 byte order. */
   #changedKeys(prefix: string, after: string | undefined): readonly string[] {
     const keys = new Set([...this.#latest.counters.keys(), ...(this.#flushing?.counters.keys() ?? [])]);
     return [...keys]
@@ -494,7 +508,7 @@ function prepareAll(database: Database) {
   };
 }
 
-/** No member begins with a control character. */
+/** `member > char(1)` selects only holds, because no ID starts with a control character. */
 const HOLDS_UP_TO = "key >= ? AND (key, member) <= (?, ?) AND member > char(1)";
 
 function memberColumn({ hold, generation }: ExpiryRow): string {
@@ -527,32 +541,30 @@ function prepareSettings(database: Database) {
   };
 }
 
-/** Places at first: a power of 2. */
+/** The initial number of slots. It must be a power of 2. */
 const SLOTS_MIN = 1_024;
-/** The share of places in use at which their number doubles. */
+/** The load factor at which the number of slots doubles. */
 const LOAD_MAX = 0.7;
 
 /**
- * Finds outcomes by idempotency key, in memory: 24 MiB for a million. An index of SQLite's on random keys would change
- * another page of the file for each of them.
- *
- * Serials by hashes of keys: open addressing with linear probing (Knuth, TAOCP 6.4, algorithms L and R).
+ * An in-memory index from idempotency key to outcome serial, which takes 24 MiB for a million
+ * outcomes. An SQLite index on random keys would dirty a different page for each outcome. This is a
+ * hash table with open addressing and linear probing (Knuth, TAOCP 6.4, algorithms L and R).
  */
 export class OutcomeIndex {
   /** Random, so that no client can choose keys that collide. */
   readonly #seed = randomInt(2 ** 32);
-  /** For each place, the low bits of its key's hash. */
+  /** The low 32 bits of the key's hash, for each slot. */
   #hashes = new Uint32Array(SLOTS_MIN);
-  /** For each place, the serial; 0 if it is free. */
+  /** The serial in each slot; 0 marks a free slot. */
   #serials = new Float64Array(SLOTS_MIN);
   #size = 0;
 
-  /** Outcomes in it. */
   get size(): number {
     return this.#size;
   }
 
-  /** @param serial of an outcome that is not in it, from 1. */
+  /** @param serial must be at least 1 and not in the index yet. */
   add(key: string, serial: number): void {
     assert(Number.isSafeInteger(serial) && serial > 0, "outcomes: serials begin at 1");
     if (this.#size >= this.#serials.length * LOAD_MAX) this.#grow();
@@ -560,7 +572,7 @@ export class OutcomeIndex {
     this.#size++;
   }
 
-  /** @param serial of an outcome that is in it, by this key. */
+  /** @param serial must be in the index under this key. */
   remove(key: string, serial: number): void {
     let slot = this.#homeSlot(this.#hash(key));
     while (this.#serials[slot] !== serial) {
@@ -588,7 +600,7 @@ export class OutcomeIndex {
   }
 
   #homeSlot(hash: number): number {
-    // The places are a power of 2.
+    // The mask works because the number of slots is a power of 2.
     return hash & (this.#serials.length - 1);
   }
 
@@ -603,13 +615,13 @@ export class OutcomeIndex {
     this.#serials[slot] = serial;
   }
 
-  /** Frees a place, and moves up what probing would not find behind it. */
+  /** Frees a slot, and shifts back the later entries that the gap would hide from probing. */
   #free(free: number): void {
     let gap = free;
     for (let slot = this.#after(gap); this.#serials[slot] !== 0; slot = this.#after(slot)) {
       const hash = this.#hashes[slot] ?? 0;
       const mask = this.#serials.length - 1;
-      // Probing would meet the gap first.
+      // Move the entry only if a probe from its home slot would reach the gap first.
       const isBehind = ((slot - this.#homeSlot(hash)) & mask) >= ((slot - gap) & mask);
       if (!isBehind) continue;
       this.#hashes[gap] = hash;

@@ -36,27 +36,30 @@ import {
 import { SqliteTable } from "./sqlite-table.ts";
 import type { StateWorkerOptions } from "./state-protocol.ts";
 
-/** A state of up to this size is read whole when it is opened. With 200,000 counters that takes a fraction of a second. */
+/**
+ * A state up to this size is fully verified when it is opened. With 200,000 counters that takes a
+ * fraction of a second.
+ */
 const VERIFY_BYTES_MAX = 8_388_608;
 
 /**
- * state.db while it is open. Every method may throw. Then the object must not be used again, and what was not
- * committed is lost.
+ * An open state.db. If any method throws, the object must not be used again, and uncommitted
+ * changes are lost.
  */
 export class StateDatabase {
   readonly #options: StateWorkerOptions;
-  /** Commits what is much; undefined if everything is committed here. */
+  /** The thread that commits large batches. If undefined, all commits run in this thread. */
   readonly #thread: CommitThread | undefined;
   #opened: Opened;
   #position: SnapshotMeta;
-  /** Those that are not in SQLite yet. */
+  /** The digests that have not been written to SQLite yet. */
   #digests: StateDigest[] = [];
-  /** Whether a transaction is open that has changed rows. */
+  /** Whether a write transaction is open. */
   #isWriting = false;
-  /** Whether one is open that has not. It ends with the apply or the query. */
+  /** Whether a read transaction is open. It ends with the current apply or query. */
   #isReading = false;
   #committed: Index;
-  /** Up to here everything is in the file or on its way there. */
+  /** All entries up to this index are committed to state.db or are being flushed. */
   #flushStarted: Index;
 
   constructor(options: StateWorkerOptions, thread?: CommitThread) {
@@ -79,7 +82,7 @@ export class StateDatabase {
     return this.#opened.table.totals();
   }
 
-  /** The digests remembered, oldest first. */
+  /** The stored digests, oldest first. */
   digests(): readonly StateDigest[] {
     this.commit();
     return readDigests(this.#opened.database);
@@ -106,22 +109,25 @@ export class StateDatabase {
     return { index: this.#position.index, outcomes, digests, totals: this.totals() };
   }
 
-  /** Rows that wait for a commit. */
+  /** The number of uncommitted rows. */
   get unwritten(): number {
     return this.#opened.table.unwritten;
   }
 
-  /** Everything up to here is in the file. */
+  /** The index of the last entry committed to state.db. */
   get committed(): Index {
     return this.#committed;
   }
 
-  /** Whether the next commit has to be made here: it has begun, with rows that SQL looks up. */
+  /**
+   * Whether this thread has an open transaction with immediate writes. If so, the next commit
+   * cannot be handed to the commit thread.
+   */
   get hasOpenWrite(): boolean {
     return this.#isWriting;
   }
 
-  /** Writes all that was applied into state.db, together with the applied index: all of it or nothing. */
+  /** Atomically commits all applied changes to state.db, together with the applied index. */
   commit(): void {
     this.#thread?.waitUntilIdle();
     if (this.#flushStarted === this.#position.index) return;
@@ -133,11 +139,11 @@ export class StateDatabase {
     else if (this.#opened.committer.isDue()) this.#thread.send({ kind: "checkpoint", isDeferred: false });
   }
 
-  /** Has the other thread do the same, while applies go on here. */
+  /** Like {@link commit}, but runs in the commit thread while applies continue in this one. */
   handOver(): void {
-    assert(!this.hasOpenWrite, "state: what was begun here is committed here");
+    assert(!this.hasOpenWrite, "state: an open write transaction cannot be handed over");
     const commit = this.#takeCommit();
-    defined(this.#thread, "state: there is a thread that commits").send({ kind: "commit", commit }, () =>
+    defined(this.#thread, "state: a hand-over needs a commit thread").send({ kind: "commit", commit }, () =>
       this.#onCommitted(commit),
     );
   }
@@ -159,7 +165,7 @@ export class StateDatabase {
     return commit;
   }
 
-  /** Called before SQLite's rows change at once. */
+  /** Opens a write transaction, if necessary, before an immediate write to SQLite. */
   #begin(): void {
     if (this.#isWriting) return;
     this.#endReading();
@@ -168,7 +174,10 @@ export class StateDatabase {
     this.#isWriting = true;
   }
 
-  /** Called before SQLite reads rows. Outside of a transaction each of them would take four times as long. */
+  /**
+   * Opens a read transaction before rows are read. Without one, each read would take four times as
+   * long.
+   */
   #beginReading(): void {
     if (this.#isReading || this.#isWriting) return;
     this.#opened.sql.begin.run();
@@ -197,7 +206,8 @@ export class StateDatabase {
     const { configuration, configurationIndex } = last;
     this.#position = { index, term, chain, configuration, configurationIndex };
     if (entry.kind === "noop" || isSkipped) return undefined;
-    // The chain covers the checksum of the payload, and this the payload.
+    // The chain hash covers only the payload's checksum, so check the payload against that
+    // checksum.
     assert(crc32c(entry.data) === entry.crc, "state: a payload matches its checksum");
     try {
       return applyPayload(this.#opened.table, decodeEntry(entry, entry.data), LIMITS);
@@ -250,7 +260,10 @@ export class StateDatabase {
     return { index: this.#position.index, outcomes: [], digests: [], totals: this.totals() };
   }
 
-  /** Makes a checkpoint if one is due, also one that was put off because of a reader. @param done is called after it. */
+  /**
+   * Runs a checkpoint if one is due, including one that was deferred because of a reader.
+   * @param done called afterwards.
+   */
   checkpoint(done: () => void = () => undefined): void {
     if (this.hasOpenWrite) this.commit();
     if (this.#thread !== undefined && this.#opened.committer.isDue(true)) {
@@ -310,13 +323,19 @@ function decodeEntry({ index, chain }: EntryName, data: Uint8Array): DecodedPayl
   }
 }
 
-/** With what is still in the write-ahead log of SQLite, which after a crash may be most of it. */
+/**
+ * Returns the size of the database including the pages in SQLite's WAL, which may be most of them
+ * after a crash.
+ */
 function databaseBytes(database: Database): number {
   const [pages, bytes] = ["page_count", "page_size"].map((name) => database.pragma(name, { simple: true }));
   return Number(pages) * Number(bytes);
 }
 
-/** Includes the check by SQLite itself: a damaged index would hide a row from a look-up by key. */
+/**
+ * Verifies all rows and runs SQLite's integrity check, because a damaged index would hide rows from
+ * lookups by key.
+ */
 function verifyWhole(database: Database, totals: Totals): void {
   const found = database.pragma("integrity_check(1)", { simple: true });
   if (found !== "ok") throw stateDamage(database.name, `SQLite finds it damaged (${String(found)})`);
@@ -325,14 +344,14 @@ function verifyWhole(database: Database, totals: Totals): void {
 
 /* Replacing state.db by a copy of a snapshot: steps 4 and 5 of an installation in the crash table of DESIGN.md. */
 
-/** Removes what a restore that was cut short has left. */
+/** Removes the leftovers of an interrupted restore. */
 function removeReplacement(path: string): void {
   for (const suffix of ["", "-journal", "-wal", "-shm"]) rmSync(`${path}.new${suffix}`, { force: true });
 }
 
 /**
- * Copies a snapshot beside state.db, durably, and makes sure that it is the one that the manifest describes.
- * @throws {CorruptionError} if it is not.
+ * Durably copies a snapshot next to state.db, and verifies the copy against the manifest.
+ * @throws {CorruptionError} if it does not match.
  */
 function prepareReplacement(path: string, snapshot: string, manifest: SnapshotManifest): void {
   const copy = `${path}.new`;
@@ -353,16 +372,17 @@ function prepareReplacement(path: string, snapshot: string, manifest: SnapshotMa
   }
 }
 
-/** Renames the copy over state.db, which must be closed and whole without its WAL. */
+/** Renames the copy over state.db, which must be closed and fully checkpointed. */
 export function swapIn(path: string): void {
   for (const suffix of ["-wal", "-shm"]) rmSync(path + suffix, { force: true });
-  // Before the rename, or SQLite could replay the old WAL onto the new file.
+  // Make the deletions durable before the rename, or SQLite could replay the old WAL onto the new
+  // file.
   syncNow(dirname(path));
   renameSync(`${path}.new`, path);
   syncNow(dirname(path));
 }
 
-/** Copies and fsyncs a file, and says what was in it as it was read. */
+/** Copies and fsyncs a file, and returns the length and SHA-256 of the bytes copied. */
 function copyFile(from: string, to: string): { readonly bytes: number; readonly sha256: string } {
   const fd = openSync(to, "wx", 0o640);
   try {

@@ -1,26 +1,30 @@
-/** The calls to the worker of state.db, and how entries cross between the threads. */
+/** The calls to the state worker, and the format in which entries are sent to it. */
 
 import type { PackedOutcomes, Totals } from "../../counter/index.ts";
 import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
 import type { Applied, Query, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
 
-/** What the worker of state.db is told when it starts. */
 export interface StateWorkerOptions {
   /** The path of state.db. */
   readonly path: string;
   readonly clusterId: string;
-  /** The configuration at index 0, for a state that begins now. */
+  /** The configuration at index 0, used if state.db has to be created. */
   readonly initial: Configuration;
-  /** Bytes of SQLite's WAL beyond which a checkpoint is made between two applies. */
+  /** The size of SQLite's WAL that triggers a checkpoint between two applies. */
   readonly walBytesMax: number;
 }
 
 type CommandEntry = Extract<Entry, { kind: "command" }>;
 
-/** An entry whose payload lies in the packed bytes, after those of the entries before it. */
+/**
+ * An entry without its payload. The payloads are concatenated in `PackedEntries.bytes`, in entry
+ * order.
+ */
 type PackedEntry = Exclude<Entry, CommandEntry> | (Omit<CommandEntry, "data"> & { readonly length: number });
 
-/** Entries with all payloads in one buffer, which is handed over instead of copied. */
+/**
+ * Entries with all payloads in one buffer, which is transferred to the worker instead of copied.
+ */
 interface PackedEntries {
   readonly entries: readonly PackedEntry[];
   readonly bytes: Uint8Array<ArrayBuffer>;
@@ -28,7 +32,6 @@ interface PackedEntries {
 
 type PackedApplied = Omit<Applied, "outcomes"> & { readonly outcomes: PackedOutcomes };
 
-/** What the worker of state.db does. */
 export interface StateCalls {
   /** The first call. Returns how far the state has been applied. */
   readonly open: () => SnapshotMeta;
@@ -36,7 +39,7 @@ export interface StateCalls {
   readonly query: (queries: readonly Query[]) => QueryAnswers;
   readonly totals: () => Totals;
   readonly digests: () => readonly StateDigest[];
-  /** Ends when all that was applied before is in the file. */
+  /** Resolves when all earlier applies are committed to state.db. */
   readonly commit: () => Promise<void> | undefined;
   /** Makes a checkpoint if one is due. */
   readonly checkpoint: () => Promise<void>;
@@ -44,7 +47,10 @@ export interface StateCalls {
   readonly close: () => void;
 }
 
-/** Copies the payloads of `entries` into one buffer. Views on larger buffers would cross with all of these. */
+/**
+ * Copies the payloads of `entries` into one buffer. Sending a view to another thread would copy its
+ * whole underlying buffer.
+ */
 export function packEntries(entries: readonly Entry[]): PackedEntries {
   let total = 0;
   for (const entry of entries) if (entry.kind === "command") total += entry.data.length;

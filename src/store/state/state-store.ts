@@ -1,6 +1,6 @@
 /**
- * The counters of this node on disk, behind a worker thread. When applies are committed, who else reads state.db, and
- * what a crash leaves is in DESIGN.md.
+ * This node's counters on disk, accessed through a worker thread. DESIGN.md explains when applies
+ * are committed, which other threads read state.db, and what a crash leaves behind.
  */
 
 import { defined } from "../../base/index.ts";
@@ -22,9 +22,9 @@ export interface StateStoreOptions {
   /** The path of state.db; its directory exists. */
   readonly path: string;
   readonly clusterId: string;
-  /** The configuration at index 0, for a state that begins now. */
+  /** The configuration at index 0, used if state.db has to be created. */
   readonly initial: Configuration;
-  /** Bytes of SQLite's WAL beyond which a checkpoint is made between two applies; 16 MiB by default. */
+  /** The size of SQLite's WAL that triggers a checkpoint between two applies; 16 MiB by default. */
   readonly walBytesMax?: number;
   /** How long one scan may take, ms; 2 s by default. */
   readonly scanMs?: number;
@@ -33,9 +33,8 @@ export interface StateStoreOptions {
 }
 
 /**
- * The rows of the state machine and its applied position. Calls are carried out in order.
- *
- * Any error is final: all pending and later calls reject with it (P12).
+ * The state machine's rows and applied position. Calls run in order. Any error is fatal: all
+ * pending and later calls reject with it (P12).
  */
 export class StateStore {
   /** How far the state had been applied when it was opened, and the configuration in force there. */
@@ -43,11 +42,11 @@ export class StateStore {
   readonly #path: string;
   readonly #worker: WorkerClient<StateCalls>;
   #closing: Promise<void> | undefined;
-  /** Answers scans in a thread of their own. */
+  /** Runs scans in a separate thread. */
   readonly #scans: ScanQueue;
-  /** Snapshots and restores need the file for themselves. */
+  /** Serializes snapshots and restores, which must not use the file at the same time. */
   readonly #serial = new SerialQueue();
-  /** Calls made after a restore that waits for its turn; undefined while none waits. */
+  /** The calls queued behind a pending restore. Undefined while no restore is pending. */
   #held: (() => void)[] | undefined;
 
   /**
@@ -93,7 +92,7 @@ export class StateStore {
     });
   }
 
-  /** Why the store has stopped for good; undefined while it works. */
+  /** The error that stopped the store permanently, or undefined while it works. */
   get failure(): Error | undefined {
     return this.#worker.failure;
   }
@@ -109,8 +108,8 @@ export class StateStore {
   }
 
   /**
-   * Answers `queries` from a state that has applied everything asked for before. Each scan reads a state of its own,
-   * the other queries share one. The position returned is the lowest of them.
+   * Runs `queries` on a state that includes all earlier applies. Each scan sees its own state, and
+   * the other queries share one. The returned position is the lowest among these states.
    */
   query(queries: readonly Query[]): Promise<QueryAnswers> {
     if (!queries.some(isScanQuery)) return this.#call("query", [queries]);
@@ -121,7 +120,7 @@ export class StateStore {
   async #queryWithScans(queries: readonly Query[]): Promise<QueryAnswers> {
     const quick = queries.filter((query) => !isScanQuery(query));
     const others = quick.length === 0 ? undefined : this.#worker.call("query", [quick]);
-    // Scans read the file.
+    // Commit first, because scans read the file and cannot see buffered rows.
     const ready = this.#worker.call("commit", []).catch(() => undefined);
     const scans = queries.filter(isScanQuery).map((query) => this.#scans.run(query, ready));
     const [answered, ...results] = await Promise.all([others, ...scans]);
@@ -129,7 +128,7 @@ export class StateStore {
     const lowest = positions.reduce((low, one) => {
       return low === undefined || (one !== undefined && one.index < low.index) ? one : low;
     }, undefined);
-    // Scans that were all refused have seen no state.
+    // If every scan was refused there is no position yet, so get one with an empty query.
     const { index, term } = lowest ?? (await this.#worker.call("query", [[]]));
     const [given, scanned] = [(answered?.answers ?? []).values(), results.values()];
     const answers = queries.map((query): QueryAnswer => {
@@ -146,7 +145,7 @@ export class StateStore {
     return this.#call("totals", []);
   }
 
-  /** The digests remembered, oldest first: of every 1,024th index, at most the last 64. */
+  /** The stored digests, oldest first. One is kept for every 1,024th index, up to the last 64. */
   digests(): Promise<readonly StateDigest[]> {
     return this.#call("digests", []);
   }
@@ -158,8 +157,8 @@ export class StateStore {
    */
   restore(file: string, manifest: SnapshotManifest): Promise<Applied> {
     if (this.#isHolding()) return this.#hold(() => this.restore(file, manifest));
-    // No snapshot may be reading state.db: SQLite finds the WAL by its name, and would mix the old one with the new
-    // file. Later calls wait behind this one, in order.
+    // Wait until no snapshot is reading state.db: SQLite finds the WAL by file name, and would mix
+    // the old WAL with the new file. Later calls are queued behind this one, in order.
     this.#held = [];
     return this.#serial.run(async () => {
       await this.#scans.pause();
@@ -169,7 +168,10 @@ export class StateStore {
     });
   }
 
-  /** Runs `work`, which may read state.db. All that was applied before is in the file, and no restore replaces it. */
+  /**
+   * Runs `work`, which may read state.db. All earlier applies are committed first, and no restore
+   * replaces the file in the meantime.
+   */
   shareFile<T>(work: (path: string) => Promise<T>): Promise<T> {
     return this.#serial.run(async () => {
       await this.#worker.call("commit", []);
@@ -177,7 +179,7 @@ export class StateStore {
     });
   }
 
-  /** Resolves when all that was applied before is in the file. */
+  /** Resolves when all earlier applies are committed to state.db. */
   commit(): Promise<void> {
     return this.#call("commit", []);
   }
@@ -191,8 +193,9 @@ export class StateStore {
   }
 
   /**
-   * Ends the worker after everything asked for before, all of it committed. Later calls reject. May be called again.
-   * @throws {StorageFailure} (rejects) if the last commit fails. An earlier failure is not repeated.
+   * Finishes and commits all earlier calls, then stops the worker. Later calls reject. Idempotent.
+   * @throws {StorageFailure} (rejects) if the final commit fails. An earlier failure is not thrown
+   *   again.
    */
   close(): Promise<void> {
     this.#closing ??= this.#shutDown();
@@ -201,7 +204,7 @@ export class StateStore {
 
   async #shutDown(): Promise<void> {
     await this.#serial.drain();
-    // First, because SQLite removes its WAL when the last connection closes.
+    // Close the scan thread first, because SQLite removes its WAL when the last connection closes.
     await this.#scans.close(new StorageFailure("use state.db", "it has been closed"));
     await this.#worker.close();
   }
@@ -222,7 +225,7 @@ export class StateStore {
     });
   }
 
-  /** Makes the calls that were held, up to the next restore. */
+  /** Runs the queued calls, up to the next restore. */
   #releaseHeld(): void {
     const calls = this.#held ?? [];
     this.#held = undefined;

@@ -1,4 +1,4 @@
-/** The thread in which state.db lives. */
+/** The apply thread: the worker that owns state.db. */
 
 import { workerData } from "node:worker_threads";
 import { packOutcomes } from "../../counter/index.ts";

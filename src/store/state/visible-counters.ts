@@ -1,4 +1,7 @@
-/** Counters as readers see them, in the order of their keys: without those that have ended, and each with its end. */
+/**
+ * Reads counters as clients see them, in key order: expired counters are hidden, and the others
+ * include their expiry time.
+ */
 
 import type { Database, Statement } from "better-sqlite3";
 import type { CounterRow, Totals } from "../../counter/index.ts";
@@ -14,7 +17,7 @@ interface Statements {
 }
 
 const PLAIN = "SELECT c.key, c.value, c.revision, c.hash FROM counters c WHERE";
-/** The first value is the cluster's time. */
+/** The first SQL parameter is the cluster's current time. */
 const WITH_EXPIRY =
   "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = '' " +
   "WHERE (e.at IS NULL OR e.at > ?) AND";
@@ -23,7 +26,7 @@ export class VisibleCounters {
   readonly #database: Database;
   readonly #reader: RowReader;
   #plain: Statements | undefined;
-  /** The table of ends exists from the first end on. */
+  /** Prepared lazily, because the table `ends` is created only with the first expiry. */
   #withExpiry: Statements | undefined;
 
   constructor(database: Database, reader: RowReader) {
@@ -37,7 +40,7 @@ export class VisibleCounters {
     return columns === undefined ? undefined : this.#reader.counter(columns);
   }
 
-  /** Those whose key begins with `prefix` and comes after `after`. Read as far as it is used. */
+  /** Lazily yields the counters whose key starts with `prefix` and sorts after `after`. */
   *rows(prefix: string, after: string | undefined, totals: Totals): Generator<CounterRow> {
     const { statements, time } = this.#for(totals);
     const [from, before] = [lowerBound(prefix, after), upperBound(prefix)];
