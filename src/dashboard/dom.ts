@@ -4,7 +4,7 @@ export type Child = Node | string | number | undefined | false;
 
 /**
  * Attributes by name. A function is a listener (`onclick`), true is an attribute without a value, and undefined or
- * false omits the attribute. There is no `style`, because the page's security policy forbids it. Use {@link vars}
+ * false omits the attribute. There is no `style`, because the page's security policy forbids it. Use {@link setCssVariables}
  * instead.
  */
 export type Attributes = Readonly<
@@ -17,7 +17,7 @@ export function h<K extends keyof HTMLElementTagNameMap>(
   ...children: readonly Child[]
 ): HTMLElementTagNameMap[K] {
   const element = document.createElement(tag);
-  dress(element, attributes);
+  setAttributes(element, attributes);
   append(element, children);
   return element;
 }
@@ -28,12 +28,12 @@ export function svg<K extends keyof SVGElementTagNameMap>(
   ...children: readonly Child[]
 ): SVGElementTagNameMap[K] {
   const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  dress(element, attributes);
+  setAttributes(element, attributes);
   append(element, children);
   return element;
 }
 
-function dress(element: Element, attributes: Attributes): void {
+function setAttributes(element: Element, attributes: Attributes): void {
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === "function") element.addEventListener(name.slice(2), value);
     else setAttribute(element, name, value);
@@ -69,7 +69,7 @@ export function setText(node: Node, text: string): void {
 /**
  * Sets custom properties (`--name`) of an element. The page's security policy allows this, unlike a `style` attribute.
  */
-export function vars(
+export function setCssVariables(
   element: HTMLElement | SVGElement,
   values: Readonly<Record<string, string | number>>,
 ): void {
@@ -83,7 +83,7 @@ export function vars(
  * Updates the children of `parent` to match `items`, in order. Elements whose key remains are reused, which preserves
  * focus, selection and animations.
  */
-export function keyed<T, E extends Element>(
+export function updateKeyedChildren<T, E extends Element>(
   parent: Element,
   items: readonly T[],
   rules: {
@@ -92,8 +92,8 @@ export function keyed<T, E extends Element>(
     readonly update?: (element: E, item: T) => void;
   },
 ): void {
-  const known = keptElements.get(parent) ?? new Map<string, Element>();
-  keptElements.set(parent, known);
+  const known = elementsByParent.get(parent) ?? new Map<string, Element>();
+  elementsByParent.set(parent, known);
   const wanted = new Set(items.map(rules.key));
   for (const [key, element] of known) {
     if (wanted.has(key)) continue;
@@ -109,11 +109,11 @@ export function keyed<T, E extends Element>(
       known.set(key, element);
     }
     rules.update?.(element, item);
-    const place: Element | null =
+    const position: Element | null =
       previous === undefined ? parent.firstElementChild : previous.nextElementSibling;
-    if (place !== element) parent.insertBefore(element, place);
+    if (position !== element) parent.insertBefore(element, position);
     previous = element;
   }
 }
 
-const keptElements = new WeakMap<Element, Map<string, Element>>();
+const elementsByParent = new WeakMap<Element, Map<string, Element>>();

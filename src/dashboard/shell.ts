@@ -1,10 +1,10 @@
 /** Parts of the page that belong to no panel: the theme button, keyboard shortcuts and the footer. */
 
 import { h, setAttribute, setText } from "./dom.ts";
+import { formatTimeSpan } from "./format.ts";
 import type { CounterPanel } from "./panels/counter.ts";
 import type { ClusterStore } from "./store.ts";
-import { currentTheme, onTheme, toggleTheme } from "./theme.ts";
-import { span } from "./words.ts";
+import { currentTheme, onThemeChange, toggleTheme } from "./theme.ts";
 
 export function mountTheme(button: HTMLElement): void {
   const show = (): void => {
@@ -13,31 +13,38 @@ export function mountTheme(button: HTMLElement): void {
     button.setAttribute("aria-label", `Switch to ${next.toLowerCase()} colours`);
   };
   button.addEventListener("click", toggleTheme);
-  onTheme(show);
+  onThemeChange(show);
   show();
 }
 
-interface Key {
+interface Shortcut {
   readonly key: string;
-  readonly does: string;
-  readonly act: () => void;
+  readonly description: string;
+  readonly run: () => void;
 }
 
 /** Shortcuts work unless the user is typing. */
-export function mountKeys(button: HTMLElement, counter: CounterPanel): void {
-  const keys: readonly Key[] = [
-    { key: "i", does: "add 1", act: () => counter.click(1n) },
-    { key: "I", does: "add 10", act: () => counter.click(10n) },
-    { key: "h", does: "hammer, or stop it", act: () => counter.toggleHammer() },
-    { key: "t", does: "light or dark", act: toggleTheme },
-    { key: "c", does: "to the counter", act: () => go("counter-card") },
-    { key: "b", does: "to what breaks the cluster, where it can be broken", act: () => go("chaos-card") },
-    { key: "/", does: "search counters", act: () => focusField("#explorer input") },
-    { key: "e", does: "filter events", act: () => focusField("#events input") },
-    { key: "?", does: "these keys", act: () => dialog.showModal() },
+export function mountShortcuts(button: HTMLElement, counter: CounterPanel): void {
+  const keys: readonly Shortcut[] = [
+    { key: "i", description: "add 1", run: () => counter.click(1n) },
+    { key: "I", description: "add 10", run: () => counter.click(10n) },
+    { key: "h", description: "hammer, or stop it", run: () => counter.toggleHammer() },
+    { key: "t", description: "light or dark", run: toggleTheme },
+    { key: "c", description: "to the counter", run: () => focusCard("counter-card") },
+    {
+      key: "b",
+      description: "to what breaks the cluster, where it can be broken",
+      run: () => focusCard("chaos-card"),
+    },
+    { key: "/", description: "search counters", run: () => focusField("#explorer input") },
+    { key: "e", description: "filter events", run: () => focusField("#events input") },
+    { key: "?", description: "these keys", run: () => dialog.showModal() },
   ];
   const close = h("button", { class: "button", type: "button", onclick: () => dialog.close() }, "Close");
-  const list = keys.flatMap(({ key, does }) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, does)]);
+  const list = keys.flatMap(({ key, description }) => [
+    h("dt", {}, h("kbd", {}, key)),
+    h("dd", {}, description),
+  ]);
   const dialog = h(
     "dialog",
     { class: "keys", "aria-labelledby": "keys-heading" },
@@ -49,10 +56,10 @@ export function mountKeys(button: HTMLElement, counter: CounterPanel): void {
   button.addEventListener("click", () => dialog.showModal());
   document.addEventListener("keydown", (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey || dialog.open || isTyping(event.target)) return;
-    const known = keys.find(({ key }) => key === event.key);
-    if (known === undefined) return;
+    const shortcut = keys.find(({ key }) => key === event.key);
+    if (shortcut === undefined) return;
     event.preventDefault();
-    if (!event.repeat) known.act();
+    if (!event.repeat) shortcut.run();
   });
 }
 
@@ -62,7 +69,7 @@ function isTyping(target: EventTarget | null): boolean {
   );
 }
 
-function go(id: string): void {
+function focusCard(id: string): void {
   const card = document.getElementById(id);
   if (card === null || card.hidden) return;
   card.scrollIntoView({ block: "start" });
@@ -76,26 +83,26 @@ function focusField(selector: string): void {
 }
 
 /** Links to the documentation on a node that answers, because the one that served the page may be gone. */
-export function mountApi(link: HTMLElement, store: ClusterStore): () => void {
+export function mountApiLink(link: HTMLElement, store: ClusterStore): () => void {
   return store.subscribe(({ home, nodes }) => {
-    const other = home.answers ? undefined : nodes.find(({ fresh }) => fresh);
+    const other = home.responds ? undefined : nodes.find(({ fresh }) => fresh);
     setAttribute(link, "href", `${other?.url ?? ""}/docs`);
   });
 }
 
 /** Shows the name of the cluster and the age of the data. */
-export function mountFoot(foot: HTMLElement, store: ClusterStore): () => void {
+export function mountFooter(foot: HTMLElement, store: ClusterStore): () => void {
   const cluster = h("span", {});
   const fresh = h("span", {});
   foot.append(cluster, fresh);
   return store.subscribe(({ nodes, home }) => {
-    const status = nodes.find((node) => node.fresh)?.picture?.status;
+    const status = nodes.find((node) => node.fresh)?.statusSnapshot?.status;
     setText(cluster, status === undefined ? "" : `Cluster ${status.clusterId} · raftally ${status.version}`);
-    const heard = nodes.filter((node) => node.fresh).length;
+    const freshCount = nodes.filter((node) => node.fresh).length;
     const oldest = Math.max(0, ...nodes.filter((node) => node.fresh).map(({ ageMs }) => ageMs ?? 0));
     const from = home.id === undefined ? new URL(home.url).host : home.id;
     if (nodes.length === 0) return setText(fresh, `Page from ${from}`);
-    const age = oldest < 1_000 ? "" : `, the oldest picture is ${span(oldest)} old`;
-    setText(fresh, `Page from ${from} · listening to ${heard} of ${nodes.length} nodes${age}`);
+    const age = oldest < 1_000 ? "" : `, the oldest picture is ${formatTimeSpan(oldest)} old`;
+    setText(fresh, `Page from ${from} · listening to ${freshCount} of ${nodes.length} nodes${age}`);
   });
 }

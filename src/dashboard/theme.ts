@@ -2,13 +2,13 @@
 
 export type Theme = "light" | "dark";
 
-const REMEMBERED = "raftally-theme";
+const STORAGE_KEY = "raftally-theme";
 const prefersDark: MediaQueryList = matchMedia("(prefers-color-scheme: dark)");
 const listeners = new Set<() => void>();
 
-function chosen(): Theme | undefined {
+function savedTheme(): Theme | undefined {
   try {
-    const text = localStorage.getItem(REMEMBERED);
+    const text = localStorage.getItem(STORAGE_KEY);
     return text === "light" || text === "dark" ? text : undefined;
   } catch {
     // The browser may refuse access to local storage.
@@ -20,23 +20,23 @@ export function currentTheme(): Theme {
   return document.documentElement.dataset["theme"] === "dark" ? "dark" : "light";
 }
 
-function show(theme: Theme): void {
+function applyTheme(theme: Theme): void {
   if (document.documentElement.dataset["theme"] === theme) return;
   document.documentElement.dataset["theme"] = theme;
   for (const listener of listeners) listener();
 }
 
 /** Calls the listener when the colours have changed. Needed for canvas drawings. */
-export function onTheme(listener: () => void): () => void {
+export function onThemeChange(listener: () => void): () => void {
   listeners.add(listener);
   return () => listeners.delete(listener);
 }
 
 export function toggleTheme(): void {
   const next: Theme = currentTheme() === "dark" ? "light" : "dark";
-  show(next);
+  applyTheme(next);
   try {
-    localStorage.setItem(REMEMBERED, next);
+    localStorage.setItem(STORAGE_KEY, next);
   } catch {
     // Without local storage the choice holds until the page is closed.
   }
@@ -44,12 +44,12 @@ export function toggleTheme(): void {
 
 /** Call this before anything is drawn. */
 export function startTheme(): void {
-  const follow = (): void => show(chosen() ?? (prefersDark.matches ? "dark" : "light"));
+  const follow = (): void => applyTheme(savedTheme() ?? (prefersDark.matches ? "dark" : "light"));
   follow();
   prefersDark.addEventListener("change", follow);
 }
 
 /** The current value of a custom property, such as a colour for a canvas. */
-export function token(name: string): string {
+export function cssVariable(name: string): string {
   return getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 }

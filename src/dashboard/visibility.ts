@@ -7,25 +7,25 @@
 const HIDDEN_MS = 30_000;
 
 /** Calls `tell` with true when the page has been hidden for a while, and with false when it is visible again. */
-export function whenUnseen(tell: (unseen: boolean) => void): () => void {
+export function onHiddenChange(listener: (isHidden: boolean) => void): () => void {
   let timer: ReturnType<typeof setTimeout> | undefined;
-  let unseen = false;
-  const look = (): void => {
+  let isHidden = false;
+  const check = (): void => {
     clearTimeout(timer);
     if (document.visibilityState === "visible") {
-      if (unseen) tell(false);
-      unseen = false;
+      if (isHidden) listener(false);
+      isHidden = false;
     } else {
       timer = setTimeout(() => {
-        unseen = true;
-        tell(true);
+        isHidden = true;
+        listener(true);
       }, HIDDEN_MS);
     }
   };
-  document.addEventListener("visibilitychange", look);
-  look();
+  document.addEventListener("visibilitychange", check);
+  check();
   return () => {
     clearTimeout(timer);
-    document.removeEventListener("visibilitychange", look);
+    document.removeEventListener("visibilitychange", check);
   };
 }

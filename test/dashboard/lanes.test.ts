@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodePicture } from "../../src/client/index.ts";
-import { lanesOf } from "../../src/dashboard/log/lanes.ts";
+import { buildLanes } from "../../src/dashboard/log/lanes.ts";
 import { viewOf, viewWithout } from "./views.ts";
 
 const shorter = (picture: NodePicture, by: number): Partial<NodePicture["status"]> => {
@@ -12,7 +12,7 @@ const shorter = (picture: NodePicture, by: number): Partial<NodePicture["status"
 
 describe("lanesOf", () => {
   it("gives entries of one index one column on every node", () => {
-    const { from, to, lanes } = lanesOf(
+    const { from, to, lanes } = buildLanes(
       viewOf(3, { n3: (p) => ({ status: shorter(p, 5), picture: { tail: p.tail.slice(0, -5) } }) }),
       20,
     );
@@ -29,7 +29,7 @@ describe("lanesOf", () => {
         picture: { stable: last - 1 },
       }),
     });
-    const cells = lanesOf(view, 40).lanes[1]?.cells.slice(-4) ?? [];
+    const cells = buildLanes(view, 40).lanes[1]?.cells.slice(-4) ?? [];
     expect(cells.map(({ state }) => state)).toEqual(["applied", "committed", "stable", "appended"]);
   });
 
@@ -37,7 +37,7 @@ describe("lanesOf", () => {
     const view = viewOf(3, {
       n2: ({ tail }) => ({ status: { first: 1_235, snapshot: 1_234 }, picture: { tail: tail.slice(-6) } }),
     });
-    const [first, second] = lanesOf(view, 20).lanes;
+    const [first, second] = buildLanes(view, 20).lanes;
     expect(first?.runs).toEqual([
       { term: 6, column: 0, columns: 9 },
       { term: 7, column: 9, columns: 11 },
@@ -51,9 +51,9 @@ describe("lanesOf", () => {
     const view = viewOf(3, {
       n3: (p) => ({ status: { ...shorter(p, 500), first: 1, snapshot: 0 }, picture: { tail: [] } }),
     });
-    const lane = lanesOf(view, 40).lanes[2];
+    const lane = buildLanes(view, 40).lanes[2];
     expect(lane).toMatchObject({ offLeft: 1_201 - 740, behind: 500, cells: [], compacted: 0 });
-    expect(lane?.words).toContain("500 behind the longest log");
+    expect(lane?.description).toContain("500 behind the longest log");
   });
 
   it("marks an entry that another node has committed otherwise", () => {
@@ -63,18 +63,18 @@ describe("lanesOf", () => {
         picture: { tail: tail.map((entry) => (entry.index === status.last ? { ...entry, term: 5 } : entry)) },
       }),
     });
-    const conflicts = lanesOf(view, 40).lanes.map(
+    const conflicts = buildLanes(view, 40).lanes.map(
       ({ cells }) => cells.filter(({ conflict }) => conflict).length,
     );
     expect(conflicts).toEqual([0, 1, 0]);
   });
 
   it("goes by the nodes that are heard, keeps the rest as they were, and has nothing to say of a stranger", () => {
-    const { lanes } = lanesOf(viewWithout(3, { refused: ["n2"] }), 10);
+    const { lanes } = buildLanes(viewWithout(3, { refused: ["n2"] }), 10);
     expect(lanes.map(({ fresh }) => fresh)).toEqual([true, false, true]);
-    expect(lanes[1]?.words).toContain("its last known state");
-    const unheard = lanesOf(viewOf(2, { n2: "unheard" }), 10).lanes[1];
-    expect(unheard).toMatchObject({ unheard: true, cells: [] });
+    expect(lanes[1]?.description).toContain("its last known state");
+    const unheard = buildLanes(viewOf(2, { n2: "unheard" }), 10).lanes[1];
+    expect(unheard).toMatchObject({ noData: true, cells: [] });
   });
 
   it("begins at the first entry of a young cluster", () => {
@@ -82,7 +82,7 @@ describe("lanesOf", () => {
       status: { first: 1, last: 3, commit: 3, applied: 3, snapshot: 0 },
       picture: { tail: [1, 2, 3].map((index) => ({ index, term: 1, kind: "command" as const })), stable: 3 },
     });
-    const { from, to } = lanesOf(viewOf(2, { n1: young, n2: young }), 40);
+    const { from, to } = buildLanes(viewOf(2, { n1: young, n2: young }), 40);
     expect([from, to]).toEqual([1, 3]);
   });
 });

@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import type { NodePicture } from "../../src/client/index.ts";
 import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import { History, SAMPLES_MAX } from "../../src/dashboard/model/history.ts";
-import { PromiseLedger } from "../../src/dashboard/model/promises.ts";
-import { patternOf, treeRows } from "../../src/dashboard/model/tree.ts";
+import { PromiseTracker } from "../../src/dashboard/model/promises.ts";
+import { toSearchPattern, treeRows } from "../../src/dashboard/model/tree.ts";
 import type { ClusterView } from "../../src/dashboard/model/view.ts";
-import { configurationOf, pictureOf, START, urlOf } from "./pictures.ts";
+import { configurationOf, pictureOf, START, urlOf } from "./status-snapshots.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);
 
@@ -23,53 +23,53 @@ function counting(id: string, { acknowledged, revision, start = 0, uptimeMs = 1_
 
 describe("the ledger of promises", () => {
   it("finds nothing lost where each node has applied at least what it acknowledged", () => {
-    const ledger = new PromiseLedger();
-    ledger.heard(counting("n1", { acknowledged: 300, revision: 310 }));
-    ledger.heard(counting("n2", { acknowledged: 10, revision: 310 }));
+    const ledger = new PromiseTracker();
+    ledger.addSnapshot(counting("n1", { acknowledged: 300, revision: 310 }));
+    ledger.addSnapshot(counting("n2", { acknowledged: 10, revision: 310 }));
     expect(ledger.promises(310, START)).toMatchObject({ acknowledged: 310, lost: 0, replays: 4 });
   });
 
   it("finds a node that acknowledged more than it applied", () => {
-    const ledger = new PromiseLedger();
-    ledger.heard(counting("n1", { acknowledged: 13, revision: 110, start: 100 }));
+    const ledger = new PromiseTracker();
+    ledger.addSnapshot(counting("n1", { acknowledged: 13, revision: 110, start: 100 }));
     // Not at once: plain adds are answered a moment before they are applied.
     expect(ledger.promises(110, START).lost).toBe(0);
-    ledger.heard(counting("n1", { acknowledged: 20, revision: 110, start: 100, uptimeMs: 4_500 }));
+    ledger.addSnapshot(counting("n1", { acknowledged: 20, revision: 110, start: 100, uptimeMs: 4_500 }));
     expect(ledger.promises(110, START + 2_900).lost).toBe(0);
     expect(ledger.promises(110, START + 3_000).lost).toBe(3);
-    ledger.heard(counting("n1", { acknowledged: 20, revision: 113, start: 100, uptimeMs: 4_600 }));
+    ledger.addSnapshot(counting("n1", { acknowledged: 20, revision: 113, start: 100, uptimeMs: 4_600 }));
     expect(ledger.promises(113, START + 3_100).lost).toBe(0);
   });
 
   it("does not take for lost what a node that died had answered and not applied yet", () => {
-    const ledger = new PromiseLedger();
-    ledger.heard(counting("n1", { acknowledged: 13, revision: 10 }));
+    const ledger = new PromiseTracker();
+    ledger.addSnapshot(counting("n1", { acknowledged: 13, revision: 10 }));
     for (const laterMs of [0, 3_000, 6_000, 60_000]) {
-      ledger.heard(counting("n2", { acknowledged: 0, revision: 13, uptimeMs: 1_000 + laterMs }));
+      ledger.addSnapshot(counting("n2", { acknowledged: 0, revision: 13, uptimeMs: 1_000 + laterMs }));
       expect(ledger.promises(13, START + laterMs).lost).toBe(0);
     }
   });
 
   it("goes on counting what a process had acknowledged before it was started again", () => {
-    const ledger = new PromiseLedger();
-    ledger.heard(counting("n1", { acknowledged: 50, revision: 50, uptimeMs: 90_000 }));
-    ledger.heard(counting("n1", { acknowledged: 5, revision: 55, start: 50, uptimeMs: 700 }));
+    const ledger = new PromiseTracker();
+    ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50, uptimeMs: 90_000 }));
+    ledger.addSnapshot(counting("n1", { acknowledged: 5, revision: 55, start: 50, uptimeMs: 700 }));
     expect(ledger.promises(55, START)).toMatchObject({ acknowledged: 55, lost: 0 });
   });
 
   it("knows a process that was started again by its beginning, too: it may have run for longer by now", () => {
-    const ledger = new PromiseLedger();
-    ledger.heard(counting("n1", { acknowledged: 35_000, revision: 35_000, uptimeMs: 120_000 }));
+    const ledger = new PromiseTracker();
+    ledger.addSnapshot(counting("n1", { acknowledged: 35_000, revision: 35_000, uptimeMs: 120_000 }));
     ledger.promises(35_000, START);
     const later = { acknowledged: 5, revision: 35_005, start: 35_000, uptimeMs: 600_000 };
-    ledger.heard(counting("n1", later));
+    ledger.addSnapshot(counting("n1", later));
     expect(ledger.promises(35_005, START + 700_000)).toMatchObject({ acknowledged: 35_005, lost: 0 });
   });
 
   it("finds changes that died with the leader that had acknowledged them", () => {
-    const ledger = new PromiseLedger();
-    ledger.heard(counting("n1", { acknowledged: 50, revision: 50 }));
-    ledger.heard(counting("n2", { acknowledged: 0, revision: 46 }));
+    const ledger = new PromiseTracker();
+    ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50 }));
+    ledger.addSnapshot(counting("n2", { acknowledged: 0, revision: 46 }));
     // Not at once: who is elected applies what it already holds a moment later.
     expect(ledger.promises(46, START).lost).toBe(0);
     expect(ledger.promises(46, START + 3_000).lost).toBe(0);
@@ -78,8 +78,8 @@ describe("the ledger of promises", () => {
   });
 
   it("does not judge while nobody leads", () => {
-    const ledger = new PromiseLedger();
-    ledger.heard(counting("n1", { acknowledged: 50, revision: 50 }));
+    const ledger = new PromiseTracker();
+    ledger.addSnapshot(counting("n1", { acknowledged: 50, revision: 50 }));
     ledger.promises(undefined, START);
     expect(ledger.promises(undefined, START + 60_000).lost).toBe(0);
   });
@@ -95,7 +95,7 @@ function views(revisions: readonly number[]): readonly ClusterView[] {
   return revisions.map((revision, second) => {
     const atMs = START + second * 1_000;
     const leader = pictureOf("n1", configurationOf(["n1"]), { role: "leader", revision, fsyncMs: second });
-    model.heard(urlOf("n1"), { ...leader, commitLatency: { count: 1, p50: 2, p99: 9, max: 9 } }, atMs);
+    model.addSnapshot(urlOf("n1"), { ...leader, commitLatency: { count: 1, p50: 2, p99: 9, max: 9 } }, atMs);
     return model.view(atMs);
   });
 }
@@ -104,7 +104,7 @@ describe("the history behind the curves", () => {
   it("makes rates from revisions", () => {
     const history = new History();
     for (const view of views([0, 100, 350, 350])) {
-      history.look(view);
+      history.observe(view);
       history.sample(view);
     }
     expect(history.series(60).increments).toEqual([null, 100, 250, 0]);
@@ -118,7 +118,10 @@ describe("the history behind the curves", () => {
     const made = views([0, 0, 3, 10]).slice(2);
     for (const view of old) history.sample(view);
     for (const view of made) {
-      const nodes = view.nodes.map((node) => ({ ...node, picture: ofCluster("new", node.picture) }));
+      const nodes = view.nodes.map((node) => ({
+        ...node,
+        statusSnapshot: ofCluster("new", node.statusSnapshot),
+      }));
       history.sample({ ...view, nodes });
     }
     expect(history.series(60).increments).toEqual([null, 100, null, 7]);
@@ -129,7 +132,7 @@ describe("the history behind the curves", () => {
     const [view] = views([5]);
     if (view === undefined) throw new Error("no view");
     for (let at = 0; at < 2; at++) {
-      history.look(view);
+      history.observe(view);
       history.sample({ ...view, nowMs: view.nowMs + at * 1_000 });
     }
     expect(history.series(60).commitP50).toEqual([2, null]);
@@ -151,9 +154,9 @@ describe("the history behind the curves", () => {
     const leads = (id: string, term: number, atMs: number): void => {
       for (const other of ["n1", "n2"]) {
         const role = other === id ? "leader" : "follower";
-        model.heard(urlOf(other), pictureOf(other, THREE, { role, term }), atMs);
+        model.addSnapshot(urlOf(other), pictureOf(other, THREE, { role, term }), atMs);
       }
-      history.look(model.view(atMs));
+      history.observe(model.view(atMs));
       history.sample(model.view(atMs));
     };
     leads("n1", 7, START);
@@ -198,7 +201,7 @@ describe("the tree of counters", () => {
   });
 
   it("takes words for a part of the key, and a pattern for a pattern", () => {
-    expect([patternOf("acme"), patternOf("items:*"), patternOf("a\\b")]).toEqual([
+    expect([toSearchPattern("acme"), toSearchPattern("items:*"), toSearchPattern("a\\b")]).toEqual([
       "*acme*",
       "items:*",
       "*a\\\\b*",

@@ -3,10 +3,10 @@
 import { describe, expect, it } from "vitest";
 import type { NodePicture } from "../../src/client/index.ts";
 import type { ViewedNode } from "../../src/dashboard/model/view.ts";
-import { MessageTraffic } from "../../src/dashboard/topology/comets.ts";
-import { COMETS_MAX, Flight } from "../../src/dashboard/topology/flight.ts";
-import { between, labelPlace, layOut } from "../../src/dashboard/topology/layout.ts";
-import { sceneOf } from "../../src/dashboard/topology/scene.ts";
+import { DOTS_MAX, DotAnimation } from "../../src/dashboard/topology/dot-animation.ts";
+import { edgeSegment, labelPosition, layOut } from "../../src/dashboard/topology/layout.ts";
+import { MessageTraffic } from "../../src/dashboard/topology/message-dots.ts";
+import { buildScene } from "../../src/dashboard/topology/scene.ts";
 import type { Change } from "./recorded.ts";
 import { seats, viewOf, viewWithout } from "./views.ts";
 
@@ -17,10 +17,10 @@ function cutFrom(...ids: readonly string[]): (picture: NodePicture) => Change {
 }
 
 function missing(node: ViewedNode, id: string): ViewedNode {
-  const { picture } = node;
+  const { statusSnapshot: picture } = node;
   if (picture === undefined) return node;
   const peers = picture.status.peers.map((peer) => ({ ...peer, reachable: peer.id !== id }));
-  return { ...node, picture: { ...picture, status: { ...picture.status, peers } } };
+  return { ...node, statusSnapshot: { ...picture, status: { ...picture.status, peers } } };
 }
 
 describe("sceneOf", () => {
@@ -31,7 +31,7 @@ describe("sceneOf", () => {
       n4: { status: { role: "learner" } },
       n5: { status: { state: "joining" } },
     });
-    expect(sceneOf(view).nodes.map(({ look, role }) => `${look}: ${role}`)).toEqual([
+    expect(buildScene(view).nodes.map(({ appearance, role }) => `${appearance}: ${role}`)).toEqual([
       "leader: leader",
       "candidate: pre-candidate",
       "candidate: candidate",
@@ -42,61 +42,66 @@ describe("sceneOf", () => {
 
   it("shows the leader of an older term as one that is over", () => {
     const view = viewOf(3, { n2: { status: { role: "leader", term: 8 } } });
-    const [old, leader] = sceneOf(view).nodes;
-    expect(old?.look).toBe("formerLeader");
-    expect(old?.words).toContain("still claims to lead term 7");
-    expect(leader?.look).toBe("leader");
+    const [old, leader] = buildScene(view).nodes;
+    expect(old?.appearance).toBe("formerLeader");
+    expect(old?.description).toContain("still claims to lead term 7");
+    expect(leader?.appearance).toBe("leader");
   });
 
   it("tells a node that refuses connections from one that says nothing, and from one never heard", () => {
-    const [, down, silent] = sceneOf(viewWithout(3, { refused: ["n2"], silent: ["n3"] })).nodes;
-    expect(down).toMatchObject({ look: "down", role: "no answer", second: "for 9 s", timer: undefined });
-    expect(silent).toMatchObject({ look: "silent", second: "for 9 s" });
-    expect(sceneOf(viewOf(3, { n3: "unheard" })).nodes[2]?.look).toBe("unheard");
+    const [, down, silent] = buildScene(viewWithout(3, { refused: ["n2"], silent: ["n3"] })).nodes;
+    expect(down).toMatchObject({
+      appearance: "down",
+      role: "no answer",
+      secondLine: "for 9 s",
+      timer: undefined,
+    });
+    expect(silent).toMatchObject({ appearance: "silent", secondLine: "for 9 s" });
+    expect(buildScene(viewOf(3, { n3: "unheard" })).nodes[2]?.appearance).toBe("unheard");
   });
 
   it("lets the ring run down as the election timer does, and begins anew with each heartbeat", () => {
     const timers = [40, 600, 1_190].map((elapsedMs) => {
       const view = viewOf(3, { n2: { picture: { election: { elapsedMs, timeoutMs: 1_200 } } } });
-      return sceneOf(view).nodes[1]?.timer ?? -1;
+      return buildScene(view).nodes[1]?.timer ?? -1;
     });
     const [fresh = 0, half = 0, over = 1] = timers;
     expect(fresh).toBeCloseTo(1 - 40 / 1_200);
     expect(half).toBeCloseTo(1 - 850 / 1_200);
     expect(over).toBe(0);
-    expect(sceneOf(viewOf(3)).nodes[0]?.timer).toBeUndefined();
+    expect(buildScene(viewOf(3)).nodes[0]?.timer).toBeUndefined();
   });
 
   it("has one link for each pair, with the shorter round trip that its ends measured", () => {
-    const { edges } = sceneOf(viewOf(4));
+    const { edges } = buildScene(viewOf(4));
     expect(edges.map(({ key }) => key)).toEqual(["n1 n2", "n1 n3", "n1 n4", "n2 n3", "n2 n4", "n3 n4"]);
-    expect(edges[0]).toMatchObject({ state: "open", roundTripMs: 0.3, ofLeader: true });
+    expect(edges[0]).toMatchObject({ state: "open", roundTripMs: 0.3, touchesLeader: true });
   });
 
   it("tells cut links from half cut ones, and from those to a node that is gone", () => {
-    const both = sceneOf(viewOf(3, { n1: cutFrom("n2"), n2: cutFrom("n1") }));
+    const both = buildScene(viewOf(3, { n1: cutFrom("n2"), n2: cutFrom("n1") }));
     expect(both.edges.map(({ state }) => state)).toEqual(["cut", "open", "open"]);
-    expect(both.nodes[0]?.words).toBe("n1 leads term 7. Linked to n3. The link to n2 is cut.");
-    const half = sceneOf(viewOf(3, { n1: cutFrom("n2") }));
-    expect(half.edges[0]).toMatchObject({ state: "halfCut", unheard: "n1" });
-    expect(half.nodes[0]?.words).toContain("Its messages do not reach n2.");
-    expect(half.nodes[1]?.words).toContain("It gets no messages from n1.");
-    expect(sceneOf(viewOf(3, { n1: cutFrom("n3"), n3: "unheard" })).edges[1]?.state).toBe("gone");
+    expect(both.nodes[0]?.description).toBe("n1 leads term 7. Linked to n3. The link to n2 is cut.");
+    const half = buildScene(viewOf(3, { n1: cutFrom("n2") }));
+    expect(half.edges[0]).toMatchObject({ state: "halfCut", blockedSender: "n1" });
+    expect(half.nodes[0]?.description).toContain("Its messages do not reach n2.");
+    expect(half.nodes[1]?.description).toContain("It gets no messages from n1.");
+    expect(buildScene(viewOf(3, { n1: cutFrom("n3"), n3: "unheard" })).edges[1]?.state).toBe("gone");
   });
 
   it("says of a node that is behind how far, and of an alarm what it is", () => {
-    const late = sceneOf(viewOf(3, { n3: { status: { last: 900, commit: 900, applied: 900 } } })).nodes[2];
-    expect(late?.words).toMatch(/340 entries behind/);
-    const wrong = sceneOf(viewOf(3, { n3: { status: { alarm: "its digest differs." } } })).nodes[2];
+    const late = buildScene(viewOf(3, { n3: { status: { last: 900, commit: 900, applied: 900 } } })).nodes[2];
+    expect(late?.description).toMatch(/340 entries behind/);
+    const wrong = buildScene(viewOf(3, { n3: { status: { alarm: "its digest differs." } } })).nodes[2];
     expect(wrong).toMatchObject({ alarm: true });
-    expect(wrong?.words).toContain("Do not trust its counters: its digest differs. Linked");
+    expect(wrong?.description).toContain("Do not trust its counters: its digest differs. Linked");
   });
 });
 
 describe("layOut", () => {
   it.each([1, 2, 3, 4, 5, 6, 7, 9])("keeps %i nodes apart and inside, wide and narrow", (count) => {
     for (const available of [280, 320, 520, 730, 1_200]) {
-      const { places, radius, width, height } = layOut(count, available);
+      const { positions: places, radius, width, height } = layOut(count, available);
       expect(width).toBeLessThanOrEqual(available);
       for (const [at, place] of places.entries()) {
         expect(place.x - radius).toBeGreaterThanOrEqual(0);
@@ -111,12 +116,12 @@ describe("layOut", () => {
   });
 
   it("gives the edges that cross in the middle of four nodes labels that do not lie on each other", () => {
-    const { places, radius } = layOut(4, 730);
+    const { positions: places, radius } = layOut(4, 730);
     const labels = [0, 1].map((at) => {
       const [from, to] = [places[at], places[at + 2]];
       if (from === undefined || to === undefined) throw new Error("four places");
-      const [start, end] = between(from, to, radius);
-      const along = labelPlace(at, at + 2, 4);
+      const [start, end] = edgeSegment(from, to, radius);
+      const along = labelPosition(at, at + 2, 4);
       return { x: start.x + (end.x - start.x) * along, y: start.y + (end.y - start.y) * along };
     });
     const [one, two] = labels;
@@ -124,13 +129,13 @@ describe("layOut", () => {
   });
 
   it("draws there and back on different sides, and nothing between nodes that touch", () => {
-    const [there] = between({ x: 0, y: 0 }, { x: 100, y: 0 }, 10, 5);
-    const [back] = between({ x: 100, y: 0 }, { x: 0, y: 0 }, 10, 5);
+    const [there] = edgeSegment({ x: 0, y: 0 }, { x: 100, y: 0 }, 10, 5);
+    const [back] = edgeSegment({ x: 100, y: 0 }, { x: 0, y: 0 }, 10, 5);
     expect([there, back]).toEqual([
       { x: 10, y: 5 },
       { x: 90, y: -5 },
     ]);
-    expect(between({ x: 0, y: 0 }, { x: 5, y: 0 }, 10)).toEqual([
+    expect(edgeSegment({ x: 0, y: 0 }, { x: 5, y: 0 }, 10)).toEqual([
       { x: 0, y: 0 },
       { x: 5, y: 0 },
     ]);
@@ -142,22 +147,25 @@ describe("Traffic", () => {
     const view = viewOf(3, {
       n1: () => ({ picture: { messages, atMs: pictures * 1_000 } }),
     });
-    return { ...view, nodes: view.nodes.map((node) => (node.id === "n1" ? { ...node, pictures } : node)) };
+    return {
+      ...view,
+      nodes: view.nodes.map((node) => (node.id === "n1" ? { ...node, snapshotCount: pictures } : node)),
+    };
   };
 
   it("shows no message of the first picture: it may be of long ago", () => {
-    expect(new MessageTraffic().comets(viewOf(3))).toEqual([]);
+    expect(new MessageTraffic().dots(viewOf(3))).toEqual([]);
   });
 
   it("shows a few of each kind, once, and counts all of them", () => {
     const traffic = new MessageTraffic();
-    traffic.comets(later([], 1));
+    traffic.dots(later([], 1));
     const next = later([{ to: "n2", kind: "append", count: 500 }], 2);
-    const comets = traffic.comets(next);
-    expect(comets.map(({ from, to, subject }) => `${from} ${to} ${subject}`)).toEqual(
+    const dots = traffic.dots(next);
+    expect(dots.map(({ from, to, category }) => `${from} ${to} ${category}`)).toEqual(
       Array.from({ length: 3 }, () => "n1 n2 append"),
     );
-    expect(traffic.comets(next)).toEqual([]);
+    expect(traffic.dots(next)).toEqual([]);
     expect(traffic.rates().get("n1 n2")).toBeCloseTo(500, -1);
   });
 
@@ -167,8 +175,8 @@ describe("Traffic", () => {
       const all = later(messages, pictures);
       return { ...all, nodes: all.nodes.map((node) => (node.id === "n1" ? missing(node, "n2") : node)) };
     };
-    traffic.comets(view([], 1));
-    const comets = traffic.comets(
+    traffic.dots(view([], 1));
+    const dots = traffic.dots(
       view(
         [
           { to: "n2", kind: "requestVote", count: 1 },
@@ -177,7 +185,7 @@ describe("Traffic", () => {
         2,
       ),
     );
-    expect(comets.map(({ to, lost }) => [to, lost])).toEqual([
+    expect(dots.map(({ to, lost }) => [to, lost])).toEqual([
       ["n2", true],
       ["n3", false],
     ]);
@@ -185,9 +193,9 @@ describe("Traffic", () => {
 
   it("leaves out messages to nodes that are not in the picture", () => {
     const traffic = new MessageTraffic();
-    traffic.comets(later([], 1));
+    traffic.dots(later([], 1));
     expect(seats(3).map(({ id }) => id)).not.toContain("n9");
-    expect(traffic.comets(later([{ to: "n9", kind: "append", count: 1 }], 2))).toEqual([]);
+    expect(traffic.dots(later([{ to: "n9", kind: "append", count: 1 }], 2))).toEqual([]);
   });
 });
 
@@ -195,36 +203,36 @@ describe("dots on their way", () => {
   const dot = {
     from: { x: 0, y: 0 },
     to: { x: 650, y: 65 },
-    subject: "append",
+    category: "append",
     lost: false,
     delayMs: 0,
   } as const;
 
   it("move from one node to the other, a pixel each ms here, and fade in and out", () => {
-    const flight = new Flight();
+    const flight = new DotAnimation();
     flight.add([{ ...dot, delayMs: 100 }], 1_000);
-    expect(flight.at(1_050)).toEqual([]);
-    expect(flight.at(1_425)).toEqual([{ subject: "append", x: 325, y: 32.5, opacity: 1 }]);
-    expect(flight.at(1_110)[0]?.opacity).toBeLessThan(0.2);
-    expect(flight.at(1_740)[0]?.opacity).toBeLessThan(0.2);
+    expect(flight.advanceTo(1_050)).toEqual([]);
+    expect(flight.advanceTo(1_425)).toEqual([{ category: "append", x: 325, y: 32.5, opacity: 1 }]);
+    expect(flight.advanceTo(1_110)[0]?.opacity).toBeLessThan(0.2);
+    expect(flight.advanceTo(1_740)[0]?.opacity).toBeLessThan(0.2);
     expect(flight.isOver).toBe(false);
-    expect(flight.at(1_750)).toEqual([]);
+    expect(flight.advanceTo(1_750)).toEqual([]);
     expect(flight.isOver).toBe(true);
   });
 
   it("disappear halfway if they are lost", () => {
-    const flight = new Flight();
+    const flight = new DotAnimation();
     flight.add([{ ...dot, lost: true }], 0);
-    expect(flight.at(320)[0]?.opacity).toBeLessThan(0.2);
-    expect(flight.at(325)).toEqual([]);
+    expect(flight.advanceTo(320)[0]?.opacity).toBeLessThan(0.2);
+    expect(flight.advanceTo(325)).toEqual([]);
   });
 
   it("are never more than fit: the first to start go", () => {
-    const flight = new Flight();
+    const flight = new DotAnimation();
     const many = Array.from({ length: 100 }, (_, at) => ({ ...dot, delayMs: 100 - at }));
     flight.add(many, 0);
     flight.add(many, 0);
-    expect(flight.at(101)).toHaveLength(COMETS_MAX);
-    expect(flight.at(65 + 650)).toEqual([]);
+    expect(flight.advanceTo(101)).toHaveLength(DOTS_MAX);
+    expect(flight.advanceTo(65 + 650)).toEqual([]);
   });
 });

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { Verdict } from "../../src/dashboard/model/view.ts";
-import { configurationOf, type Scene, sceneView } from "./pictures.ts";
+import { configurationOf, type Scene, sceneView } from "./status-snapshots.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);
 const FIVE = configurationOf(["n1", "n2", "n3", "n4", "n5"]);

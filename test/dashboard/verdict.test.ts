@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import type { Verdict } from "../../src/dashboard/model/view.ts";
-import { configurationOf, pictureOf, type Scene, START, sceneView, urlOf } from "./pictures.ts";
+import { configurationOf, pictureOf, type Scene, START, sceneView, urlOf } from "./status-snapshots.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);
 const FIVE = configurationOf(["n1", "n2", "n3", "n4", "n5"]);
@@ -70,8 +70,8 @@ describe("the verdict when nobody is heard", () => {
 
   it("is that the page connects again, once somebody looks at it who had turned away", () => {
     const model = new ClusterModel(urlOf("n1"), START);
-    model.heard(urlOf("n1"), pictureOf("n1", configurationOf(["n1"]), {}), START);
-    model.rests(START + 600_000);
+    model.addSnapshot(urlOf("n1"), pictureOf("n1", configurationOf(["n1"]), {}), START);
+    model.resetWait(START + 600_000);
     const sentenceAfter = (ms: number): string => model.view(START + 600_000 + ms).verdict.sentence;
     expect(sentenceAfter(0)).toMatch(/^Connecting to /);
     expect(sentenceAfter(5_000)).toMatch(/^No node answers: n1 was the last to answer, 10 min ago/);

@@ -24,7 +24,11 @@ export function viewOf(count: number, changes: Changes = {}): ClusterView {
     const change = changes[seat.id];
     if (change === "unheard") continue;
     const picture = healthy(all, seat, 0);
-    model.heard(seat.url, changed(picture, typeof change === "function" ? change(picture) : change), NOW);
+    model.addSnapshot(
+      seat.url,
+      changed(picture, typeof change === "function" ? change(picture) : change),
+      NOW,
+    );
   }
   return model.view(NOW);
 }
@@ -41,10 +45,10 @@ export function viewWithout(
 ): ClusterView {
   const all = seats(count);
   const model = new ClusterModel(all[0]?.url ?? "", NOW - 10_000);
-  for (const seat of all) model.heard(seat.url, healthy(all, seat, 0), NOW - 9_000);
+  for (const seat of all) model.addSnapshot(seat.url, healthy(all, seat, 0), NOW - 9_000);
   for (const seat of all) {
-    if (refused.includes(seat.id)) model.line(seat.url, "connecting", NOW);
-    else if (!silent.includes(seat.id)) model.heard(seat.url, healthy(all, seat, 0), NOW);
+    if (refused.includes(seat.id)) model.setLinkState(seat.url, "connecting", NOW);
+    else if (!silent.includes(seat.id)) model.addSnapshot(seat.url, healthy(all, seat, 0), NOW);
   }
   return model.view(NOW);
 }

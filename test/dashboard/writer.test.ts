@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { Access } from "../../src/dashboard/live/access.ts";
-import { urlsOf, Writer } from "../../src/dashboard/live/writer.ts";
+import { rankUrls, Writer } from "../../src/dashboard/live/writer.ts";
 import type { ClusterView } from "../../src/dashboard/model/view.ts";
-import { configurationOf, sceneView, urlOf } from "./pictures.ts";
+import { configurationOf, sceneView, urlOf } from "./status-snapshots.ts";
 
 const VIEW: ClusterView = sceneView({
   configuration: configurationOf(["n1", "n2", "n3"]),
@@ -62,7 +62,7 @@ describe("a click", () => {
     const result = await writer.increment("visits", 1n);
     expect(result).toMatchObject({ kind: "counted", value: 42n, retries: 0, replayed: false, node: "n2" });
     expect(sent.map(({ url }) => url)).toEqual([`${urlOf("n2")}/v1/counters/visits/increment`]);
-    expect(writer.tally).toMatchObject({ sent: 1, counted: 1, retried: 0, replayed: 0, unknown: 0 });
+    expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 0, replayed: 0, unknown: 0 });
   });
 
   it("is sent again under the same key when no answer comes, and counts once", async () => {
@@ -70,7 +70,7 @@ describe("a click", () => {
     const result = await writer.increment("visits", 1n);
     expect(result).toMatchObject({ kind: "counted", retries: 2, replayed: true });
     expect(new Set(sent.map(({ key }) => key)).size).toBe(1);
-    expect(writer.tally).toMatchObject({ sent: 1, counted: 1, retried: 1, replayed: 1 });
+    expect(writer.totals).toMatchObject({ sent: 1, counted: 1, retried: 1, replayed: 1 });
   });
 
   it("has a key of its own", async () => {
@@ -105,14 +105,14 @@ describe("a click", () => {
     );
     const result = await writer.increment("visits", 1n);
     expect(result).toMatchObject({ kind: "failed", unknown: false, text: "the value would be above 100" });
-    expect(writer.tally).toMatchObject({ sent: 1, counted: 0, refused: 1, unknown: 0 });
+    expect(writer.totals).toMatchObject({ sent: 1, counted: 0, refused: 1, unknown: 0 });
   });
 
   it("that carries the revision of another one would be a count that was lost, and is noticed", async () => {
     const { writer } = writerFor(counted(5), counted(5));
     await writer.increment("visits", 1n);
     await writer.increment("visits", 1n);
-    expect(writer.tally.sameRevision).toBe(1);
+    expect(writer.totals.sameRevision).toBe(1);
   });
 
   it("is under way until it is answered", async () => {
@@ -126,11 +126,11 @@ describe("a click", () => {
 
 describe("where the page asks", () => {
   it("is the leader first, then who was heard just now, then the rest", () => {
-    expect(urlsOf(VIEW, "leader")).toEqual([urlOf("n2"), urlOf("n1"), urlOf("n3")]);
+    expect(rankUrls(VIEW, "leader")).toEqual([urlOf("n2"), urlOf("n1"), urlOf("n3")]);
   });
 
   it("is a follower first for what may lag a little", () => {
-    expect(urlsOf(VIEW, "follower")).toEqual([urlOf("n1"), urlOf("n2"), urlOf("n3")]);
+    expect(rankUrls(VIEW, "follower")).toEqual([urlOf("n1"), urlOf("n2"), urlOf("n3")]);
   });
 
   it("is no node that is cut off while another one is not", () => {
@@ -138,10 +138,10 @@ describe("where the page asks", () => {
       configuration: configurationOf(["n1", "n2", "n3"]),
       nodes: { n1: { misses: ["n2", "n3"] }, n2: { role: "leader", misses: ["n1"] }, n3: { misses: ["n1"] } },
     });
-    expect(urlsOf(view, "follower")).toEqual([urlOf("n3"), urlOf("n2"), urlOf("n1")]);
+    expect(rankUrls(view, "follower")).toEqual([urlOf("n3"), urlOf("n2"), urlOf("n1")]);
   });
 
   it("is the origin of the page where nothing is known yet", () => {
-    expect(urlsOf({ ...VIEW, nodes: [] }, "leader")).toEqual([urlOf("n1")]);
+    expect(rankUrls({ ...VIEW, nodes: [] }, "leader")).toEqual([urlOf("n1")]);
   });
 });

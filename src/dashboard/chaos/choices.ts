@@ -9,9 +9,9 @@ export interface Choice {
 }
 
 /** There are always four choices, so that buttons keep their places. */
-export function choicesOf({ state }: LocalNode): readonly Choice[] {
+export function nodeChoices({ state }: LocalNode): readonly Choice[] {
   const alive = state === "running" || state === "paused";
-  const there = state !== "gone";
+  const exists = state !== "gone";
   return [
     { verb: "kill", text: "Kill", enabled: alive || state === "starting" },
     state === "paused"
@@ -20,7 +20,7 @@ export function choicesOf({ state }: LocalNode): readonly Choice[] {
     state === "stopped"
       ? { verb: "start", text: "Start", enabled: true }
       : { verb: "restart", text: "Restart", enabled: alive },
-    { verb: "wipe", text: "Wipe and replace…", enabled: there },
+    { verb: "wipe", text: "Wipe and replace…", enabled: exists },
   ];
 }
 
@@ -35,8 +35,8 @@ export function stateText(node: LocalNode, { links }: LocalState): string {
   if (node.progress !== undefined) parts.push(node.progress);
   const others = links.cut.filter((pair) => pair.includes(node.id)).map(([a, b]) => (a === node.id ? b : a));
   if (others.length > 0) parts.push(`cut off from ${[...new Set(others)].sort().join(", ")}`);
-  const deaf = (links.oneWay ?? []).filter(([, to]) => to === node.id).map(([from]) => from);
-  if (deaf.length > 0) parts.push(`does not hear ${deaf.join(", ")}`);
+  const blockedSenders = (links.oneWay ?? []).filter(([, to]) => to === node.id).map(([from]) => from);
+  if (blockedSenders.length > 0) parts.push(`does not hear ${blockedSenders.join(", ")}`);
   return parts.join(", ");
 }
 
@@ -50,7 +50,7 @@ export const DIRECTIONS: readonly { readonly direction: Direction; readonly text
 ];
 
 /** The cut between the selected nodes and the others. Undefined if one of these groups is empty. */
-export function cutOf(
+export function cutForSelection(
   nodes: readonly LocalNode[],
   checked: ReadonlySet<string>,
   direction: Direction,

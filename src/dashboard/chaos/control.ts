@@ -1,6 +1,6 @@
 /** The client for the control server of a local cluster, which injects faults. */
 
-import { listed } from "../words.ts";
+import { formatList } from "../format.ts";
 
 export type LocalNodeState = "running" | "paused" | "stopped" | "starting" | "gone";
 
@@ -28,7 +28,7 @@ export interface LocalState {
 
 export type NodeVerb = "kill" | "pause" | "resume" | "restart" | "start" | "wipe";
 
-export type Deed =
+export type ChaosAction =
   | { readonly kind: "node"; readonly id: string; readonly verb: NodeVerb }
   | { readonly kind: "killLeader" }
   | ({ readonly kind: "links" } & Cut);
@@ -43,7 +43,7 @@ export interface Cut {
 }
 
 /** The result of a fault. */
-export interface DeedResult {
+export interface ActionResult {
   /** The command line that does the same. */
   readonly command: string;
   /** What happens next, or how to undo the fault, in the server's words. May be empty. */
@@ -58,21 +58,21 @@ export interface ControlAddress {
 }
 
 /** The HTTP request for a fault. */
-export function requestOf(deed: Deed): {
+export function toRequest(action: ChaosAction): {
   readonly method: string;
   readonly path: string;
   readonly body?: string;
 } {
-  switch (deed.kind) {
+  switch (action.kind) {
     case "node":
-      return { method: "POST", path: `/v1/local/nodes/${encodeURIComponent(deed.id)}/${deed.verb}` };
+      return { method: "POST", path: `/v1/local/nodes/${encodeURIComponent(action.id)}/${action.verb}` };
     case "killLeader":
       return { method: "POST", path: "/v1/local/leader/kill" };
     case "links":
       return {
         method: "PUT",
         path: "/v1/local/links",
-        body: JSON.stringify({ groups: deed.groups, oneWay: deed.oneWay }),
+        body: JSON.stringify({ groups: action.groups, oneWay: action.oneWay }),
       };
   }
 }
@@ -87,19 +87,19 @@ const DONE: Readonly<Record<NodeVerb, (id: string) => string>> = {
 };
 
 /** Describes what was done. */
-export function deedText(deed: Deed, done: Pick<DeedResult, "node">): string {
-  switch (deed.kind) {
+export function describeAction(action: ChaosAction, done: Pick<ActionResult, "node">): string {
+  switch (action.kind) {
     case "node":
-      return DONE[deed.verb](deed.id);
+      return DONE[action.verb](action.id);
     case "killLeader":
       return done.node === undefined ? "Killed the leader" : `Killed the leader, ${done.node}`;
     case "links":
-      if (deed.groups.length === 0) return "Healed every link";
-      if (deed.groups.length > 2)
-        return `Cut every link between ${listed(deed.groups.map((group) => group.join(", ")))}`;
-      return deed.oneWay
-        ? `Cut what ${listed(deed.groups[0] ?? [])} ${deed.groups[0]?.length === 1 ? "says" : "say"} to ${listed(deed.groups[1] ?? [])}`
-        : `Cut the links between ${deed.groups.map((group) => group.join(", ")).join(" and ")}`;
+      if (action.groups.length === 0) return "Healed every link";
+      if (action.groups.length > 2)
+        return `Cut every link between ${formatList(action.groups.map((group) => group.join(", ")))}`;
+      return action.oneWay
+        ? `Cut what ${formatList(action.groups[0] ?? [])} ${action.groups[0]?.length === 1 ? "says" : "say"} to ${formatList(action.groups[1] ?? [])}`
+        : `Cut the links between ${action.groups.map((group) => group.join(", ")).join(" and ")}`;
   }
 }
 
@@ -107,8 +107,8 @@ export function deedText(deed: Deed, done: Pick<DeedResult, "node">): string {
 export class ControlError extends Error {}
 
 /** Maximum duration of a request, ms. */
-const DEED_MS = 60_000;
-const ASK_MS = 3_000;
+const ACTION_TIMEOUT_MS = 60_000;
+const STATE_TIMEOUT_MS = 3_000;
 
 export class Control {
   readonly #address: ControlAddress;
@@ -119,23 +119,25 @@ export class Control {
 
   /** @throws {ControlError} (rejects) */
   async state(): Promise<LocalState> {
-    return (await this.#ask({ method: "GET", path: "/v1/local" }, ASK_MS)) as LocalState;
+    return (await this.#request({ method: "GET", path: "/v1/local" }, STATE_TIMEOUT_MS)) as LocalState;
   }
 
   /** @throws {ControlError} (rejects) */
-  async act(deed: Deed): Promise<DeedResult> {
-    const answer = (await this.#ask(requestOf(deed), DEED_MS)) as Readonly<Record<string, unknown>>;
-    const { command, next, node } = answer;
+  async act(action: ChaosAction): Promise<ActionResult> {
+    const json = (await this.#request(toRequest(action), ACTION_TIMEOUT_MS)) as Readonly<
+      Record<string, unknown>
+    >;
+    const { command, next, node } = json;
     return { command: text(command) ?? "", next: text(next) ?? "", node: text(node) };
   }
 
-  async #ask(
+  async #request(
     request: { readonly method: string; readonly path: string; readonly body?: string },
-    withinMs: number,
+    timeoutMs: number,
   ): Promise<unknown> {
     const { method, path, body } = request;
     let response: Response;
-    let answer: unknown;
+    let json: unknown;
     try {
       response = await fetch(`${this.#address.url}${path}`, {
         method,
@@ -144,15 +146,15 @@ export class Control {
           ...(body === undefined ? {} : { "Content-Type": "application/json" }),
         },
         ...(body === undefined ? {} : { body }),
-        signal: AbortSignal.timeout(withinMs),
+        signal: AbortSignal.timeout(timeoutMs),
         cache: "no-store",
       });
-      answer = await response.json();
+      json = await response.json();
     } catch {
       throw new ControlError("the control server of the local cluster does not answer");
     }
-    if (response.ok) return answer;
-    const { detail, title } = answer as { detail?: unknown; title?: unknown };
+    if (response.ok) return json;
+    const { detail, title } = json as { detail?: unknown; title?: unknown };
     throw new ControlError(String(detail ?? title ?? `the control server answered ${response.status}`));
   }
 }

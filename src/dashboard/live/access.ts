@@ -12,11 +12,11 @@ export interface AccessView {
   /** Whether a node has refused something that the page wants, because there is no token or it is not known. */
   readonly refused: boolean;
   /** Whether the token that was used last has ended, or was revoked. */
-  readonly ended: boolean;
+  readonly tokenExpired: boolean;
   /** Whether the nodes do not show themselves to this page. */
-  readonly blind: boolean;
+  readonly statusDenied: boolean;
   /** Whether some counters may be read without a token. */
-  readonly reads: boolean;
+  readonly canReadCounters: boolean;
   /** Whether other machines may reach the node. Known only to operators, and to everybody while access is open. */
   readonly beyondLoopback: boolean;
   /** Where a local cluster is broken, if this page may do that. */
@@ -24,15 +24,15 @@ export interface AccessView {
 }
 
 /** How a node answers the question what this page may do. */
-interface ControlAnswer {
+interface ControlResponse {
   readonly status: number;
   readonly beyondLoopback: boolean;
   readonly control: ControlAddress | undefined;
 }
 
-const ASK_MS = 3_000;
-const ASK_AGAIN_MS = 1_000;
-const REFUSED_AGAIN_MS = 2_000;
+const REQUEST_TIMEOUT_MS = 3_000;
+const RETRY_MS = 1_000;
+const REFUSED_RETRY_MS = 2_000;
 /** What RFC 6750, section 2.1, takes for a token. */
 const TOKEN = /^[A-Za-z0-9._~+/-]+=*$/;
 
@@ -46,9 +46,9 @@ export class Access {
   #view: AccessView = {
     state: undefined,
     refused: false,
-    ended: false,
-    blind: false,
-    reads: false,
+    tokenExpired: false,
+    statusDenied: false,
+    canReadCounters: false,
     beyondLoopback: false,
     control: undefined,
   };
@@ -67,22 +67,24 @@ export class Access {
   }
 
   /** Resolves when the page has another token. */
-  renewed(): Promise<void> {
+  nextToken(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
   /** Resolves when what was refused may be asked for again. A node that is cut off may not know the token yet. */
   afterRefusal({ code }: Refused): Promise<void> {
-    return code === "TOKEN_REQUIRED" && this.#token !== undefined ? sleep(REFUSED_AGAIN_MS) : this.renewed();
+    return code === "TOKEN_REQUIRED" && this.#token !== undefined
+      ? sleep(REFUSED_RETRY_MS)
+      : this.nextToken();
   }
 
   /** Finds out whether the page needs a token. */
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     while (this.#view.state === undefined) {
-      const answer = await this.#ask(undefined);
+      const reply = await this.#fetchControl(undefined);
       if (this.#view.state !== undefined) return;
-      if (answer === undefined) await sleep(ASK_AGAIN_MS);
-      else this.#learn(answer, answer.status === 401 ? "required" : "open");
+      if (reply === undefined) await sleep(RETRY_MS);
+      else this.#applyControl(reply, reply.status === 401 ? "required" : "open");
     }
   }
 
@@ -92,13 +94,13 @@ export class Access {
     if (token === "") return "Enter a token.";
     if (!TOKEN.test(token))
       return "This is not a token: it has other characters than letters, digits and - . _ ~ + / =";
-    const answer = await this.#ask(token);
-    if (answer === undefined) return "No node answers. Try again.";
-    if (answer.status === 401)
+    const reply = await this.#fetchControl(token);
+    if (reply === undefined) return "No node answers. Try again.";
+    if (reply.status === 401)
       return "The cluster does not know this token. It may have expired, or it was revoked.";
     this.#token = token;
-    this.#update({ refused: false, ended: false, blind: false });
-    this.#learn(answer, "signedIn");
+    this.#update({ refused: false, tokenExpired: false, statusDenied: false });
+    this.#applyControl(reply, "signedIn");
     for (const resolve of this.#waiting.splice(0)) resolve();
     return undefined;
   }
@@ -107,32 +109,32 @@ export class Access {
   readonly fetch: typeof fetch = async (input, init) => {
     const token = this.#token;
     const response = await this.#send(input, withToken(init, token));
-    if (response.status === 401 && token === this.#token) void this.#unknown(token);
+    if (response.status === 401 && token === this.#token) void this.#onUnauthorized(token);
     return response;
   };
 
   /** A node has refused to show itself. */
-  hide(): void {
-    this.#update({ blind: true });
+  markStatusDenied(): void {
+    this.#update({ statusDenied: true });
   }
 
   /** A node that is cut off may not know the token yet, so another one is asked before the page gives it up. */
-  async #unknown(token: string | undefined): Promise<void> {
+  async #onUnauthorized(token: string | undefined): Promise<void> {
     if (token === undefined) {
       if (this.#view.refused) return;
       this.#update({ state: "required", refused: true, control: undefined });
-      return this.#update({ reads: await this.#mayRead() });
+      return this.#update({ canReadCounters: await this.#canReadAnonymously() });
     }
     if (this.#checking) return;
     this.#checking = true;
-    const answer = await this.#ask(token);
+    const reply = await this.#fetchControl(token);
     this.#checking = false;
-    if (answer?.status !== 401 || token !== this.#token) return;
+    if (reply?.status !== 401 || token !== this.#token) return;
     this.#token = undefined;
-    this.#update({ state: "required", refused: true, ended: true, control: undefined });
+    this.#update({ state: "required", refused: true, tokenExpired: true, control: undefined });
   }
 
-  #learn({ beyondLoopback, control }: ControlAnswer, state: AccessView["state"]): void {
+  #applyControl({ beyondLoopback, control }: ControlResponse, state: AccessView["state"]): void {
     this.#update({ state, beyondLoopback, control });
   }
 
@@ -141,24 +143,24 @@ export class Access {
     for (const listener of this.#listeners) listener(this.#view);
   }
 
-  async #ask(token: string | undefined): Promise<ControlAnswer | undefined> {
-    const answer = await this.#first("/v1/control", token);
-    if (answer === undefined) return undefined;
-    const { beyondLoopback, local } = answer.json as {
+  async #fetchControl(token: string | undefined): Promise<ControlResponse | undefined> {
+    const reply = await this.#fetchFromAnyNode("/v1/control", token);
+    if (reply === undefined) return undefined;
+    const { beyondLoopback, local } = reply.json as {
       readonly beyondLoopback?: boolean;
       readonly local?: ControlAddress;
     };
-    return { status: answer.status, beyondLoopback: beyondLoopback === true, control: local };
+    return { status: reply.status, beyondLoopback: beyondLoopback === true, control: local };
   }
 
-  async #mayRead(): Promise<boolean> {
-    const answer = await this.#first("/v1/counters?limit=1&consistency=stale", undefined);
-    const { prefixes = [] } = (answer?.json ?? {}) as { readonly prefixes?: readonly string[] };
-    return answer?.status === 200 || prefixes.length > 0;
+  async #canReadAnonymously(): Promise<boolean> {
+    const reply = await this.#fetchFromAnyNode("/v1/counters?limit=1&consistency=stale", undefined);
+    const { prefixes = [] } = (reply?.json ?? {}) as { readonly prefixes?: readonly string[] };
+    return reply?.status === 200 || prefixes.length > 0;
   }
 
   /** The answer of the first node that gives one. */
-  async #first(
+  async #fetchFromAnyNode(
     path: string,
     token: string | undefined,
   ): Promise<{ readonly status: number; readonly json: unknown } | undefined> {
@@ -166,7 +168,7 @@ export class Access {
       try {
         const response = await this.#send(
           url + path,
-          withToken({ signal: AbortSignal.timeout(ASK_MS) }, token),
+          withToken({ signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) }, token),
         );
         const { status } = response;
         if (status < 500 && status !== 429) return { status, json: await response.json() };

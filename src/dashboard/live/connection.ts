@@ -3,18 +3,18 @@
 import { type ClusterStreamEvent, RaftallyClient } from "../../client/index.ts";
 import { ClusterModel } from "../model/cluster.ts";
 import { type ClusterStore, ViewStore } from "../store.ts";
-import { whenUnseen } from "../visibility.ts";
+import { onHiddenChange } from "../visibility.ts";
 import { type Access, isDenied } from "./access.ts";
 
 /** The interval at which a node sends its state, ms. */
-const PICTURES_MS = 250;
+const SNAPSHOT_INTERVAL_MS = 250;
 /** Maximum time between two updates of the view, ms. It contains ages, which change constantly. */
 const REFRESH_MS = 500;
 /** Updates within this time are shown together, ms. It is one frame of the screen. */
-const GATHER_MS = 16;
+const BATCH_DELAY_MS = 16;
 /** The delay before reconnecting a broken stream, ms. It doubles up to the maximum. */
-const AGAIN_MS_MIN = 250;
-const AGAIN_MS_MAX = 2_000;
+const RECONNECT_MS_MIN = 250;
+const RECONNECT_MS_MAX = 2_000;
 /** A stream that has been silent for this long is reopened, ms. The sockets of a paused process stay open. */
 const SILENT_MS = 5_000;
 
@@ -24,8 +24,8 @@ class NodeStream {
   readonly #model: ClusterModel;
   readonly #changed: () => void;
   readonly #access: Access;
-  readonly #ended = new AbortController();
-  #heardAtMs = 0;
+  readonly #closed = new AbortController();
+  #lastEventAtMs = 0;
 
   constructor(
     url: string,
@@ -39,39 +39,39 @@ class NodeStream {
     this.#model = model;
     this.#access = access;
     this.#changed = changed;
-    this.#model.line(url, "connecting", Date.now());
+    this.#model.setLinkState(url, "connecting", Date.now());
     void this.#run();
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#ended;
+    const { signal } = this.#closed;
     const client = new RaftallyClient({
       urls: [this.#url],
       fetch: (input, init) => this.#fetch(input, init),
       // Other nodes have their own streams.
       discoverMs: 0,
-      backoffMsMin: AGAIN_MS_MIN,
-      backoffMsMax: AGAIN_MS_MAX,
+      backoffMsMin: RECONNECT_MS_MIN,
+      backoffMsMax: RECONNECT_MS_MAX,
     });
     while (!signal.aborted) {
       try {
         const events = client.clusterEvents({
-          pictures: PICTURES_MS,
+          pictures: SNAPSHOT_INTERVAL_MS,
           signal,
           silenceMs: SILENT_MS,
           // Each attempt waits longer than the one before, so that none may wait for ever.
           giveUpMs: SILENT_MS,
           // This page itself ends a connection that is silent. A paused node is not a dead one.
           onConnection: ({ kind }) => {
-            if (kind === "lost" && Date.now() - this.#heardAtMs < SILENT_MS) this.#lost();
+            if (kind === "lost" && Date.now() - this.#lastEventAtMs < SILENT_MS) this.#onDisconnect();
           },
         });
-        for await (const event of events) this.#take(event);
+        for await (const event of events) this.#onEvent(event);
       } catch (error) {
         if (isDenied(error)) {
-          this.#access.hide();
+          this.#access.markStatusDenied();
           await this.#access.afterRefusal(error);
-        } else await new Promise((resolve) => setTimeout(resolve, AGAIN_MS_MAX));
+        } else await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS_MAX));
       }
     }
   }
@@ -80,21 +80,21 @@ class NodeStream {
     try {
       return await this.#access.fetch(input, init);
     } catch (error) {
-      if (init?.signal?.aborted !== true) this.#lost();
+      if (init?.signal?.aborted !== true) this.#onDisconnect();
       throw error;
     }
   }
 
-  #take(event: ClusterStreamEvent): void {
-    this.#heardAtMs = Date.now();
-    if (event.kind === "picture") this.#model.heard(this.#url, event.picture, Date.now());
-    else if (event.kind === "event") this.#model.happened(event.event, Date.now());
+  #onEvent(event: ClusterStreamEvent): void {
+    this.#lastEventAtMs = Date.now();
+    if (event.kind === "picture") this.#model.addSnapshot(this.#url, event.picture, Date.now());
+    else if (event.kind === "event") this.#model.addEvent(event.event, Date.now());
     this.#changed();
   }
 
-  #lost(): void {
-    if (this.#ended.signal.aborted) return;
-    this.#model.line(this.#url, "connecting", Date.now());
+  #onDisconnect(): void {
+    if (this.#closed.signal.aborted) return;
+    this.#model.setLinkState(this.#url, "connecting", Date.now());
     this.#changed();
   }
 
@@ -103,13 +103,13 @@ class NodeStream {
    */
   block(): void {
     this.close();
-    this.#model.line(this.#url, "blocked", Date.now());
+    this.#model.setLinkState(this.#url, "blocked", Date.now());
     this.#changed();
   }
 
   close(): void {
-    this.#ended.abort();
-    this.#model.line(this.#url, "connecting", Date.now());
+    this.#closed.abort();
+    this.#model.setLinkState(this.#url, "connecting", Date.now());
   }
 }
 
@@ -117,42 +117,42 @@ class NodeStream {
 export function listen(homeUrl: string, access: Access): ClusterStore {
   const model = new ClusterModel(homeUrl, Date.now());
   const store = new ViewStore(model.view(Date.now()));
-  const lines = new Map<string, NodeStream>();
+  const streams = new Map<string, NodeStream>();
   let paused = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
   const update = (): void => {
     timer = undefined;
-    follow();
-    if (paused) model.rests(Date.now());
+    syncStreams();
+    if (paused) model.resetWait(Date.now());
     store.set(model.view(Date.now()));
   };
   // A new node first sends hundreds of events, so the view is not updated for each of them.
   const changed = (): void => {
-    if (timer === undefined) timer = setTimeout(update, GATHER_MS);
+    if (timer === undefined) timer = setTimeout(update, BATCH_DELAY_MS);
   };
-  const follow = (): void => {
-    const wanted = paused ? [] : model.wanted();
-    for (const [url, line] of lines) {
+  const syncStreams = (): void => {
+    const wanted = paused ? [] : model.streamUrls();
+    for (const [url, stream] of streams) {
       if (wanted.includes(url)) continue;
-      line.close();
-      lines.delete(url);
+      stream.close();
+      streams.delete(url);
       if (!paused) model.forget(url);
     }
     for (const url of wanted)
-      if (!lines.has(url)) lines.set(url, new NodeStream(url, { model, access, changed }));
+      if (!streams.has(url)) streams.set(url, new NodeStream(url, { model, access, changed }));
   };
   setInterval(changed, REFRESH_MS);
   document.addEventListener("securitypolicyviolation", ({ effectiveDirective, blockedURI }) => {
     if (effectiveDirective !== "connect-src" || !URL.canParse(blockedURI)) return;
     const { origin } = new URL(blockedURI);
-    for (const [url, line] of lines) if (new URL(url).origin === origin) line.block();
+    for (const [url, stream] of streams) if (new URL(url).origin === origin) stream.block();
   });
-  whenUnseen((unseen) => {
-    paused = unseen;
+  onHiddenChange((isHidden) => {
+    paused = isHidden;
     // The timers of a hidden page hardly run.
-    model.rests(Date.now());
+    model.resetWait(Date.now());
     changed();
   });
-  follow();
+  syncStreams();
   return store;
 }

@@ -3,7 +3,7 @@
 import type { RaftallyClient, Refused, WatchEvent, WatchOptions } from "../../client/index.ts";
 import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
-import { whenUnseen } from "../visibility.ts";
+import { onHiddenChange } from "../visibility.ts";
 import { isDenied } from "./access.ts";
 import type { Preference, Writer } from "./writer.ts";
 
@@ -18,11 +18,11 @@ export interface WatchListener {
 }
 
 /** The delay before a failed watch is reopened, ms. */
-const AGAIN_MS = 400;
+const RETRY_MS = 400;
 /** The watch moves away from a node that has been unfit for this long, ms. */
-const MOVE_MS = 400;
+const SWITCH_NODE_MS = 400;
 
-export interface WatchOn {
+export interface WatchContext {
   readonly store: ClusterStore;
   readonly writer: Writer;
   /** The leader sends changes first, and followers a moment later. */
@@ -34,90 +34,90 @@ export interface WatchOn {
  * preferred, no longer leads. The connection to such a node may stay open without any data.
  */
 export function keepWatching(
-  { store, writer, prefer }: WatchOn,
-  what: Pick<WatchOptions, "key" | "prefix">,
+  { store, writer, prefer }: WatchContext,
+  target: Pick<WatchOptions, "key" | "prefix">,
   listener: WatchListener,
 ): () => void {
-  const ended = new AbortController();
+  const stopped = new AbortController();
   let current = new AbortController();
-  let at: string | undefined;
+  let nodeUrl: string | undefined;
   /** The client in use. It may know fewer nodes than the page does by now. */
   let client: RaftallyClient | undefined;
   /** Whether everything that the node at `at` knows has arrived. */
   let upToDate = false;
-  let told: WatchState | undefined;
-  let unfitSinceMs: number | undefined;
+  let reportedState: WatchState | undefined;
+  let unusableSinceMs: number | undefined;
   let wake: () => void = () => undefined;
-  let unseen = false;
-  const tell = (): void => {
-    const live = at !== undefined && upToDate && isFit(store.get(), at, prefer);
+  let isHidden = false;
+  const reportState = (): void => {
+    const live = nodeUrl !== undefined && upToDate && isUsable(store.get(), nodeUrl, prefer);
     const state = live ? "live" : "waiting";
-    if (state !== told) listener.state(state);
-    told = state;
+    if (state !== reportedState) listener.state(state);
+    reportedState = state;
   };
-  const ends = [
+  const subscriptions = [
     store.subscribe((view) => {
-      tell();
+      reportState();
       const stays =
-        at === undefined
+        nodeUrl === undefined
           ? client === undefined || client === writer.client(prefer)
-          : isFit(view, at, prefer) || !hasFit(view, prefer);
+          : isUsable(view, nodeUrl, prefer) || !hasUsableNode(view, prefer);
       if (stays) {
-        unfitSinceMs = undefined;
+        unusableSinceMs = undefined;
         return;
       }
-      unfitSinceMs ??= view.nowMs;
-      if (view.nowMs - unfitSinceMs < MOVE_MS) return;
-      unfitSinceMs = undefined;
+      unusableSinceMs ??= view.nowMs;
+      if (view.nowMs - unusableSinceMs < SWITCH_NODE_MS) return;
+      unusableSinceMs = undefined;
       current.abort();
     }),
-    whenUnseen((hidden) => {
-      unseen = hidden;
+    onHiddenChange((hidden) => {
+      isHidden = hidden;
       if (hidden) current.abort();
       else wake();
     }),
   ];
   const run = async (): Promise<void> => {
     let after: number | undefined;
-    while (!ended.signal.aborted) {
+    while (!stopped.signal.aborted) {
       current = new AbortController();
-      at = undefined;
+      nodeUrl = undefined;
       upToDate = false;
-      const signal = AbortSignal.any([ended.signal, current.signal]);
+      const signal = AbortSignal.any([stopped.signal, current.signal]);
       try {
         client = writer.client(prefer);
         const events = client.watch({
-          ...what,
+          ...target,
           ...(after === undefined ? {} : { after }),
           consistency: "stale",
           signal,
           onConnection: (connection) => {
-            at = connection.kind === "connected" ? connection.url : undefined;
+            nodeUrl = connection.kind === "connected" ? connection.url : undefined;
             // A watch that continues after a revision gets no event until something changes.
-            upToDate = at !== undefined && after !== undefined;
-            tell();
+            upToDate = nodeUrl !== undefined && after !== undefined;
+            reportState();
           },
         });
         for await (const event of events) {
           after = event.kind === "change" ? event.to : event.revision;
           listener.event(event);
           upToDate = true;
-          tell();
+          reportState();
         }
       } catch (error) {
         await waitForToken(error, listener, writer);
       }
-      if (ended.signal.aborted) return;
-      at = undefined;
-      tell();
-      if (unseen) await new Promise<void>((resolve) => (wake = resolve));
-      else if (!current.signal.aborted) await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
+      if (stopped.signal.aborted) return;
+      nodeUrl = undefined;
+      reportState();
+      if (isHidden) await new Promise<void>((resolve) => (wake = resolve));
+      else if (!current.signal.aborted) await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
   };
   void run();
   return () => {
-    ended.abort();
-    for (const end of ends) end();
+    stopped.abort();
+    for (const unsubscribe of subscriptions) unsubscribe();
     wake();
   };
 }
@@ -129,13 +129,13 @@ async function waitForToken(error: unknown, listener: WatchListener, writer: Wri
   await writer.access.afterRefusal(error);
 }
 
-function hasFit(view: ClusterView, prefer: Preference): boolean {
-  return view.nodes.some(({ url, fresh }) => fresh && isFit(view, url, prefer));
+function hasUsableNode(view: ClusterView, prefer: Preference): boolean {
+  return view.nodes.some(({ url, fresh }) => fresh && isUsable(view, url, prefer));
 }
 
 /** Whether the node at `url` has current data. A node that the view does not know counts as fit. */
-function isFit({ nodes, leader }: ClusterView, url: string, prefer: Preference): boolean {
-  const node = nodes.find((one) => one.url === url);
+function isUsable({ nodes, leader }: ClusterView, url: string, prefer: Preference): boolean {
+  const node = nodes.find((candidate) => candidate.url === url);
   if (node === undefined) return true;
   if (!node.fresh) return false;
   if (prefer === "leader" && leader?.fresh === true) return node.leads;

@@ -1,7 +1,7 @@
 /** Sends the increments of this page. Each click counts once, even if it is sent several times. */
 
 import { type Incremented, OutcomeUnknown, RaftallyClient, RaftallyError } from "../../client/index.ts";
-import { type ClusterView, clusterOf } from "../model/view.ts";
+import { type ClusterView, currentClusterId } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 import type { Access } from "./access.ts";
 
@@ -25,7 +25,7 @@ export type ClickResult =
   | { readonly kind: "failed"; readonly key: string; readonly text: string; readonly unknown: boolean };
 
 /** The totals of this page's clicks. */
-export interface ClickTally {
+export interface ClickTotals {
   readonly sent: number;
   readonly counted: number;
   readonly refused: number;
@@ -40,28 +40,28 @@ export interface ClickTally {
 }
 
 /** Maximum time for a click, ms. Long enough for an election, and for repairing a cluster by hand. */
-const CLICK_MS = 30_000;
+const CLICK_TIMEOUT_MS = 30_000;
 /** The number of retries while the outcome is unknown. */
-const ASK_AGAIN = 4;
+const RETRIES_MAX = 4;
 /** The number of revisions to remember for finding duplicates. Two such answers would arrive close together. */
 const REVISIONS_MAX = 20_000;
 
 /** The attempts of one click. */
-interface Sends {
+interface Attempts {
   /** The number of attempts, without those that were redirected. */
-  made: number;
-  answeredBy: string | undefined;
+  count: number;
+  responderUrl: string | undefined;
 }
 
 export class Writer {
   readonly #store: ClusterStore;
   readonly access: Access;
   readonly #clients = new Map<Preference, { readonly order: string; readonly client: RaftallyClient }>();
-  readonly #sends = new Map<string, Sends>();
+  readonly #attempts = new Map<string, Attempts>();
   /** Each with its cluster. */
   readonly #revisions = new Set<string>();
   readonly #listeners = new Set<(result: ClickResult) => void>();
-  #tally: ClickTally = {
+  #totals: ClickTotals = {
     sent: 0,
     counted: 0,
     refused: 0,
@@ -77,8 +77,8 @@ export class Writer {
     this.access = access;
   }
 
-  get tally(): ClickTally {
-    return this.#tally;
+  get totals(): ClickTotals {
+    return this.#totals;
   }
 
   /** Clicks that have not been answered yet. */
@@ -96,61 +96,61 @@ export class Writer {
    * new client. It cannot rely on redirects, because browsers do not follow them from one origin to another for a page.
    */
   client(prefer: Preference = "leader"): RaftallyClient {
-    const urls = urlsOf(this.#store.get(), prefer);
+    const urls = rankUrls(this.#store.get(), prefer);
     const order = urls.join(" ");
     const known = this.#clients.get(prefer);
     if (known?.order === order) return known.client;
     const counting: typeof fetch = (input, init) => this.#fetch(input, init);
-    const client = new RaftallyClient({ urls, fetch: counting, timeoutMs: CLICK_MS });
+    const client = new RaftallyClient({ urls, fetch: counting, timeoutMs: CLICK_TIMEOUT_MS });
     this.#clients.set(prefer, { order, client });
     return client;
   }
 
   async increment(key: string, by: bigint): Promise<ClickResult> {
     const idempotencyKey = randomKey();
-    const sends: Sends = { made: 0, answeredBy: undefined };
-    this.#sends.set(idempotencyKey, sends);
+    const attempts: Attempts = { count: 0, responderUrl: undefined };
+    this.#attempts.set(idempotencyKey, attempts);
     this.#waiting += 1;
-    this.#tally = { ...this.#tally, sent: this.#tally.sent + 1 };
-    const began = performance.now();
+    this.#totals = { ...this.#totals, sent: this.#totals.sent + 1 };
+    const startMs = performance.now();
     let result: ClickResult;
     try {
-      const done = await this.#carryThrough(key, by, idempotencyKey);
-      const ms = performance.now() - began;
-      result = this.#counted(done, { key, by, ms, sends });
+      const done = await this.#incrementWithRetries(key, by, idempotencyKey);
+      const ms = performance.now() - startMs;
+      result = this.#recordSuccess(done, { key, by, ms, attempts });
     } catch (error) {
-      result = this.#failed(error, key);
+      result = this.#recordFailure(error, key);
     }
-    this.#sends.delete(idempotencyKey);
+    this.#attempts.delete(idempotencyKey);
     this.#waiting -= 1;
     for (const listener of this.#listeners) listener(result);
     return result;
   }
 
   /** Retries with the same key while the outcome is unknown. The retry finds out the outcome and never counts twice. */
-  async #carryThrough(key: string, by: bigint, idempotencyKey: string): Promise<Incremented> {
-    for (let again = 0; ; again++) {
+  async #incrementWithRetries(key: string, by: bigint, idempotencyKey: string): Promise<Incremented> {
+    for (let retry = 0; ; retry++) {
       try {
         return await this.client().increment(key, { by }, { idempotencyKey });
       } catch (error) {
-        if (!(error instanceof OutcomeUnknown) || again >= ASK_AGAIN) throw error;
+        if (!(error instanceof OutcomeUnknown) || retry >= RETRIES_MAX) throw error;
       }
     }
   }
 
-  #counted(
+  #recordSuccess(
     done: Incremented,
     {
       key,
       by,
       ms,
-      sends,
-    }: { readonly key: string; readonly by: bigint; readonly ms: number; readonly sends: Sends },
+      attempts,
+    }: { readonly key: string; readonly by: bigint; readonly ms: number; readonly attempts: Attempts },
   ): ClickResult {
     // A forwarding node may have repeated the write too. The answer then says that it was a repeat.
-    const retries = Math.max(sends.made - 1, done.replayed ? 1 : 0);
-    const change = `${done.revision} ${clusterOf(this.#store.get())}`;
-    const twice = this.#revisions.has(change);
+    const retries = Math.max(attempts.count - 1, done.replayed ? 1 : 0);
+    const change = `${done.revision} ${currentClusterId(this.#store.get())}`;
+    const isDuplicate = this.#revisions.has(change);
     this.#revisions.add(change);
     if (this.#revisions.size > REVISIONS_MAX) {
       for (const oldest of this.#revisions) {
@@ -158,38 +158,38 @@ export class Writer {
         break;
       }
     }
-    const { counted, retried, replayed, sameRevision } = this.#tally;
-    this.#tally = {
-      ...this.#tally,
+    const { counted, retried, replayed, sameRevision } = this.#totals;
+    this.#totals = {
+      ...this.#totals,
       counted: counted + 1,
       retried: retried + (retries > 0 ? 1 : 0),
       replayed: replayed + (done.replayed ? 1 : 0),
-      sameRevision: sameRevision + (twice ? 1 : 0),
+      sameRevision: sameRevision + (isDuplicate ? 1 : 0),
     };
     const { nodes } = this.#store.get();
-    const node = nodes.find(({ url }) => url === sends.answeredBy)?.id;
+    const node = nodes.find(({ url }) => url === attempts.responderUrl)?.id;
     const { value, revision } = done;
     return { kind: "counted", key, by, value, revision, ms, retries, replayed: done.replayed, node };
   }
 
-  #failed(error: unknown, key: string): ClickResult {
+  #recordFailure(error: unknown, key: string): ClickResult {
     const unknown = !(error instanceof RaftallyError) || error.outcome === "unknown";
     const text = error instanceof Error ? error.message : String(error);
-    this.#tally = unknown
-      ? { ...this.#tally, unknown: this.#tally.unknown + 1 }
-      : { ...this.#tally, refused: this.#tally.refused + 1 };
+    this.#totals = unknown
+      ? { ...this.#totals, unknown: this.#totals.unknown + 1 }
+      : { ...this.#totals, refused: this.#totals.refused + 1 };
     return { kind: "failed", key, text, unknown };
   }
 
   /** The page's `fetch`, which also records the result of each attempt. */
   async #fetch(input: RequestInfo | URL, init?: RequestInit): Promise<Response> {
     const header = new Headers(init?.headers).get("idempotency-key");
-    const sends = header === null ? undefined : this.#sends.get(header.replace(/^"|"$/g, ""));
-    if (sends !== undefined) sends.made += 1;
+    const attempts = header === null ? undefined : this.#attempts.get(header.replace(/^"|"$/g, ""));
+    if (attempts !== undefined) attempts.count += 1;
     const response = await this.access.fetch(input, init);
-    if (sends !== undefined) {
-      if (response.type === "opaqueredirect") sends.made -= 1;
-      else if (response.url !== "") sends.answeredBy = new URL(response.url).origin;
+    if (attempts !== undefined) {
+      if (response.type === "opaqueredirect") attempts.count -= 1;
+      else if (response.url !== "") attempts.responderUrl = new URL(response.url).origin;
     }
     return response;
   }
@@ -202,7 +202,7 @@ export class Writer {
 export type Preference = "leader" | "follower";
 
 /** The URLs of all nodes. Live ones come first, beginning with the preferred one. */
-export function urlsOf({ nodes, home }: ClusterView, prefer: Preference): readonly string[] {
+export function rankUrls({ nodes, home }: ClusterView, prefer: Preference): readonly string[] {
   const rank = (node: ClusterView["nodes"][number]): number => {
     const alone = node.reachedBy.length === 0;
     if (!node.fresh) return 3;

@@ -1,7 +1,7 @@
 /** Aligns the latest log entries of all nodes by index. */
 
+import { formatInteger } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";
-import { whole } from "../words.ts";
 
 /** The progress of an entry on a node. Each state includes the previous ones. */
 export type EntryState = "appended" | "stable" | "committed" | "applied";
@@ -29,7 +29,7 @@ export interface Lane {
   readonly fresh: boolean;
   readonly leads: boolean;
   /** Whether the page has no data of this node. */
-  readonly unheard: boolean;
+  readonly noData: boolean;
   readonly cells: readonly LogCell[];
   readonly runs: readonly TermRun[];
   /** The number of columns on the left whose entries exist only in the snapshot. */
@@ -49,7 +49,7 @@ export interface Lane {
   readonly applied: number;
   readonly snapshot: number;
   /** A description of the lane in one sentence. */
-  readonly words: string;
+  readonly description: string;
 }
 
 export interface Lanes {
@@ -60,21 +60,22 @@ export interface Lanes {
 }
 
 /** Lays out the last `columns` indexes of the longest log. Only live nodes count, unless there are none. */
-export function lanesOf(view: ClusterView, columns: number): Lanes {
-  const heard = view.nodes.filter(({ fresh }) => fresh);
-  const reference = heard.length > 0 ? heard : view.nodes;
-  const to = Math.max(0, ...reference.map(({ picture }) => picture?.status.last ?? 0));
+export function buildLanes(view: ClusterView, columns: number): Lanes {
+  const responding = view.nodes.filter(({ fresh }) => fresh);
+  const reference = responding.length > 0 ? responding : view.nodes;
+  const to = Math.max(0, ...reference.map(({ statusSnapshot }) => statusSnapshot?.status.last ?? 0));
   const from = Math.max(1, to - columns + 1);
   const committed = committedTerms(view.nodes);
-  return { from, to, lanes: view.nodes.map((node) => laneOf(node, { from, to, committed })) };
+  return { from, to, lanes: view.nodes.map((node) => buildLane(node, { from, to, committed })) };
 }
 
 /** The term of each index that some node has committed. There can be only one. */
 function committedTerms(nodes: readonly ViewedNode[]): ReadonlyMap<number, number> {
   const terms = new Map<number, number>();
-  for (const { picture } of nodes) {
-    if (picture === undefined) continue;
-    for (const { index, term } of picture.tail) if (index <= picture.status.commit) terms.set(index, term);
+  for (const { statusSnapshot } of nodes) {
+    if (statusSnapshot === undefined) continue;
+    for (const { index, term } of statusSnapshot.tail)
+      if (index <= statusSnapshot.status.commit) terms.set(index, term);
   }
   return terms;
 }
@@ -85,22 +86,29 @@ interface LaneWindow {
   readonly committed: ReadonlyMap<number, number>;
 }
 
-function laneOf(node: ViewedNode, frame: LaneWindow): Lane {
-  const { id, picture, fresh, leads } = node;
-  if (picture === undefined) {
-    return { id, fresh, leads, unheard: true, ...NOTHING, words: `${id}: its log has not been seen yet.` };
+function buildLane(node: ViewedNode, frame: LaneWindow): Lane {
+  const { id, statusSnapshot, fresh, leads } = node;
+  if (statusSnapshot === undefined) {
+    return {
+      id,
+      fresh,
+      leads,
+      noData: true,
+      ...EMPTY_LANE,
+      description: `${id}: its log has not been seen yet.`,
+    };
   }
-  const { status, stable } = picture;
+  const { status, stable } = statusSnapshot;
   const { last, commit, applied, snapshot, first } = status;
   const { from, to } = frame;
-  const cells = cellsOf(node, frame);
+  const cells = buildCells(node, frame);
   const lane = {
     id,
     fresh,
     leads,
-    unheard: false,
+    noData: false,
     cells,
-    runs: runsOf(cells),
+    runs: termRuns(cells),
     compacted: last < from ? 0 : Math.max(0, Math.min(first - from, to - from + 1)),
     snapshotColumn: snapshot >= from && snapshot <= last && snapshot <= to ? snapshot - from : undefined,
     offLeft: last < from ? from - last : 0,
@@ -111,10 +119,10 @@ function laneOf(node: ViewedNode, frame: LaneWindow): Lane {
     applied,
     snapshot,
   };
-  return { ...lane, words: laneWords(lane) };
+  return { ...lane, description: describeLane(lane) };
 }
 
-const NOTHING: Omit<Lane, "id" | "fresh" | "leads" | "unheard" | "words"> = {
+const EMPTY_LANE: Omit<Lane, "id" | "fresh" | "leads" | "noData" | "description"> = {
   cells: [],
   runs: [],
   compacted: 0,
@@ -128,9 +136,9 @@ const NOTHING: Omit<Lane, "id" | "fresh" | "leads" | "unheard" | "words"> = {
   snapshot: 0,
 };
 
-function cellsOf({ picture }: ViewedNode, { from, to, committed }: LaneWindow): readonly LogCell[] {
-  if (picture === undefined) return [];
-  const { stable, status, tail } = picture;
+function buildCells({ statusSnapshot }: ViewedNode, { from, to, committed }: LaneWindow): readonly LogCell[] {
+  if (statusSnapshot === undefined) return [];
+  const { stable, status, tail } = statusSnapshot;
   return tail
     .filter(({ index }) => index >= from && index <= to)
     .map(({ index, term, kind }) => ({
@@ -138,12 +146,12 @@ function cellsOf({ picture }: ViewedNode, { from, to, committed }: LaneWindow): 
       column: index - from,
       term,
       kind,
-      state: stateOf(index, { stable, commit: status.commit, applied: status.applied }),
+      state: entryState(index, { stable, commit: status.commit, applied: status.applied }),
       conflict: committed.has(index) && committed.get(index) !== term,
     }));
 }
 
-function stateOf(
+function entryState(
   index: number,
   marks: { readonly stable: number; readonly commit: number; readonly applied: number },
 ): EntryState {
@@ -152,7 +160,7 @@ function stateOf(
   return index <= marks.stable ? "stable" : "appended";
 }
 
-function runsOf(cells: readonly LogCell[]): readonly TermRun[] {
+function termRuns(cells: readonly LogCell[]): readonly TermRun[] {
   const runs: TermRun[] = [];
   for (const { term, column } of cells) {
     const run = runs.at(-1);
@@ -162,14 +170,14 @@ function runsOf(cells: readonly LogCell[]): readonly TermRun[] {
   return runs;
 }
 
-function laneWords(lane: Omit<Lane, "words">): string {
+function describeLane(lane: Omit<Lane, "description">): string {
   const parts = [
-    `${lane.id}${lane.leads ? ", the leader" : ""}: its log ends at entry ${whole(lane.last)}`,
-    `committed to ${whole(lane.commit)} and applied to ${whole(lane.applied)}`,
+    `${lane.id}${lane.leads ? ", the leader" : ""}: its log ends at entry ${formatInteger(lane.last)}`,
+    `committed to ${formatInteger(lane.commit)} and applied to ${formatInteger(lane.applied)}`,
   ];
-  if (lane.stable < lane.last) parts.push(`on disk to ${whole(lane.stable)}`);
-  if (lane.snapshot > 0) parts.push(`its newest snapshot holds the first ${whole(lane.snapshot)}`);
-  if (lane.behind > 0) parts.push(`${whole(lane.behind)} behind the longest log`);
-  const words = `${parts.join("; ")}.`;
-  return lane.fresh ? words : `${words} This is its last known state.`;
+  if (lane.stable < lane.last) parts.push(`on disk to ${formatInteger(lane.stable)}`);
+  if (lane.snapshot > 0) parts.push(`its newest snapshot holds the first ${formatInteger(lane.snapshot)}`);
+  if (lane.behind > 0) parts.push(`${formatInteger(lane.behind)} behind the longest log`);
+  const description = `${parts.join("; ")}.`;
+  return lane.fresh ? description : `${description} This is its last known state.`;
 }

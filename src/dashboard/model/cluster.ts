@@ -2,7 +2,7 @@
 
 import { judgeHealth } from "../../base/index.ts";
 import type { ClusterEvent, NodePicture, PictureConfiguration } from "../../client/index.ts";
-import { PromiseLedger } from "./promises.ts";
+import { PromiseTracker } from "./promises.ts";
 import { judge } from "./verdict.ts";
 import {
   type ClusterView,
@@ -18,18 +18,18 @@ import {
 interface KnownNode {
   readonly id: string;
   readonly url: string;
-  readonly picture: NodePicture;
-  readonly heardAtMs: number;
-  readonly pictures: number;
+  readonly statusSnapshot: NodePicture;
+  readonly receivedAtMs: number;
+  readonly snapshotCount: number;
   /** Recent fsync times. */
   readonly fsync: readonly { readonly atMs: number; readonly ms: number }[];
 }
 
 /** The state of the page's connection to one URL. */
-interface LineState {
+interface Connection {
   readonly state: LinkState;
   /** The time of the first attempt, Unix ms. */
-  readonly askedAtMs: number;
+  readonly firstAttemptAtMs: number;
   /** When the connection broke, Unix ms. Undefined if it is open or was never established. */
   readonly brokeAtMs: number | undefined;
 }
@@ -37,7 +37,7 @@ interface LineState {
 /** A slow fsync is reported for this long, ms. */
 const FSYNC_MEMORY_MS = 5_000;
 /** A node that is neither a member nor heard from is dropped after this time, ms. */
-const FORMER_MS = 60_000;
+const FORMER_NODE_MS = 60_000;
 /** A node that lacks entries committed this long ago is behind, ms. */
 const BEHIND_MS = 1_000;
 
@@ -45,65 +45,68 @@ const BEHIND_MS = 1_000;
 export class ClusterModel {
   readonly #homeUrl: string;
   /** Since when nodes are asked. */
-  #askingSinceMs: number;
+  #listeningSinceMs: number;
   #homeId: string | undefined;
   #clusterId: string | undefined;
   readonly #known = new Map<string, KnownNode>();
-  readonly #lines = new Map<string, LineState>();
+  readonly #connections = new Map<string, Connection>();
   #configuration: PictureConfiguration | undefined;
   /** The recent commit indexes, newest last: those within {@link BEHIND_MS} and the one before. */
   #commits: { readonly atMs: number; readonly commit: number }[] = [];
-  #ledger: PromiseLedger = new PromiseLedger();
+  #promiseTracker: PromiseTracker = new PromiseTracker();
   #events: readonly FeedEvent[] = [];
   readonly #eventKeys = new Set<string>();
 
   constructor(homeUrl: string, nowMs: number) {
     this.#homeUrl = homeUrl;
-    this.#askingSinceMs = nowMs;
+    this.#listeningSinceMs = nowMs;
   }
 
   /** The URLs to subscribe to. The page's own origin comes first. */
-  wanted(): readonly string[] {
+  streamUrls(): readonly string[] {
     const others = (this.#configuration?.members ?? [])
       .filter(({ id }) => id !== this.#homeId)
       .map(({ api }) => api);
     return [...new Set([this.#homeUrl, ...others])];
   }
 
-  line(url: string, state: LinkState, nowMs: number): void {
-    const before = this.#lines.get(url);
+  setLinkState(url: string, state: LinkState, nowMs: number): void {
+    const before = this.#connections.get(url);
     const broke = before?.state === "live" ? nowMs : before?.brokeAtMs;
     const brokeAtMs = state === "live" ? undefined : broke;
-    this.#lines.set(url, { state, askedAtMs: before?.askedAtMs ?? nowMs, brokeAtMs });
+    this.#connections.set(url, { state, firstAttemptAtMs: before?.firstAttemptAtMs ?? nowMs, brokeAtMs });
   }
 
   /** Nobody is asked at this moment, so that silence says nothing about the nodes. */
-  rests(nowMs: number): void {
-    this.#askingSinceMs = nowMs;
+  resetWait(nowMs: number): void {
+    this.#listeningSinceMs = nowMs;
   }
 
   /** Drops a URL that is no longer used. */
   forget(url: string): void {
-    this.#lines.delete(url);
+    this.#connections.delete(url);
   }
 
-  heard(url: string, picture: NodePicture, nowMs: number): void {
-    const { id, clusterId } = picture.status;
-    if (clusterId !== "" && clusterId !== this.#clusterId) this.#meet(clusterId);
-    this.#ledger.heard(picture);
+  addSnapshot(url: string, statusSnapshot: NodePicture, nowMs: number): void {
+    const { id, clusterId } = statusSnapshot.status;
+    if (clusterId !== "" && clusterId !== this.#clusterId) this.#switchCluster(clusterId);
+    this.#promiseTracker.addSnapshot(statusSnapshot);
     if (url === this.#homeUrl) this.#homeId = id;
-    this.line(url, "live", nowMs);
+    this.setLinkState(url, "live", nowMs);
     const before = this.#known.get(id);
     const recent = (before?.fsync ?? []).filter(({ atMs }) => nowMs - atMs < FSYNC_MEMORY_MS);
-    const fsync = picture.fsync === undefined ? recent : [...recent, { atMs: nowMs, ms: picture.fsync.p99 }];
-    const pictures = (before?.pictures ?? 0) + 1;
-    this.#known.set(id, { id, url, picture, heardAtMs: nowMs, pictures, fsync });
+    const fsync =
+      statusSnapshot.fsync === undefined
+        ? recent
+        : [...recent, { atMs: nowMs, ms: statusSnapshot.fsync.p99 }];
+    const snapshotCount = (before?.snapshotCount ?? 0) + 1;
+    this.#known.set(id, { id, url, statusSnapshot, receivedAtMs: nowMs, snapshotCount, fsync });
     this.#configuration = this.#newestConfiguration(nowMs) ?? this.#configuration;
     this.#forgetFormer(nowMs);
-    this.#note(picture.status.commit, nowMs);
+    this.#recordCommit(statusSnapshot.status.commit, nowMs);
   }
 
-  happened(event: ClusterEvent, nowMs: number): void {
+  addEvent(event: ClusterEvent, nowMs: number): void {
     // A process that is started again numbers its events anew.
     const key = `${event.node}/${event.atMs}/${event.seq}`;
     if (this.#eventKeys.has(key)) return;
@@ -117,18 +120,18 @@ export class ClusterModel {
 
   view(nowMs: number): ClusterView {
     const facts = this.#facts(nowMs);
-    const verdict = judge({ ...facts, waitedMs: nowMs - this.#askingSinceMs });
+    const verdict = judge({ ...facts, waitedMs: nowMs - this.#listeningSinceMs });
     return { ...facts, verdict };
   }
 
   #facts(nowMs: number): Omit<ClusterView, "verdict"> {
     const present = [...this.#known.values()].filter((known) => this.#isFresh(known, nowMs));
-    const term = Math.max(0, ...present.map(({ picture }) => picture.status.term));
+    const term = Math.max(0, ...present.map(({ statusSnapshot }) => statusSnapshot.status.term));
     const seen = this.#ids(nowMs).map((id) => this.#nodeView(id, nowMs, present));
     const health = judgeHealth(seen, this.#configuration);
     const nodes = seen.map((node) => (node.id === health.leader ? { ...node, leads: true } : node));
     const leader = nodes.find(({ leads }) => leads);
-    const home = this.#lines.get(this.#homeUrl);
+    const home = this.#connections.get(this.#homeUrl);
     const homeKnown = this.#homeId === undefined ? undefined : this.#known.get(this.#homeId);
     return {
       nowMs,
@@ -136,8 +139,8 @@ export class ClusterModel {
       health,
       configuration: this.#configuration,
       leader,
-      promises: this.#ledger.promises(
-        leader?.fresh === true ? leader.picture?.status.revision : undefined,
+      promises: this.#promiseTracker.promises(
+        leader?.fresh === true ? leader.statusSnapshot?.status.revision : undefined,
         nowMs,
       ),
       term,
@@ -146,7 +149,7 @@ export class ClusterModel {
       home: {
         id: this.#homeId,
         url: this.#homeUrl,
-        answers: home?.state === "live" && homeKnown !== undefined && this.#isFresh(homeKnown, nowMs),
+        responds: home?.state === "live" && homeKnown !== undefined && this.#isFresh(homeKnown, nowMs),
       },
     };
   }
@@ -154,50 +157,50 @@ export class ClusterModel {
   /** @param present the nodes with current data. */
   #nodeView(id: string, nowMs: number, present: readonly KnownNode[]): ViewedNode {
     const known = this.#known.get(id);
-    const url = this.#urlOf(id) ?? known?.url ?? "";
+    const url = this.#nodeUrl(id) ?? known?.url ?? "";
     const fresh = known !== undefined && this.#isFresh(known, nowMs);
     const others = present.filter((other) => other.id !== id);
-    const line = this.#lines.get(url);
+    const setLinkState = this.#connections.get(url);
     // If the page's connection broke after this picture, the picture does not prove that the node is alive.
-    const lostAtMs = fresh ? 0 : (line?.brokeAtMs ?? 0);
-    const sees = (other: KnownNode): boolean | undefined => {
-      const reachable = other.picture.status.peers.find((peer) => peer.id === id)?.reachable;
-      return reachable === true && other.heardAtMs < lostAtMs ? undefined : reachable;
+    const lostAtMs = fresh ? 0 : (setLinkState?.brokeAtMs ?? 0);
+    const reportsReachable = (other: KnownNode): boolean | undefined => {
+      const reachable = other.statusSnapshot.status.peers.find((peer) => peer.id === id)?.reachable;
+      return reachable === true && other.receivedAtMs < lostAtMs ? undefined : reachable;
     };
-    const { status, digests = [] } = known?.picture ?? {};
+    const { status, digests = [] } = known?.statusSnapshot ?? {};
     const applied = status?.applied;
     const commit = this.#commits.at(-1)?.commit;
     const fsync = (known?.fsync ?? []).filter(({ atMs }) => nowMs - atMs < FSYNC_MEMORY_MS);
     return {
       id,
       url,
-      membership: membershipOf(id, this.#configuration),
-      link: this.#linkOf(url, fresh),
-      picture: known?.picture,
-      pictures: known?.pictures ?? 0,
-      askedMs: line === undefined ? 0 : nowMs - line.askedAtMs,
-      ageMs: known === undefined ? undefined : Math.max(0, nowMs - known.heardAtMs),
+      membership: memberRole(id, this.#configuration),
+      link: this.#linkState(url, fresh),
+      statusSnapshot: known?.statusSnapshot,
+      snapshotCount: known?.snapshotCount ?? 0,
+      sinceFirstAttemptMs: setLinkState === undefined ? 0 : nowMs - setLinkState.firstAttemptAtMs,
+      ageMs: known === undefined ? undefined : Math.max(0, nowMs - known.receivedAtMs),
       fresh,
       report: fresh ? status : undefined,
       digests:
         status?.digest === undefined ? [] : [...digests, { index: status.applied, digest: status.digest }],
-      reachedBy: others.filter((other) => sees(other) === true).map((other) => other.id),
-      missedBy: others.filter((other) => sees(other) === false).map((other) => other.id),
+      reachedBy: others.filter((other) => reportsReachable(other) === true).map((other) => other.id),
+      missedBy: others.filter((other) => reportsReachable(other) === false).map((other) => other.id),
       leads: false,
       lag: applied === undefined || commit === undefined ? undefined : Math.max(0, commit - applied),
       behind: fresh && (applied ?? 0) < this.#commitAt(nowMs - BEHIND_MS),
       fsyncWorstMs: fsync.length === 0 ? undefined : Math.max(...fsync.map(({ ms }) => ms)),
-      served: id === this.#homeId,
+      servedPage: id === this.#homeId,
     };
   }
 
-  #linkOf(url: string, fresh: boolean): LinkState {
+  #linkState(url: string, fresh: boolean): LinkState {
     if (fresh) return "live";
-    const state = this.#lines.get(url)?.state ?? "connecting";
+    const state = this.#connections.get(url)?.state ?? "connecting";
     return state === "live" ? "silent" : state;
   }
 
-  #urlOf(id: string): string | undefined {
+  #nodeUrl(id: string): string | undefined {
     if (id === this.#homeId) return this.#homeUrl;
     return this.#configuration?.members.find((member) => member.id === id)?.api;
   }
@@ -211,45 +214,45 @@ export class ClusterModel {
     return [...new Set([...members, ...unknownPeers])].sort();
   }
 
-  #isFresh({ url, heardAtMs }: KnownNode, nowMs: number): boolean {
-    return nowMs - heardAtMs < STALE_MS && this.#lines.get(url)?.state === "live";
+  #isFresh({ url, receivedAtMs }: KnownNode, nowMs: number): boolean {
+    return nowMs - receivedAtMs < STALE_MS && this.#connections.get(url)?.state === "live";
   }
 
   /** Drops replaced nodes that have been silent for long, because a page may be open for days. */
   #forgetFormer(nowMs: number): void {
     const members = this.#configuration?.members ?? [];
-    for (const [id, { heardAtMs }] of this.#known) {
-      if (nowMs - heardAtMs > FORMER_MS && !members.some((member) => member.id === id))
+    for (const [id, { receivedAtMs }] of this.#known) {
+      if (nowMs - receivedAtMs > FORMER_NODE_MS && !members.some((member) => member.id === id))
         this.#known.delete(id);
     }
   }
 
   /** The configuration of the leader, or else that of the longest log in the highest term. */
   #newestConfiguration(nowMs: number): PictureConfiguration | undefined {
-    const rank = ({ picture: { status } }: KnownNode): readonly number[] => [
+    const rank = ({ statusSnapshot: { status } }: KnownNode): readonly number[] => [
       status.role === "leader" ? 1 : 0,
       status.term,
       status.last,
     ];
     const running = [...this.#known.values()].filter(
-      (known) => this.#isFresh(known, nowMs) && known.picture.status.configuration.members.length > 0,
+      (known) => this.#isFresh(known, nowMs) && known.statusSnapshot.status.configuration.members.length > 0,
     );
     running.sort((a, b) => compare(rank(b), rank(a)));
-    return running[0]?.picture.status.configuration;
+    return running[0]?.statusSnapshot.status.configuration;
   }
 
   /** If a different cluster answers at the same addresses, everything known so far is invalid. */
-  #meet(clusterId: string): void {
+  #switchCluster(clusterId: string): void {
     if (this.#clusterId !== undefined) {
       this.#known.clear();
-      this.#ledger = new PromiseLedger();
+      this.#promiseTracker = new PromiseTracker();
       this.#commits = [];
       this.#configuration = undefined;
     }
     this.#clusterId = clusterId;
   }
 
-  #note(commit: number, nowMs: number): void {
+  #recordCommit(commit: number, nowMs: number): void {
     if (commit <= (this.#commits.at(-1)?.commit ?? -1)) return;
     this.#commits.push({ atMs: nowMs, commit });
     const old = this.#commits.findLastIndex(({ atMs }) => atMs <= nowMs - BEHIND_MS);
@@ -258,11 +261,11 @@ export class ClusterModel {
 
   /** The commit index that was known at that time. */
   #commitAt(atMs: number): number {
-    return this.#commits.findLast((one) => one.atMs <= atMs)?.commit ?? 0;
+    return this.#commits.findLast((record) => record.atMs <= atMs)?.commit ?? 0;
   }
 }
 
-function membershipOf(id: string, configuration: PictureConfiguration | undefined): MemberRole {
+function memberRole(id: string, configuration: PictureConfiguration | undefined): MemberRole {
   if (configuration === undefined) return "outside";
   const { voters, outgoing, learners } = configuration;
   if (learners.includes(id)) return "learner";
@@ -271,6 +274,6 @@ function membershipOf(id: string, configuration: PictureConfiguration | undefine
 }
 
 function compare(a: readonly number[], b: readonly number[]): number {
-  const at = a.findIndex((value, position) => value !== b[position]);
-  return at < 0 ? 0 : (a[at] ?? 0) - (b[at] ?? 0);
+  const first = a.findIndex((value, position) => value !== b[position]);
+  return first < 0 ? 0 : (a[first] ?? 0) - (b[first] ?? 0);
 }

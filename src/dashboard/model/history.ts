@@ -1,6 +1,6 @@
 /** The data of the charts: one sample per second for the last 15 minutes. */
 
-import { type ClusterView, clusterOf } from "./view.ts";
+import { type ClusterView, currentClusterId } from "./view.ts";
 
 export const SAMPLES_MAX = 900;
 
@@ -41,18 +41,18 @@ export class History {
   readonly #seen = new Map<string, number>();
 
   /** Call this for every view. It records values that the next picture will not contain. */
-  look({ nodes, leader, nowMs }: ClusterView): void {
-    for (const { id, picture, pictures, fresh } of nodes) {
-      if (!fresh || picture === undefined || this.#seen.get(id) === pictures) continue;
-      this.#seen.set(id, pictures);
-      const { commitLatency, fsync } = picture;
+  observe({ nodes, leader, nowMs }: ClusterView): void {
+    for (const { id, statusSnapshot, snapshotCount, fresh } of nodes) {
+      if (!fresh || statusSnapshot === undefined || this.#seen.get(id) === snapshotCount) continue;
+      this.#seen.set(id, snapshotCount);
+      const { commitLatency, fsync } = statusSnapshot;
       if (commitLatency !== undefined && id === leader?.id) {
         this.#p50 = Math.max(this.#p50 ?? 0, commitLatency.p50);
         this.#p99 = Math.max(this.#p99 ?? 0, commitLatency.p99);
       }
       if (fsync !== undefined) this.#fsync.set(id, Math.max(this.#fsync.get(id) ?? 0, fsync.p99));
     }
-    const term = leader?.picture?.status.term;
+    const term = leader?.statusSnapshot?.status.term;
     if (leader === undefined || !leader.fresh || term === undefined) return;
     if (this.#leader !== undefined && (this.#leader.id !== leader.id || this.#leader.term !== term)) {
       this.#leaders.push({ time: nowMs / 1_000, id: leader.id, term });
@@ -64,14 +64,16 @@ export class History {
   sample(view: ClusterView): void {
     const { nodes, nowMs } = view;
     const fresh = nodes.filter((node) => node.fresh);
-    const revision = Math.max(0, ...fresh.map(({ picture }) => picture?.status.revision ?? 0));
-    const cluster = clusterOf(view);
+    const revision = Math.max(0, ...fresh.map(({ statusSnapshot }) => statusSnapshot?.status.revision ?? 0));
+    const cluster = currentClusterId(view);
     const last = this.#last?.cluster === cluster ? this.#last : undefined;
     if (fresh.length > 0)
       this.#last = { cluster, revision: Math.max(revision, last?.revision ?? 0), atMs: nowMs };
-    const passed = last === undefined ? 0 : (nowMs - last.atMs) / 1_000;
+    const elapsedSeconds = last === undefined ? 0 : (nowMs - last.atMs) / 1_000;
     const rate =
-      last === undefined || fresh.length === 0 ? null : Math.max(0, revision - last.revision) / passed;
+      last === undefined || fresh.length === 0
+        ? null
+        : Math.max(0, revision - last.revision) / elapsedSeconds;
     this.#samples.push({
       time: nowMs / 1_000,
       increments: rate,
@@ -94,8 +96,8 @@ export class History {
     const newest = this.#samples.at(-1)?.time ?? 0;
     const chosen = this.#samples.filter(({ time }) => time > newest - seconds);
     const ids = [...new Set(chosen.flatMap(({ lag, fsync }) => [...lag.keys(), ...fsync.keys()]))].sort();
-    const column = (of: (sample: ChartSample) => ReadonlyMap<string, number>) =>
-      new Map(ids.map((id) => [id, chosen.map((sample) => of(sample).get(id) ?? null)] as const));
+    const column = (select: (sample: ChartSample) => ReadonlyMap<string, number>) =>
+      new Map(ids.map((id) => [id, chosen.map((sample) => select(sample).get(id) ?? null)] as const));
     return {
       times: chosen.map(({ time }) => time),
       increments: chosen.map(({ increments }) => increments),

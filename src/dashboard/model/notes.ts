@@ -1,7 +1,7 @@
 /** Notes of the verdict on single nodes, on links between them, and on changes of the membership. */
 
 import { areLinked, isUp, reaches } from "../../base/index.ts";
-import { ago, listed, whole } from "../words.ts";
+import { formatAgo, formatInteger, formatList } from "../format.ts";
 import type { ClusterView, ViewedNode } from "./view.ts";
 
 export interface Note {
@@ -14,49 +14,56 @@ export interface Note {
 type NotedView = Pick<ClusterView, "nodes" | "configuration" | "leader">;
 
 /** A node may take this long to answer for the first time, unless another node misses it, ms. */
-const PATIENCE_MS = 4_000;
+const FIRST_RESPONSE_MS = 4_000;
 /** A disk is slow if its recent fsyncs took longer than this, ms. */
 const FSYNC_SLOW_MS = 250;
 
 /** Most urgent first. */
-export function notesOf(seen: NotedView): readonly Note[] {
-  const { nodes } = seen;
+export function collectNotes(view: NotedView): readonly Note[] {
+  const { nodes } = view;
   return [
-    ...nodes.flatMap((node) => absence(node, nodes)),
-    ...isolations(nodes),
-    ...cutLinks(nodes),
-    ...nodes.flatMap((node) => lateness(node)),
-    ...slowDisks(nodes),
-    ...nodes.flatMap((node) => unready(node)),
-    ...changes(seen),
+    ...nodes.flatMap((node) => absenceNotes(node, nodes)),
+    ...isolationNotes(nodes),
+    ...cutLinkNotes(nodes),
+    ...nodes.flatMap((node) => lagNotes(node)),
+    ...slowDiskNotes(nodes),
+    ...nodes.flatMap((node) => readinessNotes(node)),
+    ...membershipNotes(view),
   ];
 }
 
-function absence(node: ViewedNode, nodes: readonly ViewedNode[]): readonly Note[] {
-  const { id, fresh, reachedBy, ageMs, link, membership, served } = node;
-  if (fresh || isAwaited(node)) return [];
+function absenceNotes(node: ViewedNode, nodes: readonly ViewedNode[]): readonly Note[] {
+  const { id, fresh, reachedBy, ageMs, link, membership, servedPage } = node;
+  if (fresh || isStillConnecting(node)) return [];
   const concerns = [id];
   if (isUp(node)) {
     if (link === "blocked") {
       const text = `${id} joined after this page was loaded. Reload the page to see it.`;
       return [{ text, serious: false, concerns }];
     }
-    const others = `${listed(reachedBy)} ${reachedBy.length === 1 ? "does" : "do"}`;
+    const others = `${formatList(reachedBy)} ${reachedBy.length === 1 ? "does" : "do"}`;
     return [{ text: `This page does not reach ${id}, but ${others}.`, serious: true, concerns }];
   }
-  const since = ageMs === undefined ? "" : `; it last answered ${ago(ageMs)}`;
+  const since = ageMs === undefined ? "" : `; it last answered ${formatAgo(ageMs)}`;
   const rest = nodes.filter((other) => other.fresh).map((other) => other.id);
   const text =
-    served && rest.length > 0
-      ? `${id}, which served this page, does not answer${since}. The page continues with ${listed(rest)}.`
+    servedPage && rest.length > 0
+      ? `${id}, which served this page, does not answer${since}. The page continues with ${formatList(rest)}.`
       : `${id} does not answer${since}.`;
   // A node that leaves may stop as soon as it knows.
   return [{ text, serious: membership !== "leaving", concerns }];
 }
 
 /** The page was just loaded, or the node has just joined. */
-function isAwaited({ picture, askedMs, missedBy, membership, link }: ViewedNode): boolean {
-  if (picture !== undefined || askedMs >= PATIENCE_MS || link === "blocked") return false;
+function isStillConnecting({
+  statusSnapshot,
+  sinceFirstAttemptMs,
+  missedBy,
+  membership,
+  link,
+}: ViewedNode): boolean {
+  if (statusSnapshot !== undefined || sinceFirstAttemptMs >= FIRST_RESPONSE_MS || link === "blocked")
+    return false;
   // Others know a learner before they have links to it.
   return missedBy.length === 0 || membership === "learner";
 }
@@ -68,50 +75,51 @@ function isCutOff(node: ViewedNode, nodes: readonly ViewedNode[]): boolean {
   return links.includes(false) && !links.includes(true);
 }
 
-function isolations(nodes: readonly ViewedNode[]): readonly Note[] {
+function isolationNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   const cut = nodes.filter((node) => isCutOff(node, nodes));
-  const heard = nodes.filter(({ fresh }) => fresh);
-  if (cut.length > 1 && cut.length === heard.length) {
+  const responding = nodes.filter(({ fresh }) => fresh);
+  if (cut.length > 1 && cut.length === responding.length) {
     const ids = cut.map(({ id }) => id);
-    const text = `${listed(ids)} run and answer this page, but the links between them are cut.`;
+    const text = `${formatList(ids)} run and answer this page, but the links between them are cut.`;
     return [{ text, serious: true, concerns: ids }];
   }
   // If only one node answers, other notes say already that the others do not.
-  const worthSaying = cut.filter(({ served }) => served || heard.length > 1);
-  return worthSaying.map((node) => ({
-    text: isolation(node, nodes, heard.length > 1),
+  const reportable = cut.filter(({ servedPage }) => servedPage || responding.length > 1);
+  return reportable.map((node) => ({
+    text: describeIsolation(node, nodes, responding.length > 1),
     serious: true,
     concerns: [node.id],
   }));
 }
 
-/** @param othersHeard whether any other node answers the page. */
-function isolation(node: ViewedNode, nodes: readonly ViewedNode[], othersHeard: boolean): string {
-  const { id, served } = node;
-  if (served && !othersHeard) {
+/** @param othersRespond whether any other node answers the page. */
+function describeIsolation(node: ViewedNode, nodes: readonly ViewedNode[], othersRespond: boolean): string {
+  const { id, servedPage } = node;
+  if (servedPage && !othersRespond) {
     return `${id}, which served this page, reaches no other node, and neither does the page.`;
   }
   const others = nodes.filter((other) => other !== node);
-  const speaks = others.some((other) => reaches(node, other) === true);
-  const hears = others.some((other) => reaches(other, node) === true);
-  const who = served ? `${id}, which served this page,` : id;
-  if (hears && !speaks) return `${who} receives messages from the others, but they receive none from it.`;
-  if (speaks && !hears) return `${who} reaches the others, but receives no messages from them.`;
-  return served
+  const canSend = others.some((other) => reaches(node, other) === true);
+  const canReceive = others.some((other) => reaches(other, node) === true);
+  const who = servedPage ? `${id}, which served this page,` : id;
+  if (canReceive && !canSend)
+    return `${who} receives messages from the others, but they receive none from it.`;
+  if (canSend && !canReceive) return `${who} reaches the others, but receives no messages from them.`;
+  return servedPage
     ? `${who} is cut off from the other nodes. The page itself reaches all of them.`
     : `${id} runs, but is cut off: it reaches no other node.`;
 }
 
 /** Links that are cut between nodes that reach others: one note for two groups, or one for each link. */
-function cutLinks(nodes: readonly ViewedNode[]): readonly Note[] {
+function cutLinkNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   const whole = nodes.filter((node) => node.fresh && !isCutOff(node, nodes));
   const missed = (node: ViewedNode): readonly ViewedNode[] =>
     whole.filter((other) => other !== node && areLinked(node, other) === false);
-  const told = new Set<ViewedNode>();
+  const reported = new Set<ViewedNode>();
   return whole.flatMap((node) => {
-    if (told.has(node)) return [];
-    told.add(node);
-    const others = missed(node).filter((other) => !told.has(other));
+    if (reported.has(node)) return [];
+    reported.add(node);
+    const others = missed(node).filter((other) => !reported.has(other));
     const [first] = others;
     if (first === undefined) return [];
     const own = missed(first);
@@ -119,10 +127,10 @@ function cutLinks(nodes: readonly ViewedNode[]): readonly Note[] {
       own.every((one) => sameNodes(missed(one), others)) &&
       others.every((one) => sameNodes(missed(one), own));
     if (!isSplit || (own.length === 1 && others.length === 1)) {
-      return others.map((other) => note(cutLink(node, other), [node, other]));
+      return others.map((other) => note(describeCutLink(node, other), [node, other]));
     }
-    for (const one of own) told.add(one);
-    return [note(split(own, others), [...own, ...others])];
+    for (const one of own) reported.add(one);
+    return [note(describeSplit(own, others), [...own, ...others])];
   });
 }
 
@@ -134,44 +142,44 @@ function note(text: string, nodes: readonly ViewedNode[]): Note {
   return { text, serious: true, concerns: nodes.map(({ id }) => id) };
 }
 
-function split(some: readonly ViewedNode[], others: readonly ViewedNode[]): string {
-  const [one, two] = [some, others].map((side) => listed(side.map(({ id }) => id)));
+function describeSplit(some: readonly ViewedNode[], others: readonly ViewedNode[]): string {
+  const [one, two] = [some, others].map((side) => formatList(side.map(({ id }) => id)));
   if (some.length === 1) return `${one} does not reach ${two}.`;
   if (others.length === 1) return `${two} does not reach ${one}.`;
   return `The network is split: ${one} on one side, ${two} on the other.`;
 }
 
-function cutLink(a: ViewedNode, b: ViewedNode): string {
+function describeCutLink(a: ViewedNode, b: ViewedNode): string {
   const [there, back] = [reaches(a, b), reaches(b, a)];
   if (there === true) return `Messages from ${b.id} do not reach ${a.id}.`;
   if (back === true) return `Messages from ${a.id} do not reach ${b.id}.`;
   return `${a.id} and ${b.id} do not reach each other.`;
 }
 
-function lateness({ id, behind, lag = 0, membership }: ViewedNode): readonly Note[] {
+function lagNotes({ id, behind, lag = 0, membership }: ViewedNode): readonly Note[] {
   if (!behind || membership === "learner" || membership === "outside") return [];
-  return [{ text: `${id} is ${entries(lag)} behind.`, serious: true, concerns: [id] }];
+  return [{ text: `${id} is ${formatEntries(lag)} behind.`, serious: true, concerns: [id] }];
 }
 
 /** One note for all, because nodes that share a disk are slow together. */
-function slowDisks(nodes: readonly ViewedNode[]): readonly Note[] {
+function slowDiskNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   const slow = nodes.filter(({ fresh, fsyncWorstMs = 0 }) => fresh && fsyncWorstMs > FSYNC_SLOW_MS);
   if (slow.length === 0) return [];
   const ids = slow.map(({ id }) => id);
   const ms = Math.round(Math.max(...slow.map(({ fsyncWorstMs = 0 }) => fsyncWorstMs)));
   const text =
     slow.length === 1
-      ? `The disk of ${ids[0]} is slow: an fsync took ${whole(ms)} ms.`
-      : `The disks of ${listed(ids)} are slow: an fsync took up to ${whole(ms)} ms.`;
+      ? `The disk of ${ids[0]} is slow: an fsync took ${formatInteger(ms)} ms.`
+      : `The disks of ${formatList(ids)} are slow: an fsync took up to ${formatInteger(ms)} ms.`;
   return [{ text, serious: true, concerns: ids }];
 }
 
 /** Readiness checks that other sentences of the verdict cover. */
 const COVERED: ReadonlySet<string> = new Set(["leader", "lag", "digest", "caught-up", "applied", "quorum"]);
 
-function unready({ id, fresh, picture }: ViewedNode): readonly Note[] {
+function readinessNotes({ id, fresh, statusSnapshot }: ViewedNode): readonly Note[] {
   if (!fresh) return [];
-  const failed = (picture?.checks ?? []).filter(({ ok, name }) => !ok && !COVERED.has(name));
+  const failed = (statusSnapshot?.checks ?? []).filter(({ ok, name }) => !ok && !COVERED.has(name));
   return failed.map(({ name, detail }) => ({
     text: `${id} is not ready: ${detail === "" ? name : detail}.`,
     serious: true,
@@ -180,22 +188,26 @@ function unready({ id, fresh, picture }: ViewedNode): readonly Note[] {
 }
 
 /** Learners, and voters that join and leave. */
-function changes({ nodes, configuration, leader }: NotedView): readonly Note[] {
+function membershipNotes({ nodes, configuration, leader }: NotedView): readonly Note[] {
   const { voters = [], outgoing = [], learners = [] } = configuration ?? {};
   const notes: Note[] = [];
   if (outgoing.length > 0) {
     const joining = voters.filter((id) => !outgoing.includes(id));
     const leaving = outgoing.filter((id) => !voters.includes(id));
     const parts = [
-      ...(joining.length === 0 ? [] : [`${listed(joining)} ${joining.length === 1 ? "gets" : "get"} a vote`]),
-      ...(leaving.length === 0 ? [] : [`${listed(leaving)} ${leaving.length === 1 ? "leaves" : "leave"}`]),
+      ...(joining.length === 0
+        ? []
+        : [`${formatList(joining)} ${joining.length === 1 ? "gets" : "get"} a vote`]),
+      ...(leaving.length === 0
+        ? []
+        : [`${formatList(leaving)} ${leaving.length === 1 ? "leaves" : "leave"}`]),
     ];
     const text = `The voters are changing: ${parts.join(", ")}.`;
     notes.push({ text, serious: false, concerns: [...joining, ...leaving] });
   }
   for (const id of learners) {
     const lag = learnerLag(id, nodes, leader);
-    const rest = lag === undefined || lag === 0 ? "" : `; ${entries(lag)} to go`;
+    const rest = lag === undefined || lag === 0 ? "" : `; ${formatEntries(lag)} to go`;
     notes.push({
       text: `${id} is a learner: it follows without a vote${rest}.`,
       serious: false,
@@ -213,11 +225,11 @@ function learnerLag(
 ): number | undefined {
   const node = nodes.find((one) => one.id === id);
   if (node?.fresh === true) return node.behind ? node.lag : 0;
-  const status = leader?.picture?.status;
+  const status = leader?.statusSnapshot?.status;
   const match = status?.peers.find((peer) => peer.id === id)?.match;
   return status === undefined || match === undefined ? undefined : Math.max(0, status.commit - match);
 }
 
-function entries(count: number): string {
-  return `${whole(count)} ${count === 1 ? "entry" : "entries"}`;
+function formatEntries(count: number): string {
+  return `${formatInteger(count)} ${count === 1 ? "entry" : "entries"}`;
 }

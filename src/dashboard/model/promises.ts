@@ -3,7 +3,7 @@
 import type { NodePicture } from "../../client/index.ts";
 
 /** The totals of one node since its process started. */
-export interface Account {
+export interface NodeTotals {
   readonly id: string;
   /** Changes that the node acknowledged. */
   readonly acknowledged: number;
@@ -18,7 +18,7 @@ export interface Account {
 
 export interface Promises {
   /** The latest process of each node, in order of id. */
-  readonly accounts: readonly Account[];
+  readonly perNode: readonly NodeTotals[];
   /** Changes acknowledged by all processes that the page has heard since it was loaded. */
   readonly acknowledged: number;
   /**
@@ -39,7 +39,7 @@ export interface Promises {
 const SETTLE_MS = 3_000;
 
 /** The counts of one process. */
-interface Run {
+interface ProcessCounts {
   /** Identifies a process of a node. */
   readonly process: string;
   readonly uptimeMs: number;
@@ -48,17 +48,17 @@ interface Run {
 }
 
 /** The totals of all processes that have ended. */
-interface Past {
+interface ExitedTotals {
   readonly acknowledged: number;
   readonly replays: number;
   readonly unknown: number;
 }
 
 /** What was acknowledged at one moment. */
-interface Said {
+interface AckRecord {
   readonly atMs: number;
   readonly total: number;
-  readonly byProcess: ReadonlyMap<string, Run>;
+  readonly byProcess: ReadonlyMap<string, ProcessCounts>;
 }
 
 /**
@@ -69,55 +69,55 @@ interface Said {
  * * All processes together cannot have acknowledged more changes than the cluster's revision has advanced since the
  *   first of them started. This finds changes that were lost with a dead leader.
  */
-export class PromiseLedger {
-  readonly #runs = new Map<string, Run>();
+export class PromiseTracker {
+  readonly #latest = new Map<string, ProcessCounts>();
   #processes = 0;
-  #past: Past = { acknowledged: 0, replays: 0, unknown: 0 };
+  #exited: ExitedTotals = { acknowledged: 0, replays: 0, unknown: 0 };
   /** The lowest revision at which any of these processes started. */
-  #start: number | undefined;
+  #startRevision: number | undefined;
   #missingSinceMs: number | undefined;
   /** Oldest first. Only the first may be older than `SETTLE_MS`. */
-  #said: Said[] = [];
+  #records: AckRecord[] = [];
 
-  heard({ status, tally }: NodePicture): void {
+  addSnapshot({ status, tally }: NodePicture): void {
     if (status.state !== "running") return;
     const { id, uptimeMs, revision } = status;
-    const before = this.#runs.get(id);
-    const isAnother = before === undefined || !isSameProcess(before, { uptimeMs, tally });
-    if (before !== undefined && isAnother) {
-      this.#past = {
-        acknowledged: this.#past.acknowledged + before.tally.acknowledgedChanges,
-        replays: this.#past.replays + before.tally.replays,
-        unknown: this.#past.unknown + before.tally.unknown,
+    const before = this.#latest.get(id);
+    const isNewProcess = before === undefined || !isSameProcess(before, { uptimeMs, tally });
+    if (before !== undefined && isNewProcess) {
+      this.#exited = {
+        acknowledged: this.#exited.acknowledged + before.tally.acknowledgedChanges,
+        replays: this.#exited.replays + before.tally.replays,
+        unknown: this.#exited.unknown + before.tally.unknown,
       };
     }
-    const process = isAnother ? `${id} ${++this.#processes}` : before.process;
-    this.#runs.set(id, { process, uptimeMs, revision, tally });
-    this.#start = Math.min(this.#start ?? tally.revisionAtStart, tally.revisionAtStart);
+    const process = isNewProcess ? `${id} ${++this.#processes}` : before.process;
+    this.#latest.set(id, { process, uptimeMs, revision, tally });
+    this.#startRevision = Math.min(this.#startRevision ?? tally.revisionAtStart, tally.revisionAtStart);
   }
 
-  /** @param leading the current revision of the leader; undefined if there is no leader. */
-  promises(leading: number | undefined, nowMs: number): Promises {
-    const runs = [...this.#runs].sort(([a], [b]) => (a < b ? -1 : 1));
-    const sum = (of: (tally: NodePicture["tally"]) => number): number =>
-      runs.reduce((total, [, { tally }]) => total + of(tally), 0);
-    const acknowledged = this.#past.acknowledged + sum((tally) => tally.acknowledgedChanges);
-    const byProcess = new Map(runs.map(([, run]) => [run.process, run]));
-    const due = this.#due({ atMs: nowMs, total: acknowledged, byProcess });
-    const accounts = runs.map(([id, run]) => ({
+  /** @param leaderRevision the current revision of the leader; undefined if there is no leader. */
+  promises(leaderRevision: number | undefined, nowMs: number): Promises {
+    const latest = [...this.#latest].sort(([a], [b]) => (a < b ? -1 : 1));
+    const sum = (select: (tally: NodePicture["tally"]) => number): number =>
+      latest.reduce((total, [, { tally }]) => total + select(tally), 0);
+    const acknowledged = this.#exited.acknowledged + sum((tally) => tally.acknowledgedChanges);
+    const byProcess = new Map(latest.map(([, counts]) => [counts.process, counts]));
+    const due = this.#settledRecord({ atMs: nowMs, total: acknowledged, byProcess });
+    const perNode = latest.map(([id, counts]) => ({
       id,
-      acknowledged: run.tally.acknowledgedChanges,
-      settled: settledOf(run, due?.byProcess.get(run.process)),
-      applied: run.revision - run.tally.revisionAtStart,
+      acknowledged: counts.tally.acknowledgedChanges,
+      settled: settledChanges(counts, due?.byProcess.get(counts.process)),
+      applied: counts.revision - counts.tally.revisionAtStart,
     }));
-    const alone = accounts.map(({ settled, applied }) => Math.max(0, settled - applied));
-    const together = this.#missing(due?.total ?? 0, leading, nowMs);
+    const lostPerNode = perNode.map(({ settled, applied }) => Math.max(0, settled - applied));
+    const lostInCluster = this.#missing(due?.total ?? 0, leaderRevision, nowMs);
     return {
-      accounts,
+      perNode,
       acknowledged,
-      lost: Math.max(together, ...alone),
-      replays: this.#past.replays + sum((tally) => tally.replays),
-      unknown: this.#past.unknown + sum((tally) => tally.unknown),
+      lost: Math.max(lostInCluster, ...lostPerNode),
+      replays: this.#exited.replays + sum((tally) => tally.replays),
+      unknown: this.#exited.unknown + sum((tally) => tally.unknown),
     };
   }
 
@@ -125,17 +125,18 @@ export class PromiseLedger {
    * The latest record that is at least `SETTLE_MS` old. Everything in it must have been applied. Undefined if there is
    * none.
    */
-  #due(said: Said): Said | undefined {
-    const longAgoMs = said.atMs - SETTLE_MS;
-    this.#said.push(said);
-    while ((this.#said[1]?.atMs ?? said.atMs) <= longAgoMs) this.#said.shift();
-    const [first] = this.#said;
-    return first !== undefined && first.atMs <= longAgoMs ? first : undefined;
+  #settledRecord(record: AckRecord): AckRecord | undefined {
+    const cutoffMs = record.atMs - SETTLE_MS;
+    this.#records.push(record);
+    while ((this.#records[1]?.atMs ?? record.atMs) <= cutoffMs) this.#records.shift();
+    const [first] = this.#records;
+    return first !== undefined && first.atMs <= cutoffMs ? first : undefined;
   }
 
   /** Counts changes as lost only if they stay missing, because the pictures of two nodes differ slightly in age. */
-  #missing(acknowledged: number, leading: number | undefined, nowMs: number): number {
-    const missing = leading === undefined ? 0 : acknowledged - (leading - (this.#start ?? 0));
+  #missing(acknowledged: number, leaderRevision: number | undefined, nowMs: number): number {
+    const missing =
+      leaderRevision === undefined ? 0 : acknowledged - (leaderRevision - (this.#startRevision ?? 0));
     if (missing <= 0) {
       this.#missingSinceMs = undefined;
       return 0;
@@ -146,7 +147,10 @@ export class PromiseLedger {
 }
 
 /** After a while without pictures a new process may have run for longer than the one before had. */
-function isSameProcess(before: Run, { uptimeMs, tally }: Pick<Run, "uptimeMs" | "tally">): boolean {
+function isSameProcess(
+  before: ProcessCounts,
+  { uptimeMs, tally }: Pick<ProcessCounts, "uptimeMs" | "tally">,
+): boolean {
   return (
     uptimeMs >= before.uptimeMs &&
     tally.revisionAtStart === before.tally.revisionAtStart &&
@@ -159,7 +163,7 @@ function isSameProcess(before: Run, { uptimeMs, tally }: Pick<Run, "uptimeMs" | 
  * picture `before`. 0 if the process fell silent in between. Its changes are then checked against the leader's revision
  * only.
  */
-function settledOf(run: Run, before: Run | undefined): number {
-  if (before === undefined || run.uptimeMs - before.uptimeMs < SETTLE_MS / 2) return 0;
+function settledChanges(counts: ProcessCounts, before: ProcessCounts | undefined): number {
+  if (before === undefined || counts.uptimeMs - before.uptimeMs < SETTLE_MS / 2) return 0;
   return before.tally.acknowledgedChanges;
 }

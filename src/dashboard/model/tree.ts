@@ -46,7 +46,7 @@ export function treeRows(
   const walk = (prefix: string, depth: number): void => {
     const level = levels.get(prefix);
     if (level === undefined) {
-      rows.push(special("wait", prefix, depth));
+      rows.push(placeholderRow("wait", prefix, depth));
       return;
     }
     for (const group of level.groups) {
@@ -65,18 +65,18 @@ export function treeRows(
       });
       if (isOpen) walk(group.prefix, depth + 1);
     }
-    if (level.more) rows.push(special("more", prefix, depth));
+    if (level.more) rows.push(placeholderRow("more", prefix, depth));
   };
   walk("", 0);
   return rows;
 }
 
-function special(kind: "more" | "wait", prefix: string, depth: number): TreeRow {
+function placeholderRow(kind: "more" | "wait", prefix: string, depth: number): TreeRow {
   const name = kind === "more" ? "… and more: search for them" : "…";
   return { id: `${kind}${prefix}`, kind, prefix, name, depth, value: undefined, counters: 0, open: false };
 }
 
 /** The pattern for a search. Text without wildcards matches anywhere in the key. */
-export function patternOf(text: string): string {
+export function toSearchPattern(text: string): string {
   return /[*?[]/.test(text) ? text : `*${text.replace(/\\/g, "\\\\")}*`;
 }

@@ -1,8 +1,8 @@
 /** The health of the cluster in words: one sentence that is right in every state, and notes on the rest. */
 
 import { compareDigests } from "../../base/index.ts";
-import { ago, listed, whole } from "../words.ts";
-import { type Note, notesOf } from "./notes.ts";
+import { formatAgo, formatInteger, formatList } from "../format.ts";
+import { collectNotes, type Note } from "./notes.ts";
 import type { ClusterView, Tone, Verdict, VerdictKind, ViewedNode } from "./view.ts";
 
 export interface Facts extends Omit<ClusterView, "verdict"> {
@@ -11,7 +11,7 @@ export interface Facts extends Omit<ClusterView, "verdict"> {
 }
 
 /** Maximum time until the first node answers, ms. */
-const PATIENCE_MS = 4_000;
+const FIRST_RESPONSE_MS = 4_000;
 
 /** The most serious problem first. */
 export function judge(facts: Facts): Verdict {
@@ -26,7 +26,7 @@ export function judge(facts: Facts): Verdict {
     case "noLeader":
       return electing(facts);
     case "led":
-      return led(facts);
+      return withLeader(facts);
   }
 }
 
@@ -51,15 +51,15 @@ function advice(text: string): Note {
 /** No node answers: not yet, not at all, or not any more. */
 function silent({ nodes, home, waitedMs }: Facts): Verdict {
   const host = URL.canParse(home.url) ? new URL(home.url).host : home.url;
-  if (waitedMs < PATIENCE_MS) {
+  if (waitedMs < FIRST_RESPONSE_MS) {
     return verdict({ kind: "unheard", tone: "none", sentence: `Connecting to ${host} …`, notes: [] });
   }
-  if (nodes.some(({ picture }) => picture !== undefined)) {
+  if (nodes.some(({ statusSnapshot }) => statusSnapshot !== undefined)) {
     const last = nodes.reduce((a, b) => ((b.ageMs ?? Infinity) < (a.ageMs ?? Infinity) ? b : a));
     return verdict({
       kind: "lost",
       tone: "bad",
-      sentence: `No node answers: ${last.id} was the last to answer, ${ago(last.ageMs ?? 0)}`,
+      sentence: `No node answers: ${last.id} was the last to answer, ${formatAgo(last.ageMs ?? 0)}`,
       notes: [advice("The page shows the last known state, and keeps trying all nodes.")],
       concerns: nodes.map(({ id }) => id),
     });
@@ -73,18 +73,18 @@ function divergence({ nodes }: Facts): Verdict | undefined {
   const { fault } = compareDigests(nodes);
   if (alarmed.length === 0 && fault === undefined) return undefined;
   const [most, ...others] = fault?.sides ?? [];
-  const odd = others.flatMap((side) => side.nodes);
-  const isClear = most !== undefined && most.nodes.length > odd.length;
-  const index = `at index ${whole(fault?.index ?? 0)}`;
+  const minority = others.flatMap((side) => side.nodes);
+  const isClear = most !== undefined && most.nodes.length > minority.length;
+  const index = `at index ${formatInteger(fault?.index ?? 0)}`;
   const sentence =
     fault === undefined
       ? "Replicas differ: a node has raised the alarm"
       : isClear
-        ? `Replicas differ: ${index} ${listed(odd)} ${odd.length === 1 ? "has" : "have"} different counters than ${listed(most.nodes)}`
-        : `Replicas differ: ${index} ${listed(fault.sides.map((side) => listed(side.nodes)))} have different counters`;
+        ? `Replicas differ: ${index} ${formatList(minority)} ${minority.length === 1 ? "has" : "have"} different counters than ${formatList(most.nodes)}`
+        : `Replicas differ: ${index} ${formatList(fault.sides.map((side) => formatList(side.nodes)))} have different counters`;
   const alarms = alarmed.map(({ id, report }) => advice(`${id}: ${report?.alarm}`));
   const warning = advice("Trust no count until this is explained: see the alarms in the operations guide.");
-  const concerns = [...odd, ...(isClear ? [] : (most?.nodes ?? [])), ...alarmed.map(({ id }) => id)];
+  const concerns = [...minority, ...(isClear ? [] : (most?.nodes ?? [])), ...alarmed.map(({ id }) => id)];
   return verdict({ kind: "digests", tone: "bad", sentence, notes: [...alarms, warning], concerns });
 }
 
@@ -94,8 +94,8 @@ function forming({ nodes }: Facts): Verdict {
   const joining = nodes.filter(({ report }) => report?.state === "joining").map(({ id }) => id);
   const sentence =
     joining.length > 0
-      ? `${listed(joining)} ${joining.length === 1 ? "asks" : "ask"} to join the cluster`
-      : `${listed(ids)} ${ids.length === 1 ? "waits" : "wait"} for the other founding members: the cluster starts when all have met`;
+      ? `${formatList(joining)} ${joining.length === 1 ? "asks" : "ask"} to join the cluster`
+      : `${formatList(ids)} ${ids.length === 1 ? "waits" : "wait"} for the other founding members: the cluster starts when all have met`;
   return verdict({ kind: "forming", tone: "busy", sentence, notes: [] });
 }
 
@@ -117,7 +117,7 @@ function withoutQuorum(facts: Facts): Verdict {
     sentence: `No majority: ${together}, and ${needed} are needed${both}`,
     notes: [
       advice("Writes and linearizable reads wait. Nothing that was acknowledged is lost."),
-      ...notesOf(facts),
+      ...collectNotes(facts),
     ],
     concerns: voters.filter((id) => !best.includes(id)),
   });
@@ -134,40 +134,40 @@ function electing(facts: Facts): Verdict {
   const up = `${health.quorum.best.length} of ${health.quorum.voters.length} nodes`;
   const who =
     candidates.length > 0
-      ? `${listed(candidates.map(({ id }) => id))} ${candidates.length === 1 ? "stands" : "stand"} for term ${Math.max(...terms)}`
+      ? `${formatList(candidates.map(({ id }) => id))} ${candidates.length === 1 ? "stands" : "stand"} for term ${Math.max(...terms)}`
       : "nobody stands yet";
   const powerless =
     leader === undefined
       ? []
-      : [advice(`${leader.id} still claims to lead term ${termOf(leader)}, but reaches no majority.`)];
+      : [advice(`${leader.id} still claims to lead term ${reportedTerm(leader)}, but reaches no majority.`)];
   return verdict({
     kind: "electing",
     tone: "busy",
     sentence: `Electing: ${up} are up, ${who}`,
-    notes: [advice("Writes wait for a moment."), ...powerless, ...notesOf(facts)],
+    notes: [advice("Writes wait for a moment."), ...powerless, ...collectNotes(facts)],
     concerns: [...candidates.map(({ id }) => id), ...(leader === undefined ? [] : [leader.id])],
   });
 }
 
-function termOf(node: ViewedNode): number {
-  return node.picture?.status.term ?? 0;
+function reportedTerm(node: ViewedNode): number {
+  return node.statusSnapshot?.status.term ?? 0;
 }
 
-function led(facts: Facts): Verdict {
+function withLeader(facts: Facts): Verdict {
   const { leader, nodes, health } = facts;
   const { reach, spare, voters } = health.quorum;
   const id = leader?.id ?? "";
-  const term = leader?.fresh === true ? termOf(leader) : facts.term;
+  const term = leader?.fresh === true ? reportedTerm(leader) : facts.term;
   const others = nodes.filter(({ leads, report }) => !leads && report?.role === "leader");
-  const twins = others.filter((node) => termOf(node) === term).map((node) => node.id);
-  const notes = notesOf(facts);
-  if (twins.length > 0) {
+  const rivals = others.filter((node) => reportedTerm(node) === term).map((node) => node.id);
+  const notes = collectNotes(facts);
+  if (rivals.length > 0) {
     return verdict({
       kind: "twoLeaders",
       tone: "bad",
-      sentence: `${listed([id, ...twins])} both claim to lead term ${term}: this must never happen`,
+      sentence: `${formatList([id, ...rivals])} both claim to lead term ${term}: this must never happen`,
       notes: [advice("Stop all writers, and keep the data directories of all nodes."), ...notes],
-      concerns: [id, ...twins],
+      concerns: [id, ...rivals],
     });
   }
   const reached = reach(id);
@@ -176,7 +176,7 @@ function led(facts: Facts): Verdict {
   const mayLose = spared === 0 ? "cannot lose another" : `can lose ${spared} more`;
   const sentence = `${reached.length} of ${voters.length} ${nodesText}, ${id} leads term ${term}, ${mayLose}`;
   const former = others.map((node) => ({
-    text: `${node.id} still claims to lead term ${termOf(node)}, which is over: it can commit nothing.`,
+    text: `${node.id} still claims to lead term ${reportedTerm(node)}, which is over: it can commit nothing.`,
     serious: true,
     concerns: [node.id],
   }));

@@ -32,11 +32,11 @@ export interface ViewedNode extends ObservedNode {
   readonly membership: MemberRole;
   readonly link: LinkState;
   /** The last picture, of any age. Undefined if there was none. */
-  readonly picture: NodePicture | undefined;
+  readonly statusSnapshot: NodePicture | undefined;
   /** The number of pictures received from this node. It changes with every new picture. */
-  readonly pictures: number;
+  readonly snapshotCount: number;
   /** The time since the page first tried to reach the node, ms. 0 before that. */
-  readonly askedMs: number;
+  readonly sinceFirstAttemptMs: number;
   /** The age of the last picture, ms. Undefined if there was none. */
   readonly ageMs: number | undefined;
   /** Whether the picture is current. Otherwise the role, the term and other values may be out of date. */
@@ -52,7 +52,7 @@ export interface ViewedNode extends ObservedNode {
   /** The highest 99th percentile of its recent fsync times, ms. Undefined if there was no fsync. */
   readonly fsyncWorstMs: number | undefined;
   /** Whether the page was loaded from this node. */
-  readonly served: boolean;
+  readonly servedPage: boolean;
 }
 
 /** An event with a key that is unique on this page. */
@@ -82,7 +82,7 @@ export interface ClusterView {
   /** Oldest first; at most {@link EVENTS_MAX}. */
   readonly events: readonly FeedEvent[];
   /** The node that the page was loaded from, and whether it still answers. */
-  readonly home: { readonly id: string | undefined; readonly url: string; readonly answers: boolean };
+  readonly home: { readonly id: string | undefined; readonly url: string; readonly responds: boolean };
 }
 
 export const EVENTS_MAX = 500;
@@ -118,6 +118,6 @@ export type VerdictKind =
   | "changing";
 
 /** The cluster that answers. Another one at the same addresses counts its revisions anew. */
-export function clusterOf({ nodes }: ClusterView): string | undefined {
-  return nodes.find(({ picture }) => picture !== undefined)?.picture?.status.clusterId;
+export function currentClusterId({ nodes }: ClusterView): string | undefined {
+  return nodes.find(({ statusSnapshot }) => statusSnapshot !== undefined)?.statusSnapshot?.status.clusterId;
 }

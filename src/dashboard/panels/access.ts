@@ -27,16 +27,16 @@ export function mountAccess(
   );
   const limited = h("p", { class: "access-note" }, "Without a token this page shows only counters.");
   root.append(form.element, open, limited);
-  let wanted = false;
+  let formRequested = false;
   let view: AccessView | undefined;
   const draw = (cluster: ClusterView): void => {
     if (view === undefined) return;
-    const { state, refused, blind, reads, beyondLoopback } = view;
+    const { state, refused, statusDenied, canReadCounters, beyondLoopback } = view;
     const signedIn = state === "signedIn";
-    const seesNodes = !blind || cluster.nodes.some(({ fresh }) => fresh);
-    const shows = seesNodes ? "all" : reads ? "counters" : "nothing";
+    const seesNodes = !statusDenied || cluster.nodes.some(({ fresh }) => fresh);
+    const shows = seesNodes ? "all" : canReadCounters ? "counters" : "nothing";
     setAttribute(document.body, "data-shows", shows);
-    form.element.hidden = signedIn || !(refused || wanted);
+    form.element.hidden = signedIn || !(refused || formRequested);
     open.hidden = !(state === "open" && beyondLoopback);
     limited.hidden = shows !== "counters";
     button.hidden = state === undefined || state === "open" || !form.element.hidden;
@@ -47,12 +47,12 @@ export function mountAccess(
   button.addEventListener("click", () => {
     // Nothing that this token has shown stays on the page.
     if (view?.state === "signedIn") return location.reload();
-    wanted = true;
+    formRequested = true;
     draw(store.get());
     form.focus();
   });
   access.subscribe((next) => {
-    if (next.state === "signedIn") wanted = false;
+    if (next.state === "signedIn") formRequested = false;
     view = next;
     draw(store.get());
   });
@@ -96,9 +96,9 @@ class SignIn {
     );
   }
 
-  draw({ ended }: AccessView): void {
-    if (ended && this.#problem.textContent === "") {
-      this.#say("The cluster does not know your token any more. It has expired, or it was revoked.");
+  draw({ tokenExpired }: AccessView): void {
+    if (tokenExpired && this.#problem.textContent === "") {
+      this.#showProblem("The cluster does not know your token any more. It has expired, or it was revoked.");
     }
   }
 
@@ -114,7 +114,7 @@ class SignIn {
     void this.#access.signIn(this.#field.value).then((problem) => {
       this.#busy = false;
       setAttribute(this.#submit, "aria-disabled", undefined);
-      this.#say(problem ?? "");
+      this.#showProblem(problem ?? "");
       if (problem !== undefined) return this.#field.select();
       this.#field.value = "";
       // The field is gone, and with it the place of those who use the keyboard.
@@ -122,7 +122,7 @@ class SignIn {
     });
   }
 
-  #say(problem: string): void {
+  #showProblem(problem: string): void {
     setText(this.#problem, problem);
     setAttribute(this.#field, "aria-invalid", problem === "" ? undefined : "true");
   }

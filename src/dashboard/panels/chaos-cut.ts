@@ -1,9 +1,9 @@
 /** Cuts the links of the selected nodes, in one or both directions. */
 
-import { cutOf, DIRECTIONS } from "../chaos/choices.ts";
+import { cutForSelection, DIRECTIONS } from "../chaos/choices.ts";
 import type { Cut, LocalState } from "../chaos/control.ts";
-import { h, keyed, setText, vars } from "../dom.ts";
-import { listed, nodeHue } from "../words.ts";
+import { h, setCssVariables, setText, updateKeyedChildren } from "../dom.ts";
+import { formatList, nodeHue } from "../format.ts";
 import { button, disable, onPress } from "./chaos-button.ts";
 
 export class CutForm {
@@ -33,7 +33,7 @@ export class CutForm {
       h("span", { class: "chaos-links" }, this.#cut, this.#cutAll, this.#heal),
     );
     onPress(this.#cut, () => {
-      const cut = this.#wanted();
+      const cut = this.#selectedCut();
       if (cut !== undefined) act(cut);
     });
     onPress(this.#cutAll, () => act({ groups: this.#ids().map((id) => [id]), oneWay: false }));
@@ -45,10 +45,10 @@ export class CutForm {
     this.#busy = busy;
     const ids = this.#ids();
     for (const id of this.#chosen) if (!ids.includes(id)) this.#chosen.delete(id);
-    keyed(this.#picks, ids, { key: (id) => id, make: (id) => this.#makePick(id) });
+    updateKeyedChildren(this.#picks, ids, { key: (id) => id, make: (id) => this.#makePick(id) });
     const chosen = ids.filter((id) => this.#chosen.has(id));
-    setText(this.#cut, chosen.length === 0 ? "Select nodes to cut off" : `Cut off ${listed(chosen)}`);
-    disable(this.#cut, busy || this.#wanted() === undefined);
+    setText(this.#cut, chosen.length === 0 ? "Select nodes to cut off" : `Cut off ${formatList(chosen)}`);
+    disable(this.#cut, busy || this.#selectedCut() === undefined);
     disable(this.#cutAll, busy || ids.length < 2);
     const { cut, oneWay = [] } = local.links;
     disable(this.#heal, busy || cut.length + oneWay.length === 0);
@@ -58,9 +58,9 @@ export class CutForm {
     return (this.#local?.nodes ?? []).filter(({ state }) => state !== "gone").map(({ id }) => id);
   }
 
-  #wanted(): Cut | undefined {
+  #selectedCut(): Cut | undefined {
     const direction = DIRECTIONS[this.#direction.selectedIndex]?.direction ?? "both";
-    return cutOf(this.#local?.nodes ?? [], this.#chosen, direction);
+    return cutForSelection(this.#local?.nodes ?? [], this.#chosen, direction);
   }
 
   #makePick(id: string): HTMLLabelElement {
@@ -71,7 +71,7 @@ export class CutForm {
       if (this.#local !== undefined) this.draw(this.#local, this.#busy);
     });
     const dot = h("span", { class: "dot", "aria-hidden": "true" });
-    vars(dot, { "--hue": `var(--node-${nodeHue(id)})` });
+    setCssVariables(dot, { "--hue": `var(--node-${nodeHue(id)})` });
     return h("label", { class: "chaos-pick" }, check, dot, id);
   }
 }

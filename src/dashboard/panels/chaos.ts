@@ -1,25 +1,25 @@
 /** Injects faults into a local cluster: kills, pauses and replaces nodes, and cuts the links between them. */
 
-import { type Choice, choicesOf, stateText } from "../chaos/choices.ts";
+import { type Choice, nodeChoices, stateText } from "../chaos/choices.ts";
 import {
+  type ChaosAction,
   Control,
   type ControlAddress,
   ControlError,
-  type Deed,
-  deedText,
+  describeAction,
   type LocalNode,
   type LocalState,
 } from "../chaos/control.ts";
-import { h, keyed, setAttribute, setText, vars } from "../dom.ts";
+import { h, setAttribute, setCssVariables, setText, updateKeyedChildren } from "../dom.ts";
+import { formatTime, nodeHue } from "../format.ts";
 import type { Access } from "../live/access.ts";
 import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
-import { clock, nodeHue } from "../words.ts";
 import { button, disable, onPress } from "./chaos-button.ts";
 import { CutForm } from "./chaos-cut.ts";
 
-const ASK_EVERY_MS = 1_000;
-const DEEDS_MAX = 8;
+const POLL_MS = 1_000;
+const HISTORY_MAX = 8;
 
 /** Shows the card while the page may break nodes: on a local cluster, and only to an operator where access is required. */
 export function mountChaos(root: HTMLElement, store: ClusterStore, access: Access): void {
@@ -38,13 +38,13 @@ function show(root: HTMLElement, store: ClusterStore, address: ControlAddress): 
   const panel = new ChaosPanel(root, new Control(address));
   const card = root.closest("section");
   if (card !== null) card.hidden = false;
-  const end = store.subscribe((view) => panel.draw(view));
+  const unsubscribe = store.subscribe((view) => panel.draw(view));
   const timer = setInterval(() => {
     if (document.visibilityState === "visible") void panel.refresh();
-  }, ASK_EVERY_MS);
+  }, POLL_MS);
   void panel.refresh();
   return () => {
-    end();
+    unsubscribe();
     clearInterval(timer);
     root.replaceChildren();
     if (card !== null) card.hidden = true;
@@ -52,7 +52,7 @@ function show(root: HTMLElement, store: ClusterStore, address: ControlAddress): 
 }
 
 /** An entry in the list of faults. */
-interface Told {
+interface HistoryEntry {
   readonly key: string;
   readonly atMs: number;
   readonly text: string;
@@ -67,23 +67,23 @@ class ChaosPanel {
   readonly #busy = new Set<string>();
   #local: LocalState | undefined;
   #view: ClusterView | undefined;
-  #told: readonly Told[] = [];
-  #deeds = 0;
+  #history: readonly HistoryEntry[] = [];
+  #actionCount = 0;
 
   readonly #leader = button("Kill the leader", "danger");
   readonly #nodes = h("ul", { class: "chaos-nodes" });
-  readonly #links = new CutForm((cut) => this.#do({ kind: "links", ...cut }, "links"));
+  readonly #links = new CutForm((cut) => this.#perform({ kind: "links", ...cut }, "links"));
   readonly #problem = h("p", { class: "chaos-problem", role: "status" });
   readonly #none = h("p", { class: "faint" }, "Whatever you press, the command that does it stands here.");
   readonly #list = h("ol", { class: "chaos-deeds", "aria-label": "What was done, newest first" });
-  readonly #dialog = new WipeDialog((id) => this.#do({ kind: "node", id, verb: "wipe" }, id));
+  readonly #dialog = new WipeDialog((id) => this.#perform({ kind: "node", id, verb: "wipe" }, id));
 
   constructor(root: HTMLElement, control: Control) {
     this.#root = root;
     this.#control = control;
     root.classList.add("chaos");
     const first = h("div", { class: "chaos-first" }, this.#leader, this.#problem);
-    const deeds = h(
+    const history = h(
       "div",
       { class: "chaos-by-hand" },
       h("h3", {}, "The same by hand"),
@@ -96,11 +96,11 @@ class ChaosPanel {
         "div",
         { class: "chaos-body" },
         h("div", { class: "chaos-do" }, first, this.#nodes, this.#links.element),
-        deeds,
+        history,
       ),
     );
     root.append(this.#dialog.element);
-    onPress(this.#leader, () => this.#do({ kind: "killLeader" }, "leader"));
+    onPress(this.#leader, () => this.#perform({ kind: "killLeader" }, "leader"));
   }
 
   async refresh(): Promise<void> {
@@ -108,7 +108,7 @@ class ChaosPanel {
       this.#local = await this.#control.state();
       setText(this.#problem, "");
     } catch (error) {
-      setText(this.#problem, sentence(error));
+      setText(this.#problem, formatError(error));
     }
     this.draw(this.#view);
   }
@@ -121,20 +121,20 @@ class ChaosPanel {
     setText(this.#leader, leader === undefined ? "Kill the leader" : `Kill the leader (${leader})`);
     disable(this.#leader, leader === undefined || this.#busy.has("leader"));
     const nodes = local.nodes.filter(({ state }) => state !== "gone");
-    keyed(this.#nodes, nodes, {
+    updateKeyedChildren(this.#nodes, nodes, {
       key: ({ id }) => id,
       make: ({ id }) => this.#makeNode(id),
       update: (element, node) => this.#drawNode(element, node, local),
     });
     this.#links.draw(local, this.#busy.has("links"));
-    this.#none.hidden = this.#told.length > 0;
-    keyed(this.#list, this.#told, { key: ({ key }) => key, make: toldItem });
+    this.#none.hidden = this.#history.length > 0;
+    updateKeyedChildren(this.#list, this.#history, { key: ({ key }) => key, make: historyItem });
     this.#root.dataset["ready"] = "true";
   }
 
   #makeNode(id: string): HTMLLIElement {
     const dot = h("span", { class: "dot", "aria-hidden": "true" });
-    vars(dot, { "--hue": `var(--node-${nodeHue(id)})` });
+    setCssVariables(dot, { "--hue": `var(--node-${nodeHue(id)})` });
     return h(
       "li",
       { class: "chaos-node", "data-node": id },
@@ -155,17 +155,17 @@ class ChaosPanel {
     if (buttons === undefined) return;
     // The key is the position and not the action. So the button that paused a node becomes the one that resumes it, and
     // keeps the focus.
-    keyed(
+    updateKeyedChildren(
       buttons,
-      choicesOf(node).map((choice, at) => ({ choice, at })),
+      nodeChoices(node).map((choice, index) => ({ choice, index })),
       {
-        key: ({ at }) => String(at),
-        make: ({ at }) => {
-          const made = button("", at === 3 ? "danger small" : "small");
-          made.addEventListener("click", () => this.#choose(node.id, made.dataset["verb"]));
-          return made;
+        key: ({ index }) => String(index),
+        make: ({ index }) => {
+          const control = button("", index === 3 ? "danger small" : "small");
+          control.addEventListener("click", () => this.#choose(node.id, control.dataset["verb"]));
+          return control;
         },
-        update: (made, { choice }) => drawChoice(made, choice, node.id, this.#busy.has(node.id)),
+        update: (control, { choice }) => drawChoice(control, choice, node.id, this.#busy.has(node.id)),
       },
     );
   }
@@ -173,29 +173,29 @@ class ChaosPanel {
   #choose(id: string, verb: string | undefined): void {
     switch (verb) {
       case "wipe":
-        this.#dialog.ask(id);
+        this.#dialog.open(id);
         return;
       case "kill":
       case "pause":
       case "resume":
       case "restart":
       case "start":
-        this.#do({ kind: "node", id, verb }, id);
+        this.#perform({ kind: "node", id, verb }, id);
     }
   }
 
   /** @param busy the controls to disable until this one has finished. */
-  #do(deed: Deed, busy: string): void {
+  #perform(action: ChaosAction, busy: string): void {
     if (this.#busy.has(busy)) return;
     this.#busy.add(busy);
     this.draw(this.#view);
     const finish = async (): Promise<void> => {
       try {
-        const done = await this.#control.act(deed);
+        const done = await this.#control.act(action);
         const { command, next } = done;
-        this.#tell({ text: `${deedText(deed, done)}.`, command, next, failed: false });
+        this.#addToHistory({ text: `${describeAction(action, done)}.`, command, next, failed: false });
       } catch (error) {
-        this.#tell({ text: sentence(error), command: "", next: "", failed: true });
+        this.#addToHistory({ text: formatError(error), command: "", next: "", failed: true });
       }
       this.#busy.delete(busy);
       await this.refresh();
@@ -203,9 +203,12 @@ class ChaosPanel {
     void finish();
   }
 
-  #tell(told: Omit<Told, "key" | "atMs">): void {
-    this.#deeds += 1;
-    this.#told = [{ ...told, key: String(this.#deeds), atMs: Date.now() }, ...this.#told].slice(0, DEEDS_MAX);
+  #addToHistory(entry: Omit<HistoryEntry, "key" | "atMs">): void {
+    this.#actionCount += 1;
+    this.#history = [{ ...entry, key: String(this.#actionCount), atMs: Date.now() }, ...this.#history].slice(
+      0,
+      HISTORY_MAX,
+    );
   }
 }
 
@@ -229,18 +232,18 @@ function drawChoice(element: HTMLElement, choice: Choice, id: string, busy: bool
   disable(element, busy || !choice.enabled);
 }
 
-function toldItem({ atMs, text, command, next, failed }: Told): HTMLLIElement {
+function historyItem({ atMs, text, command, next, failed }: HistoryEntry): HTMLLIElement {
   return h(
     "li",
     { "data-failed": failed },
-    h("time", { class: "faint", datetime: new Date(atMs).toISOString() }, clock(atMs)),
+    h("time", { class: "faint", datetime: new Date(atMs).toISOString() }, formatTime(atMs)),
     h("strong", { class: "chaos-told" }, text),
     command !== "" && h("code", { class: "chaos-command" }, command),
     next !== "" && h("span", { class: "chaos-next" }, next),
   );
 }
 
-function sentence(error: unknown): string {
+function formatError(error: unknown): string {
   const text = error instanceof ControlError ? error.message : "something unexpected happened";
   return `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.$/, "")}.`;
 }
@@ -269,7 +272,7 @@ class WipeDialog {
     });
   }
 
-  ask(id: string): void {
+  open(id: string): void {
     this.#id = id;
     setText(this.#heading, `Delete all data of ${id}?`);
     setText(

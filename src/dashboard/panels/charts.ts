@@ -2,10 +2,10 @@
 
 import uPlot from "uplot";
 import { h } from "../dom.ts";
+import { formatCompact, formatDuration, formatTime, nodeHue } from "../format.ts";
 import { type ChartSeries, History } from "../model/history.ts";
 import type { ClusterStore } from "../store.ts";
-import { onTheme, token } from "../theme.ts";
-import { clock, duration, nodeHue, short } from "../words.ts";
+import { cssVariable, onThemeChange } from "../theme.ts";
 
 const SAMPLE_MS = 1_000;
 const RANGES: readonly { readonly name: string; readonly seconds: number }[] = [
@@ -35,29 +35,29 @@ interface ChartKind {
 const KINDS: readonly ChartKind[] = [
   {
     title: "Changes a second",
-    format: short,
+    format: formatCompact,
     lines: ({ increments }) => [{ label: "changes", colour: "--blue", fill: true, values: increments }],
   },
   {
     title: "Commit latency",
-    format: duration,
+    format: formatDuration,
     lines: ({ commitP50, commitP99 }) => [
       { label: "p50", colour: "--green", values: commitP50 },
       { label: "p99", colour: "--vermillion", dash: [5, 3], values: commitP99 },
     ],
   },
-  { title: "fsync p99", format: duration, lines: ({ fsync }) => linesOf(fsync) },
-  { title: "Entries behind", format: short, lines: ({ lag }) => linesOf(lag) },
+  { title: "fsync p99", format: formatDuration, lines: ({ fsync }) => nodeLines(fsync) },
+  { title: "Entries behind", format: formatCompact, lines: ({ lag }) => nodeLines(lag) },
 ];
 
 /** Each node has its own dash pattern as well as its own colour. */
 const DASHES: readonly (readonly number[])[] = [[], [6, 3], [2, 3], [8, 3, 2, 3], [1, 4]];
 
-function linesOf(columns: ReadonlyMap<string, readonly (number | null)[]>): readonly ChartLine[] {
-  return [...columns].map(([id, values], at) => ({
+function nodeLines(columns: ReadonlyMap<string, readonly (number | null)[]>): readonly ChartLine[] {
+  return [...columns].map(([id, values], index) => ({
     label: id,
     colour: `--node-${nodeHue(id)}`,
-    dash: DASHES[at % DASHES.length] ?? [],
+    dash: DASHES[index % DASHES.length] ?? [],
     values,
   }));
 }
@@ -92,10 +92,10 @@ export function mountCharts(root: HTMLElement, store: ClusterStore): () => void 
     history.sample(store.get());
     draw();
   }, SAMPLE_MS);
-  const ends = [
-    store.subscribe((view) => history.look(view)),
-    onTheme(() => {
-      for (const chart of charts) chart.forget();
+  const subscriptions = [
+    store.subscribe((view) => history.observe(view)),
+    onThemeChange(() => {
+      for (const chart of charts) chart.destroy();
       draw();
     }),
   ];
@@ -106,8 +106,8 @@ export function mountCharts(root: HTMLElement, store: ClusterStore): () => void 
   return () => {
     clearInterval(timer);
     resized.disconnect();
-    for (const end of ends) end();
-    for (const chart of charts) chart.forget();
+    for (const unsubscribe of subscriptions) unsubscribe();
+    for (const chart of charts) chart.destroy();
   };
 }
 
@@ -140,7 +140,7 @@ class Chart {
     ];
     const shape = lines.map(({ label }) => label).join();
     if (this.#plot === undefined || shape !== this.#shape) {
-      this.forget();
+      this.destroy();
       this.#shape = shape;
       this.#plot = new uPlot(this.#options(lines), data, this.#field);
     }
@@ -149,11 +149,11 @@ class Chart {
       this.#plot?.setData(data, false);
       this.#plot?.setScale("x", { min: newest - seconds, max: newest });
     });
-    this.#say(lines);
+    this.#showLatest(lines);
   }
 
   /** Describes the newest value of each line in words, for users who cannot see the chart. */
-  #say(lines: readonly ChartLine[]): void {
+  #showLatest(lines: readonly ChartLine[]): void {
     const parts = lines.map(({ label, colour, values }) => {
       const last = values.findLast((value) => value !== null) ?? null;
       const known = values.slice(-3).some((value) => value !== null) && last !== null;
@@ -178,14 +178,14 @@ class Chart {
       this.#plot.setSize({ width, height: HEIGHT });
   }
 
-  forget(): void {
+  destroy(): void {
     this.#plot?.destroy();
     this.#plot = undefined;
   }
 
   #options(lines: readonly ChartLine[]): uPlot.Options {
-    const faint = token("--ink-faint");
-    const grid = { stroke: token("--line"), width: 1 };
+    const faint = cssVariable("--ink-faint");
+    const grid = { stroke: cssVariable("--line"), width: 1 };
     const font = "11px system-ui, sans-serif";
     const axis = { stroke: faint, font, ticks: { show: false }, grid };
     const { format } = this.#kind;
@@ -203,7 +203,7 @@ class Chart {
           grid: { show: false },
           space: 70,
           values: (plot, ticks) =>
-            ticks.map((time) => (isWhole(plot.valToPos(time, "x"), plot) ? clock(time * 1_000) : "")),
+            ticks.map((time) => (labelFits(plot.valToPos(time, "x"), plot) ? formatTime(time * 1_000) : "")),
         },
         { ...axis, size: 52, space: 32, values: (_plot, ticks) => ticks.map((value) => format(value)) },
       ],
@@ -211,22 +211,24 @@ class Chart {
         {},
         ...lines.map(({ label, colour, dash, fill }) => ({
           label,
-          stroke: token(colour),
+          stroke: cssVariable(colour),
           width: 2,
           points: { show: false },
           ...(dash === undefined ? {} : { dash: [...dash] }),
-          ...(fill === undefined ? {} : { fill: `color-mix(in srgb, ${token(colour)} 16%, transparent)` }),
+          ...(fill === undefined
+            ? {}
+            : { fill: `color-mix(in srgb, ${cssVariable(colour)} 16%, transparent)` }),
         })),
       ],
-      hooks: { draw: [(plot) => this.#mark(plot)] },
+      hooks: { draw: [(plot) => this.#markLeaderChanges(plot)] },
     };
   }
 
   /** Draws a line with the name of the new leader. */
-  #mark({ ctx, bbox, valToPos }: uPlot): void {
+  #markLeaderChanges({ ctx, bbox, valToPos }: uPlot): void {
     ctx.save();
-    ctx.strokeStyle = token("--ink-faint");
-    ctx.fillStyle = token("--ink-soft");
+    ctx.strokeStyle = cssVariable("--ink-faint");
+    ctx.fillStyle = cssVariable("--ink-soft");
     ctx.lineWidth = devicePixelRatio;
     ctx.setLineDash([2 * devicePixelRatio, 3 * devicePixelRatio]);
     ctx.font = `${10 * devicePixelRatio}px system-ui, sans-serif`;
@@ -244,7 +246,7 @@ class Chart {
 }
 
 /** Whether the time label at `x`, px, fits into the picture. */
-function isWhole(x: number, { bbox }: uPlot): boolean {
+function labelFits(x: number, { bbox }: uPlot): boolean {
   return x >= 0 && x <= bbox.width / devicePixelRatio - CLOCK_WIDTH / 2;
 }
 

@@ -1,15 +1,15 @@
 /** Shows one counter in large digits, with buttons to increment it. */
 
 import { visible } from "../../base/index.ts";
-import { h, setAttribute, setText, vars } from "../dom.ts";
+import { h, setAttribute, setCssVariables, setText } from "../dom.ts";
+import { formatDuration, formatInteger } from "../format.ts";
 import { keepWatching, type WatchState } from "../live/watcher.ts";
 import type { ClickResult, Writer } from "../live/writer.ts";
-import { motionIsWelcome } from "../motion.ts";
+import { isMotionAllowed } from "../motion.ts";
 import type { ClusterStore } from "../store.ts";
-import { duration, whole } from "../words.ts";
 
-const FIRST_KEY = "visits";
-const REMEMBERED = "raftally-counter";
+const DEFAULT_KEY = "visits";
+const STORAGE_KEY = "raftally-counter";
 /** The number of concurrent writes. A browser opens six connections to a node, and three of them are streams. */
 const HAMMERS = 3;
 /** Rapid counting stops by itself after this time, ms. */
@@ -39,10 +39,10 @@ class Panel implements CounterPanel {
   readonly #store: ClusterStore;
   readonly #writer: Writer;
   readonly #digits: HTMLElement = h("span", { class: "digits", "aria-hidden": "true" });
-  readonly #spoken: HTMLElement = h("span", { class: "sr" });
-  readonly #under: HTMLElement = h("p", { class: "counter-under faint" });
+  readonly #screenReaderValue: HTMLElement = h("span", { class: "sr" });
+  readonly #caption: HTMLElement = h("p", { class: "counter-under faint" });
   readonly #result: HTMLElement = h("p", { class: "counter-result" });
-  readonly #mine: HTMLElement = h("p", { class: "counter-mine faint" });
+  readonly #ownClicks: HTMLElement = h("p", { class: "counter-mine faint" });
   readonly #bars: readonly HTMLElement[] = Array.from({ length: BARS }, () => h("i", {}));
   readonly #input: HTMLInputElement;
   readonly #suggestions: HTMLElement = h("datalist", { id: "counter-keys" });
@@ -55,8 +55,8 @@ class Panel implements CounterPanel {
   #denied = "";
   /** When the value was last known to be current, in terms of `performance.now()`. */
   #freshAtMs = 0;
-  #endWatch: () => void = () => {};
-  #endHammer: (() => void) | undefined;
+  #stopWatch: () => void = () => {};
+  #stopHammer: (() => void) | undefined;
   #nextBar = 0;
   #last: ClickResult | undefined;
   #frame = 0;
@@ -99,8 +99,8 @@ class Panel implements CounterPanel {
     );
     document.getElementById("counter-heading")?.after(this.#input, this.#suggestions);
     root.append(
-      h("p", { class: "counter-value" }, this.#digits, this.#spoken),
-      this.#under,
+      h("p", { class: "counter-value" }, this.#digits, this.#screenReaderValue),
+      this.#caption,
       h("div", { class: "counter-buttons" }, one, ten, this.#hammer),
       h("p", { class: "clicks-caption faint" }, "How long each click took", h("i", {}), "retried"),
       h(
@@ -109,117 +109,120 @@ class Panel implements CounterPanel {
         ...this.#bars,
       ),
       this.#result,
-      this.#mine,
+      this.#ownClicks,
     );
-    const ends = [writer.onResult((result) => this.#onResult(result)), store.subscribe(() => this.#draw())];
+    const subscriptions = [
+      writer.onResult((result) => this.#onResult(result)),
+      store.subscribe(() => this.#draw()),
+    ];
     this.close = () => {
-      for (const end of ends) end();
-      this.#endWatch();
-      this.#endHammer?.();
+      for (const unsubscribe of subscriptions) unsubscribe();
+      this.#stopWatch();
+      this.#stopHammer?.();
     };
-    this.show(remembered());
+    this.show(loadKey());
   }
 
   show(key: string): void {
-    const wanted = key === "" ? FIRST_KEY : key;
+    const wanted = key === "" ? DEFAULT_KEY : key;
     this.#input.value = wanted;
     if (wanted === this.#key) return;
-    this.#endWatch();
+    this.#stopWatch();
     this.#key = wanted;
     this.#value = undefined;
     this.#history = [];
     this.#denied = "";
-    this.#turn("waiting");
-    remember(wanted);
-    this.#endWatch = keepWatching(
+    this.#setState("waiting");
+    saveKey(wanted);
+    this.#stopWatch = keepWatching(
       { store: this.#store, writer: this.#writer, prefer: "leader" },
       { key: wanted },
       {
         event: (event) => {
           if (event.kind === "open") this.#revision = 0;
           if (event.kind === "open" && event.counter !== undefined)
-            this.#learn(event.counter.value, event.revision);
+            this.#setValue(event.counter.value, event.revision);
           if (event.kind === "change" && event.revision >= this.#revision)
-            this.#learn(event.value, event.revision);
+            this.#setValue(event.value, event.revision);
           if (event.kind === "resync") {
             this.#revision = 0;
-            void this.#readAgain(wanted, event);
+            void this.#reread(wanted, event);
           }
         },
-        state: (state) => this.#turn(state),
+        state: (state) => this.#setState(state),
         denied: ({ message }) => {
           this.#denied = message;
-          this.#later();
+          this.#scheduleDraw();
         },
       },
     );
-    this.#later();
+    this.#scheduleDraw();
   }
 
   click(by: bigint): void {
-    this.#rise(`+${by}`);
+    this.#animateIncrement(`+${by}`);
     void this.#writer.increment(this.#key, by);
-    this.#later();
+    this.#scheduleDraw();
   }
 
   toggleHammer(): void {
-    if (this.#endHammer !== undefined) return this.#endHammer();
+    if (this.#stopHammer !== undefined) return this.#stopHammer();
     let on = true;
-    const timer = setTimeout(() => this.#endHammer?.(), HAMMER_MS);
-    this.#endHammer = () => {
+    const timer = setTimeout(() => this.#stopHammer?.(), HAMMER_MS);
+    this.#stopHammer = () => {
       on = false;
       clearTimeout(timer);
-      this.#endHammer = undefined;
+      this.#stopHammer = undefined;
       setAttribute(this.#hammer, "aria-checked", "false");
     };
     setAttribute(this.#hammer, "aria-checked", "true");
-    const strike = async (): Promise<void> => {
+    const incrementLoop = async (): Promise<void> => {
       while (on) {
         const result = await this.#writer.increment(this.#key, 1n);
         // An immediate failure must not be retried thousands of times a second.
         if (result.kind === "failed") await new Promise((resolve) => setTimeout(resolve, 500));
       }
     };
-    for (let at = 0; at < HAMMERS; at++) void strike();
+    for (let index = 0; index < HAMMERS; index++) void incrementLoop();
   }
 
   #onResult(result: ClickResult): void {
     this.#last = result;
     if (result.kind === "counted") {
-      this.#strike(result);
+      this.#addBar(result);
       // The answer often arrives before the event of the watch.
       if (result.key === this.#key && result.revision > this.#revision)
-        this.#learn(result.value, result.revision);
+        this.#setValue(result.value, result.revision);
     }
-    this.#later();
+    this.#scheduleDraw();
   }
 
-  #strike(result: Extract<ClickResult, { kind: "counted" }>): void {
+  #addBar(result: Extract<ClickResult, { kind: "counted" }>): void {
     const bar = this.#bars[this.#nextBar];
     this.#nextBar = (this.#nextBar + 1) % BARS;
     if (bar === undefined) return;
     const clamped = Math.min(Math.max(result.ms, BAR_MS_MIN), BAR_MS_MAX);
     const height = Math.log(clamped / BAR_MS_MIN) / Math.log(BAR_MS_MAX / BAR_MS_MIN);
-    vars(bar, { "--height": `${Math.round(8 + 92 * height)}%` });
+    setCssVariables(bar, { "--height": `${Math.round(8 + 92 * height)}%` });
     setAttribute(bar, "data-retried", result.retries > 0);
     setAttribute(bar, "data-on", true);
     for (const other of this.#bars) setAttribute(other, "data-newest", other === bar);
   }
 
-  #turn(state: WatchState): void {
+  #setState(state: WatchState): void {
     this.#state = state;
-    this.#later();
+    this.#scheduleDraw();
   }
 
-  #learn(value: bigint, revision: number): void {
+  #setValue(value: bigint, revision: number): void {
     this.#value = value;
     this.#revision = revision;
     this.#denied = "";
-    this.#later();
+    this.#scheduleDraw();
   }
 
   /** Some changes are not known. The counter may be gone by now, or the cluster may be another one. */
-  async #readAgain(key: string, at: { readonly revision: number; readonly index: number }): Promise<void> {
+  async #reread(key: string, at: { readonly revision: number; readonly index: number }): Promise<void> {
     const reading = await this.#writer
       .client()
       .get(key, { consistency: "stale", minIndex: at.index })
@@ -228,11 +231,11 @@ class Panel implements CounterPanel {
         () => undefined,
       );
     if (key !== this.#key || reading === undefined || reading.revision < this.#revision) return;
-    this.#learn(reading.value, reading.revision);
+    this.#setValue(reading.value, reading.revision);
   }
 
   /** Schedules drawing, at most once a frame. */
-  #later(): void {
+  #scheduleDraw(): void {
     if (this.#frame !== 0) return;
     this.#frame = requestAnimationFrame(() => {
       this.#frame = 0;
@@ -242,33 +245,33 @@ class Panel implements CounterPanel {
 
   #draw(): void {
     const value = this.#value;
-    showDigits(this.#digits, value === undefined ? "–" : whole(value));
+    showDigits(this.#digits, value === undefined ? "–" : formatInteger(value));
     const leaderless = this.#isLeaderless();
     const nowMs = performance.now();
     if (this.#state === "live" && !leaderless) this.#freshAtMs = nowMs;
     const stale = nowMs - this.#freshAtMs > STALE_MS;
     setAttribute(this.#digits, "data-stale", stale);
-    setText(this.#spoken, value === undefined ? "not known" : String(value));
+    setText(this.#screenReaderValue, value === undefined ? "not known" : String(value));
     const rate = this.#rate();
     const waits = this.#denied || (leaderless ? "last known value: no node leads" : "waiting for a node …");
-    const state = stale || value === undefined ? waits : `revision ${whole(this.#revision)}`;
+    const state = stale || value === undefined ? waits : `revision ${formatInteger(this.#revision)}`;
     const seen = visible(this.#key);
-    const under = [
+    const caption = [
       ...(seen === this.#key ? [] : [seen]),
       state,
-      ...(rate === 0 ? [] : [`${rate > 0 ? "+" : ""}${whole(rate)} a second`]),
+      ...(rate === 0 ? [] : [`${rate > 0 ? "+" : ""}${formatInteger(rate)} a second`]),
     ];
-    setText(this.#under, under.join(" · "));
+    setText(this.#caption, caption.join(" · "));
     this.#drawResult();
-    const { counted, retried, replayed, unknown } = this.#writer.tally;
+    const { counted, retried, replayed, unknown } = this.#writer.totals;
     const parts = [
-      `${whole(counted)} counted from this page`,
-      ...(retried === 0 ? [] : [`${whole(retried)} retried, each counted once`]),
-      ...(replayed === 0 ? [] : [`${whole(replayed)} recognised as already counted`]),
-      ...(unknown === 0 ? [] : [`${whole(unknown)} with unknown outcome`]),
+      `${formatInteger(counted)} counted from this page`,
+      ...(retried === 0 ? [] : [`${formatInteger(retried)} retried, each counted once`]),
+      ...(replayed === 0 ? [] : [`${formatInteger(replayed)} recognised as already counted`]),
+      ...(unknown === 0 ? [] : [`${formatInteger(unknown)} with unknown outcome`]),
     ];
     setText(
-      this.#mine,
+      this.#ownClicks,
       counted + unknown === 0
         ? "Each click counts exactly once, even if it has to be retried."
         : parts.join(" · "),
@@ -286,8 +289,8 @@ class Panel implements CounterPanel {
     const last = this.#last;
     const leaderless = this.#isLeaderless();
     const pending =
-      waiting > HAMMERS || (waiting > 0 && this.#endHammer === undefined)
-        ? `${whole(waiting)} ${leaderless ? "waiting for a leader" : "under way"}`
+      waiting > HAMMERS || (waiting > 0 && this.#stopHammer === undefined)
+        ? `${formatInteger(waiting)} ${leaderless ? "waiting for a leader" : "under way"}`
         : "";
     if (last === undefined) return setText(this.#result, pending);
     setAttribute(
@@ -297,13 +300,13 @@ class Panel implements CounterPanel {
     );
     if (last.kind === "failed") return setText(this.#result, last.text);
     const times = last.retries === 1 ? "once" : last.retries === 2 ? "twice" : `${last.retries} times`;
-    const words = [
-      `+${last.by} → ${whole(last.value)}`,
-      `in ${duration(last.ms)}${last.node === undefined ? "" : ` by ${last.node}`}`,
+    const parts = [
+      `+${last.by} → ${formatInteger(last.value)}`,
+      `in ${formatDuration(last.ms)}${last.node === undefined ? "" : ` by ${last.node}`}`,
       ...(last.retries > 0 ? [`retried ${times}, counted once`] : []),
       ...(pending === "" ? [] : [pending]),
     ];
-    setText(this.#result, words.join(" · "));
+    setText(this.#result, parts.join(" · "));
   }
 
   /** The rate per second over the last few seconds. */
@@ -322,10 +325,10 @@ class Panel implements CounterPanel {
   }
 
   /** Animates a small number that rises from the digits and fades. */
-  #rise(text: string): void {
-    if (!motionIsWelcome()) return;
+  #animateIncrement(text: string): void {
+    if (!isMotionAllowed()) return;
     const spark = h("span", { class: "spark", "aria-hidden": "true" }, text);
-    vars(spark, { "--drift": `${Math.round(Math.random() * 60 - 30)}px` });
+    setCssVariables(spark, { "--drift": `${Math.round(Math.random() * 60 - 30)}px` });
     spark.addEventListener("animationend", () => spark.remove());
     this.#digits.parentElement?.append(spark);
   }
@@ -349,26 +352,26 @@ function showDigits(parent: HTMLElement, text: string): void {
   while (old.length < text.length) parent.prepend(h("span", {}));
   // A comma takes half the width of a digit.
   const width = [...text].reduce((sum, letter) => sum + (/\d/.test(letter) ? 1 : 0.5), 0);
-  vars(parent, { "--width": Math.max(width, 2) });
-  [...text].forEach((letter, at) => {
-    const span = old[at];
+  setCssVariables(parent, { "--width": Math.max(width, 2) });
+  [...text].forEach((letter, index) => {
+    const span = old[index];
     if (span === undefined || span.textContent === letter) return;
     span.textContent = letter;
     setAttribute(span, "class", /\d/.test(letter) ? "digit" : "comma");
   });
 }
 
-function remembered(): string {
+function loadKey(): string {
   try {
-    return localStorage.getItem(REMEMBERED) ?? FIRST_KEY;
+    return localStorage.getItem(STORAGE_KEY) ?? DEFAULT_KEY;
   } catch {
-    return FIRST_KEY;
+    return DEFAULT_KEY;
   }
 }
 
-function remember(key: string): void {
+function saveKey(key: string): void {
   try {
-    localStorage.setItem(REMEMBERED, key);
+    localStorage.setItem(STORAGE_KEY, key);
   } catch {
     // A browser may refuse local storage. Then the page starts with the first counter again.
   }

@@ -1,9 +1,9 @@
 /** The list of events, newest first. It can be filtered by kind, searched and saved. */
 
-import { h, keyed, setAttribute, setText, vars } from "../dom.ts";
+import { h, setAttribute, setCssVariables, setText, updateKeyedChildren } from "../dom.ts";
+import { formatTime, nodeHue } from "../format.ts";
 import type { ClusterView, FeedEvent } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
-import { clock, nodeHue } from "../words.ts";
 
 /** Groups of kinds that are filtered together. */
 const GROUPS: readonly { readonly name: string; readonly kinds: readonly string[] }[] = [
@@ -55,35 +55,35 @@ export function mountEvents(root: HTMLElement, store: ClusterStore): () => void 
 
   let drawn = "";
   function show({ events }: ClusterView): void {
-    const words = search.value.trim().toLowerCase();
-    const asked = `${events.at(-1)?.key} ${events.length} ${[...hidden]} ${words}`;
-    if (asked === drawn) return;
-    drawn = asked;
-    const fitting = events
-      .filter((event) => fits(event, hidden, words))
+    const query = search.value.trim().toLowerCase();
+    const signature = `${events.at(-1)?.key} ${events.length} ${[...hidden]} ${query}`;
+    if (signature === drawn) return;
+    drawn = signature;
+    const matching = events
+      .filter((event) => matchesFilter(event, hidden, query))
       .slice(-SHOWN_MAX)
       .reverse();
-    keyed(list, fitting, { key: ({ key }) => key, make: makeItem });
-    empty.hidden = fitting.length > 0;
-    list.hidden = fitting.length === 0;
+    updateKeyedChildren(list, matching, { key: ({ key }) => key, make: makeItem });
+    empty.hidden = matching.length > 0;
+    list.hidden = matching.length === 0;
   }
   return store.subscribe(show);
 }
 
-function fits(event: FeedEvent, hidden: ReadonlySet<string>, words: string): boolean {
+function matchesFilter(event: FeedEvent, hidden: ReadonlySet<string>, query: string): boolean {
   const group = GROUPS.find(({ kinds }) => kinds.includes(event.kind));
   if (group !== undefined && hidden.has(group.name)) return false;
-  if (words === "") return true;
+  if (query === "") return true;
   const text =
     `${event.node} ${event.kind} term ${event.term} ${event.peer ?? ""} ${event.text}`.toLowerCase();
-  return words.split(/\s+/).every((word) => text.includes(word));
+  return query.split(/\s+/).every((word) => text.includes(word));
 }
 
 function makeItem(event: FeedEvent): HTMLLIElement {
   const dot = h("span", { class: "dot", "aria-hidden": "true" });
-  vars(dot, { "--hue": `var(--node-${nodeHue(event.node)})` });
+  setCssVariables(dot, { "--hue": `var(--node-${nodeHue(event.node)})` });
   const time = h("time", { class: "faint" });
-  setText(time, clock(event.atMs));
+  setText(time, formatTime(event.atMs));
   setAttribute(time, "datetime", new Date(event.atMs).toISOString());
   return h(
     "li",

@@ -5,21 +5,21 @@
 
 import { visible } from "../../base/index.ts";
 import type { RaftallyClient } from "../../client/index.ts";
-import { h, keyed, setAttribute, setText, vars } from "../dom.ts";
+import { h, setAttribute, setCssVariables, setText, updateKeyedChildren } from "../dom.ts";
+import { formatInteger, formatTimeSpan } from "../format.ts";
 import { isDenied } from "../live/access.ts";
 import { keepWatching } from "../live/watcher.ts";
 import type { Writer } from "../live/writer.ts";
-import { type Level, patternOf, type TreeRow, treeRows } from "../model/tree.ts";
+import { type Level, type TreeRow, toSearchPattern, treeRows } from "../model/tree.ts";
 import type { ClusterStore } from "../store.ts";
-import { span, whole } from "../words.ts";
-import { saveButton } from "./saving.ts";
+import { saveButton } from "./csv-export.ts";
 
 /** The minimum time between two readings of the sums while counters change, ms. */
-const READ_AGAIN_MS = 2_000;
+const REFRESH_MS = 2_000;
 const ROWS_MAX = 50;
 /** Maximum number of newer values to keep until the next reading. */
 const LIVE_MAX = 2_000;
-const READ_MS = 4_000;
+const READ_TIMEOUT_MS = 4_000;
 
 type Mode = "tree" | "top";
 
@@ -40,20 +40,20 @@ export function mountExplorer(
       {
         event: (event) => {
           if (event.kind === "change") explorer.change(event.key, event.deleted ? undefined : event.value);
-          else explorer.soon();
+          else explorer.scheduleRead();
         },
         state: () => undefined,
         denied: () => undefined,
       },
     );
   }
-  const seen = new IntersectionObserver((entries) => {
+  const observer = new IntersectionObserver((entries) => {
     if (entries.at(-1)?.isIntersecting === true) explorer.wake();
     else explorer.sleep();
   });
-  seen.observe(root);
+  observer.observe(root);
   return () => {
-    seen.disconnect();
+    observer.disconnect();
     explorer.sleep();
   };
 }
@@ -69,7 +69,7 @@ class Explorer {
   readonly #writer: Writer;
   readonly #choose: (key: string) => void;
   readonly #watch: (prefix: string) => () => void;
-  #endWatch: (() => void) | undefined;
+  #stopWatch: (() => void) | undefined;
   /** How the keys begin that the page may read. */
   #roots: readonly string[] = [""];
   readonly #body: HTMLElement = h("tbody");
@@ -84,10 +84,10 @@ class Explorer {
   #flat: Level = { groups: [], more: false };
   #awake = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #clock: ReturnType<typeof setTimeout> | undefined;
+  #countdownTimer: ReturnType<typeof setTimeout> | undefined;
   #frame = 0;
   /** The number of the latest request. Answers to earlier requests are ignored. */
-  #asked = 0;
+  #requestNumber = 0;
   #problem = "";
 
   constructor(root: HTMLElement, { writer, choose, watch }: ExplorerParts) {
@@ -101,7 +101,7 @@ class Explorer {
       "aria-label": "Search counters; * and ? and [ ] are wildcards",
       spellcheck: "false",
       autocomplete: "off",
-      oninput: () => this.soon(150),
+      oninput: () => this.scheduleRead(150),
     });
     const button = (mode: Mode, text: string): HTMLButtonElement =>
       h(
@@ -110,7 +110,7 @@ class Explorer {
           class: "button quiet small",
           type: "button",
           "aria-pressed": String(mode === this.#mode),
-          onclick: () => this.#show(mode),
+          onclick: () => this.#setMode(mode),
         },
         text,
       );
@@ -157,7 +157,7 @@ class Explorer {
       saveButton(() => ({
         client: this.#writer.client("follower"),
         prefixes: this.#roots,
-        options: this.#found,
+        options: this.#searchOptions,
         isByValue: this.#mode === "top",
       })),
     );
@@ -166,17 +166,17 @@ class Explorer {
   wake(): void {
     if (this.#awake) return;
     this.#awake = true;
-    this.soon(0);
+    this.scheduleRead(0);
   }
 
   sleep(): void {
     this.#awake = false;
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    clearTimeout(this.#clock);
+    clearTimeout(this.#countdownTimer);
     // An invisible stream would still cost the node some work, and the browser one of its few connections.
-    this.#endWatch?.();
-    this.#endWatch = undefined;
+    this.#stopWatch?.();
+    this.#stopWatch = undefined;
   }
 
   /** Records a change of a counter. Its own value is shown immediately, and the sums are read again later. */
@@ -189,11 +189,11 @@ class Explorer {
         break;
       }
     }
-    this.#later();
-    if (this.#timer === undefined) this.soon(READ_AGAIN_MS);
+    this.#scheduleDraw();
+    if (this.#timer === undefined) this.scheduleRead(REFRESH_MS);
   }
 
-  soon(ms: number = 0): void {
+  scheduleRead(ms: number = 0): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => {
       this.#timer = undefined;
@@ -201,70 +201,70 @@ class Explorer {
     }, ms);
   }
 
-  #show(mode: Mode): void {
+  #setMode(mode: Mode): void {
     this.#mode = mode;
     for (const [name, button] of this.#modes) button.setAttribute("aria-pressed", String(name === mode));
-    this.soon();
+    this.scheduleRead();
   }
 
   get #text(): string {
     return this.#search.value.trim();
   }
 
-  get #found(): { readonly match?: string } {
-    return this.#text === "" ? {} : { match: patternOf(this.#text) };
+  get #searchOptions(): { readonly match?: string } {
+    return this.#text === "" ? {} : { match: toSearchPattern(this.#text) };
   }
 
   async #read(): Promise<void> {
-    const asked = ++this.#asked;
+    const request = ++this.#requestNumber;
     const client = this.#writer.client("follower");
     try {
-      if (this.#text !== "" || this.#mode === "top") await this.#readFlat(client, asked);
-      else await this.#readTree(client, asked);
-      if (asked === this.#asked) this.#hasRead();
+      if (this.#text !== "" || this.#mode === "top") await this.#readFlat(client, request);
+      else await this.#readTree(client, request);
+      if (request === this.#requestNumber) this.#afterRead();
     } catch (error) {
       this.#problem = error instanceof Error ? error.message : String(error);
-      if (isDenied(error)) this.#narrow(error.prefixes ?? []);
-      else if (asked === this.#asked && this.#timer === undefined) this.soon(READ_AGAIN_MS);
+      if (isDenied(error)) this.#restrictToPrefixes(error.prefixes ?? []);
+      else if (request === this.#requestNumber && this.#timer === undefined) this.scheduleRead(REFRESH_MS);
     }
-    this.#later();
+    this.#scheduleDraw();
   }
 
-  #hasRead(): void {
+  #afterRead(): void {
     this.#problem = "";
     const [only = "", ...others] = this.#roots;
     if (!this.#awake) return;
     // A browser has too few connections for a stream for each prefix.
-    if (others.length > 0) this.soon(READ_AGAIN_MS);
-    else this.#endWatch ??= this.#watch(only);
+    if (others.length > 0) this.scheduleRead(REFRESH_MS);
+    else this.#stopWatch ??= this.#watch(only);
   }
 
   /** Begins where the token allows it, until the page gets another one. */
-  #narrow(prefixes: readonly string[]): void {
+  #restrictToPrefixes(prefixes: readonly string[]): void {
     if (this.#roots[0] === "") {
-      void this.#writer.access.renewed().then(() => {
+      void this.#writer.access.nextToken().then(() => {
         this.#roots = [""];
-        this.#endWatch?.();
-        this.#endWatch = undefined;
-        this.soon();
+        this.#stopWatch?.();
+        this.#stopWatch = undefined;
+        this.scheduleRead();
       });
     }
     if (prefixes.length === 0 || prefixes.join() === this.#roots.join()) return;
     this.#roots = prefixes;
-    this.soon();
+    this.scheduleRead();
   }
 
-  async #readFlat(client: RaftallyClient, asked: number): Promise<void> {
+  async #readFlat(client: RaftallyClient, request: number): Promise<void> {
     const order = this.#mode === "top" ? ({ order: "-value" } as const) : {};
     const options = {
-      ...this.#found,
+      ...this.#searchOptions,
       ...order,
       limit: ROWS_MAX,
       consistency: "stale",
-      timeoutMs: READ_MS,
+      timeoutMs: READ_TIMEOUT_MS,
     } as const;
     const pages = await Promise.all(this.#roots.map((prefix) => client.list({ prefix, ...options })));
-    if (asked !== this.#asked) return;
+    if (request !== this.#requestNumber) return;
     this.#live.clear();
     const counters = pages.flatMap((page) => page.counters);
     if (this.#mode === "top") counters.sort((a, b) => Number(b.value - a.value));
@@ -278,17 +278,17 @@ class Explorer {
     this.#flat = { groups, more };
   }
 
-  async #readTree(client: RaftallyClient, asked: number): Promise<void> {
-    const options = { consistency: "stale", timeoutMs: READ_MS } as const;
+  async #readTree(client: RaftallyClient, request: number): Promise<void> {
+    const options = { consistency: "stale", timeoutMs: READ_TIMEOUT_MS } as const;
     const opened = [...this.#open].filter((prefix) => this.#isShown(prefix));
     const roots = this.#roots;
     const prefixes = [...roots, ...opened];
     const sums = await Promise.all(prefixes.map((prefix) => client.sum({ prefix, depth: 1, ...options })));
-    if (asked !== this.#asked) return;
+    if (request !== this.#requestNumber) return;
     this.#levels.clear();
     this.#live.clear();
-    prefixes.forEach((prefix, at) => {
-      const sum = sums[at];
+    prefixes.forEach((prefix, index) => {
+      const sum = sums[index];
       if (sum !== undefined) this.#levels.set(prefix, { groups: sum.groups, more: sum.more });
     });
     const tops = sums.slice(0, roots.length);
@@ -301,7 +301,7 @@ class Explorer {
     const where = roots[0] === "" ? "" : `, of keys that begin with ${roots.map(visible).join(" or ")}`;
     setText(
       this.#total,
-      `${whole(counters)} ${counters === 1 ? "counter" : "counters"}, ${whole(sum)} in all${where}`,
+      `${formatInteger(counters)} ${counters === 1 ? "counter" : "counters"}, ${formatInteger(sum)} in all${where}`,
     );
   }
 
@@ -310,11 +310,11 @@ class Explorer {
     const root = this.#roots.find((start) => prefix.startsWith(start));
     if (root === undefined) return false;
     const segments = prefix.split(":").slice(0, -2);
-    const above = segments.map((_, at) => `${segments.slice(0, at + 1).join(":")}:`);
+    const above = segments.map((_, index) => `${segments.slice(0, index + 1).join(":")}:`);
     return above.every((group) => group.length <= root.length || this.#open.has(group));
   }
 
-  #later(): void {
+  #scheduleDraw(): void {
     if (this.#frame !== 0) return;
     this.#frame = requestAnimationFrame(() => {
       this.#frame = 0;
@@ -329,28 +329,28 @@ class Explorer {
     const rows = treeRows(levels, flat ? new Set() : this.#open, this.#live).map((row) =>
       flat && row.kind === "group" ? { ...row, kind: "counter" as const } : row,
     );
-    keyed(this.#body, rows, {
+    updateKeyedChildren(this.#body, rows, {
       key: ({ id }) => id,
       make: (row) => this.#makeRow(row),
       update: (element, row) => showRow(element, row),
     });
-    this.#tick(rows.some(({ expiresAt }) => expiresAt !== undefined));
+    this.#scheduleCountdown(rows.some(({ expiresAt }) => expiresAt !== undefined));
     const none = rows.length === 0 || (rows.length === 1 && rows[0]?.kind === "wait");
-    const words = this.#text === "" ? "No counter yet: click +1." : "No counter fits.";
+    const emptyText = this.#text === "" ? "No counter yet: click +1." : "No counter fits.";
     setText(
       this.#empty,
-      this.#problem === "" ? (rows.length === 0 ? words : "") : `Not read: ${this.#problem}`,
+      this.#problem === "" ? (rows.length === 0 ? emptyText : "") : `Not read: ${this.#problem}`,
     );
     this.#empty.hidden = this.#problem === "" && !none;
   }
 
   /** Draws again each second while a counter has time left, and reads again now and then: what has ended goes. */
-  #tick(isNeeded: boolean): void {
-    clearTimeout(this.#clock);
+  #scheduleCountdown(isNeeded: boolean): void {
+    clearTimeout(this.#countdownTimer);
     if (!isNeeded || !this.#awake) return;
-    this.#clock = setTimeout(() => {
-      this.#later();
-      if (this.#timer === undefined) this.soon(READ_AGAIN_MS);
+    this.#countdownTimer = setTimeout(() => {
+      this.#scheduleDraw();
+      if (this.#timer === undefined) this.scheduleRead(REFRESH_MS);
     }, 1_000);
   }
 
@@ -376,7 +376,10 @@ class Explorer {
       { class: "button quiet small", type: "button", "aria-label": `Add 1 to ${visible(prefix)}` },
       "+1",
     );
-    count.addEventListener("click", () => void this.#writer.increment(prefix, 1n).then(() => this.soon(100)));
+    count.addEventListener(
+      "click",
+      () => void this.#writer.increment(prefix, 1n).then(() => this.scheduleRead(100)),
+    );
     const row = h(
       "tr",
       { "data-kind": kind },
@@ -385,21 +388,21 @@ class Explorer {
       h("td", { class: "number value" }),
       h("td", { class: "act" }, kind === "counter" && count),
     );
-    vars(row, { "--depth": depth });
+    setCssVariables(row, { "--depth": depth });
     return row;
   }
 
   #toggle(prefix: string): void {
     if (!this.#open.delete(prefix)) this.#open.add(prefix);
-    this.#later();
-    this.soon();
+    this.#scheduleDraw();
+    this.scheduleRead();
   }
 }
 
 /** By this browser's clock. */
 function timeLeft(expiresAt: string | undefined): string {
   if (expiresAt === undefined) return "";
-  return `ends in ${span(Math.max(0, Date.parse(expiresAt) - Date.now()))}`;
+  return `ends in ${formatTimeSpan(Math.max(0, Date.parse(expiresAt) - Date.now()))}`;
 }
 
 function showRow(row: HTMLTableRowElement, { kind, name, value, counters, open, expiresAt }: TreeRow): void {
@@ -409,9 +412,9 @@ function showRow(row: HTMLTableRowElement, { kind, name, value, counters, open, 
     setText(label, visible(name));
     if (kind === "group") setAttribute(label, "aria-expanded", String(open));
   }
-  if (count !== undefined) setText(count, kind === "group" ? whole(counters) : timeLeft(expiresAt));
+  if (count !== undefined) setText(count, kind === "group" ? formatInteger(counters) : timeLeft(expiresAt));
   if (sum === undefined) return;
-  const text = value === undefined ? "" : whole(value);
+  const text = value === undefined ? "" : formatInteger(value);
   if (sum.textContent === text) return;
   const first = sum.textContent === "";
   sum.textContent = text;

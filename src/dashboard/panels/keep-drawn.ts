@@ -11,9 +11,9 @@ export function keepDrawn(
 ): () => void {
   const sizes = new ResizeObserver(() => draw(store.get()));
   sizes.observe(root);
-  const end = store.subscribe(draw);
+  const unsubscribe = store.subscribe(draw);
   return () => {
-    end();
+    unsubscribe();
     sizes.disconnect();
     root.replaceChildren();
   };

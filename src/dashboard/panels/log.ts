@@ -1,10 +1,10 @@
 /** Shows the replicated log with one lane for each node. Entries with the same index are aligned. */
 
-import { h, keyed, setAttribute, setText, svg, vars } from "../dom.ts";
-import { type Lane, type Lanes, type LogCell, lanesOf } from "../log/lanes.ts";
+import { h, setAttribute, setCssVariables, setText, svg, updateKeyedChildren } from "../dom.ts";
+import { formatInteger } from "../format.ts";
+import { buildLanes, type Lane, type Lanes, type LogCell } from "../log/lanes.ts";
 import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
-import { whole } from "../words.ts";
 import { keepDrawn } from "./keep-drawn.ts";
 
 const COLUMNS_MAX = 40;
@@ -16,7 +16,7 @@ const CELL_HEIGHT = 24;
 /** The height of the term labels below the cells, px. */
 const RUN_HEIGHT = 17;
 /** In a run of fewer columns, only the number of the term fits. */
-const RUN_WORD_COLUMNS = 4;
+const RUN_LABEL_COLUMNS = 4;
 /** The number of colours that terms use in turn. */
 const TINTS = 6;
 
@@ -30,9 +30,9 @@ export function mountLog(root: HTMLElement, store: ClusterStore): () => void {
     const width = root.clientWidth;
     const columns = Math.min(COLUMNS_MAX, Math.max(COLUMNS_MIN, Math.floor(width / COLUMN_WIDTH_MIN)));
     const step = Math.min(COLUMN_WIDTH_MAX, Math.max(6, Math.floor(width / columns)));
-    const shown = lanesOf(view, columns);
+    const shown = buildLanes(view, columns);
     setText(range, rangeText(shown));
-    keyed(lanes, shown.lanes, {
+    updateKeyedChildren(lanes, shown.lanes, {
       key: ({ id }) => id,
       make: makeLane,
       update: (element, lane) => drawLane(element, lane, { columns, step }),
@@ -44,7 +44,7 @@ export function mountLog(root: HTMLElement, store: ClusterStore): () => void {
 
 function rangeText({ from, to }: Lanes): string {
   if (to === 0) return "No log has been seen yet.";
-  return `Entries ${whole(from)} to ${whole(to)}, the newest at the right.`;
+  return `Entries ${formatInteger(from)} to ${formatInteger(to)}, the newest at the right.`;
 }
 
 function makeLane(): HTMLLIElement {
@@ -84,7 +84,7 @@ function drawLane(element: HTMLElement, lane: Lane, grid: Grid): void {
     setAttribute(strip, "viewBox", `0 0 ${width} ${CELL_HEIGHT + RUN_HEIGHT}`);
     setAttribute(strip, "width", width);
     setAttribute(strip, "height", CELL_HEIGHT + RUN_HEIGHT);
-    setAttribute(strip, "aria-label", lane.words);
+    setAttribute(strip, "aria-label", lane.description);
   }
   const compacted = part("log-compacted");
   if (compacted !== null) setAttribute(compacted, "width", lane.compacted * grid.step);
@@ -99,23 +99,23 @@ function drawLane(element: HTMLElement, lane: Lane, grid: Grid): void {
 }
 
 function marksText(lane: Lane): string {
-  if (lane.unheard) return "no answer yet";
-  const parts = [`last ${whole(lane.last)}`];
-  if (lane.stable < lane.last) parts.push(`on disk ${whole(lane.stable)}`);
-  parts.push(`committed ${whole(lane.commit)}`, `applied ${whole(lane.applied)}`);
-  if (lane.snapshot > 0) parts.push(`snapshot ${whole(lane.snapshot)}`);
-  if (lane.behind > 0) parts.push(`${whole(lane.behind)} behind`);
+  if (lane.noData) return "no answer yet";
+  const parts = [`last ${formatInteger(lane.last)}`];
+  if (lane.stable < lane.last) parts.push(`on disk ${formatInteger(lane.stable)}`);
+  parts.push(`committed ${formatInteger(lane.commit)}`, `applied ${formatInteger(lane.applied)}`);
+  if (lane.snapshot > 0) parts.push(`snapshot ${formatInteger(lane.snapshot)}`);
+  if (lane.behind > 0) parts.push(`${formatInteger(lane.behind)} behind`);
   if (!lane.fresh) parts.push("last known state");
   return parts.join(" · ");
 }
 
 function awayText(lane: Lane): string {
-  if (lane.unheard || lane.offLeft === 0) return "";
-  return `◀ ends at ${whole(lane.last)}, ${whole(lane.behind)} ${lane.behind === 1 ? "entry" : "entries"} behind`;
+  if (lane.noData || lane.offLeft === 0) return "";
+  return `◀ ends at ${formatInteger(lane.last)}, ${formatInteger(lane.behind)} ${lane.behind === 1 ? "entry" : "entries"} behind`;
 }
 
 function drawCells(parent: Element, lane: Lane, { step }: Grid): void {
-  keyed(parent, lane.cells, {
+  updateKeyedChildren(parent, lane.cells, {
     key: ({ index }) => String(index),
     make: () =>
       svg(
@@ -126,7 +126,7 @@ function drawCells(parent: Element, lane: Lane, { step }: Grid): void {
         svg("path", { class: "log-kind" }),
       ),
     update: (element, cell) => {
-      vars(element, { "--x": `${cell.column * step}px` });
+      setCssVariables(element, { "--x": `${cell.column * step}px` });
       setAttribute(element, "data-state", cell.state);
       setAttribute(element, "data-tint", cell.term % TINTS);
       setAttribute(element, "data-conflict", cell.conflict);
@@ -157,7 +157,7 @@ function kindPath(cell: LogCell, step: number): string {
 }
 
 function drawRuns(parent: Element, lane: Lane, { step }: Grid): void {
-  keyed(parent, lane.runs, {
+  updateKeyedChildren(parent, lane.runs, {
     key: ({ term }) => String(term),
     make: () =>
       svg(
@@ -174,7 +174,7 @@ function drawRuns(parent: Element, lane: Lane, { step }: Grid): void {
       setAttribute(line, "d", `M${from},${CELL_HEIGHT + 2} H${from + columns * step - 4}`);
       setAttribute(text, "x", from);
       setAttribute(text, "y", CELL_HEIGHT + RUN_HEIGHT - 2);
-      setText(text, columns < RUN_WORD_COLUMNS ? String(term) : `term ${term}`);
+      setText(text, columns < RUN_LABEL_COLUMNS ? String(term) : `term ${term}`);
     },
   });
 }

@@ -1,12 +1,12 @@
 /** The table of nodes, and the round-trip times between them. */
 
-import { h, keyed, setAttribute, setText, vars } from "../dom.ts";
+import { h, setAttribute, setCssVariables, setText, updateKeyedChildren } from "../dom.ts";
+import { formatBytes, formatDuration, formatInteger, formatTimeSpan, nodeHue } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
-import { bytes, duration, nodeHue, span, whole } from "../words.ts";
 
 /** A clock that is off by less is not worth a word, ms. */
-const CLOCK_OFF_MS = 2_000;
+const CLOCK_SKEW_MIN_MS = 2_000;
 
 interface NodeColumn {
   readonly title: string;
@@ -16,44 +16,61 @@ interface NodeColumn {
 }
 
 /** Shows a value only while the node answers, because an old one would be misleading. */
-function now(text: (node: ViewedNode) => string): (node: ViewedNode) => string {
+function whileFresh(text: (node: ViewedNode) => string): (node: ViewedNode) => string {
   return (node) => (node.fresh ? text(node) : "–");
 }
 
 const COLUMNS: readonly NodeColumn[] = [
-  { title: "Role", text: roleOf },
-  { title: "Term", number: true, text: now(({ picture }) => whole(picture?.status.term ?? 0)) },
+  { title: "Role", text: describeRole },
+  {
+    title: "Term",
+    number: true,
+    text: whileFresh(({ statusSnapshot }) => formatInteger(statusSnapshot?.status.term ?? 0)),
+  },
   {
     title: "Committed",
     hint: "the last log entry that it knows to be on a majority",
     number: true,
-    text: ({ picture }) => (picture === undefined ? "–" : whole(picture.status.commit)),
+    text: ({ statusSnapshot }) =>
+      statusSnapshot === undefined ? "–" : formatInteger(statusSnapshot.status.commit),
   },
   {
     title: "Applied",
     hint: "the last entry whose increments are in its counters",
     number: true,
-    text: ({ picture }) => (picture === undefined ? "–" : whole(picture.status.applied)),
+    text: ({ statusSnapshot }) =>
+      statusSnapshot === undefined ? "–" : formatInteger(statusSnapshot.status.applied),
   },
-  { title: "Lag", number: true, text: ({ lag }) => (lag === undefined ? "–" : whole(lag)) },
+  { title: "Lag", number: true, text: ({ lag }) => (lag === undefined ? "–" : formatInteger(lag)) },
   {
     title: "Last contact",
     hint: "time since it heard from a leader",
     number: true,
-    text: now(({ picture }) =>
-      picture?.status.role === "leader" ? "leads" : duration(picture?.election?.elapsedMs),
+    text: whileFresh(({ statusSnapshot }) =>
+      statusSnapshot?.status.role === "leader"
+        ? "leads"
+        : formatDuration(statusSnapshot?.election?.elapsedMs),
     ),
   },
   {
     title: "Answered",
     hint: "when it last answered this page",
     number: true,
-    text: ({ ageMs }) => (ageMs === undefined ? "never" : ageMs < 1_500 ? "now" : `${span(ageMs)} ago`),
+    text: ({ ageMs }) =>
+      ageMs === undefined ? "never" : ageMs < 1_500 ? "now" : `${formatTimeSpan(ageMs)} ago`,
   },
-  { title: "fsync p99", number: true, text: now(({ fsyncWorstMs }) => duration(fsyncWorstMs)) },
-  { title: "Memory", number: true, text: now(({ picture }) => bytes(picture?.memoryBytes ?? 0)) },
-  { title: "Up for", number: true, text: now(({ picture }) => span(picture?.status.uptimeMs ?? 0)) },
-  { title: "Version", text: ({ picture }) => picture?.status.version ?? "–" },
+  { title: "fsync p99", number: true, text: whileFresh(({ fsyncWorstMs }) => formatDuration(fsyncWorstMs)) },
+  {
+    title: "Memory",
+    number: true,
+    text: whileFresh(({ statusSnapshot }) => formatBytes(statusSnapshot?.memoryBytes ?? 0)),
+  },
+  {
+    title: "Up for",
+    number: true,
+    text: whileFresh(({ statusSnapshot }) => formatTimeSpan(statusSnapshot?.status.uptimeMs ?? 0)),
+  },
+  { title: "Version", text: ({ statusSnapshot }) => statusSnapshot?.status.version ?? "–" },
 ];
 
 const ROLES: Readonly<Record<string, string>> = {
@@ -64,12 +81,12 @@ const ROLES: Readonly<Record<string, string>> = {
   learner: "learner",
 };
 
-function roleOf({ fresh, picture, membership }: ViewedNode): string {
+function describeRole({ fresh, statusSnapshot, membership }: ViewedNode): string {
   if (!fresh) return "no answer";
-  if (picture?.status.state !== "running") return picture?.status.state ?? "–";
+  if (statusSnapshot?.status.state !== "running") return statusSnapshot?.status.state ?? "–";
   if (membership === "joining" || membership === "leaving")
-    return `${ROLES[picture.status.role]}, ${membership}`;
-  return ROLES[picture.status.role] ?? picture.status.role;
+    return `${ROLES[statusSnapshot.status.role]}, ${membership}`;
+  return ROLES[statusSnapshot.status.role] ?? statusSnapshot.status.role;
 }
 
 export function mountNodes(root: HTMLElement, store: ClusterStore): () => void {
@@ -100,14 +117,14 @@ export function mountNodes(root: HTMLElement, store: ClusterStore): () => void {
     ),
   );
   return store.subscribe((view) => {
-    keyed(body, view.nodes, { key: ({ id }) => id, make: makeRow, update: showRow });
+    updateKeyedChildren(body, view.nodes, { key: ({ id }) => id, make: makeRow, update: showRow });
     showMatrix(matrix, view);
   });
 }
 
 function makeRow({ id }: ViewedNode): HTMLTableRowElement {
   const dot = h("span", { class: "dot" });
-  vars(dot, { "--hue": `var(--node-${nodeHue(id)})` });
+  setCssVariables(dot, { "--hue": `var(--node-${nodeHue(id)})` });
   const cells = COLUMNS.map(({ number }) => h("td", { class: number === true ? "number" : "" }));
   const checks = h("td", {}, h("a", { target: "_blank", rel: "noreferrer" }));
   return h("tr", {}, h("th", { scope: "row" }, dot, h("span", {}, id)), ...cells, checks);
@@ -116,25 +133,25 @@ function makeRow({ id }: ViewedNode): HTMLTableRowElement {
 function showRow(row: HTMLTableRowElement, node: ViewedNode): void {
   setAttribute(row, "data-quiet", !node.fresh);
   setAttribute(row, "data-leads", node.leads);
-  COLUMNS.forEach(({ text }, at) => {
-    const cell = row.cells[at + 1];
+  COLUMNS.forEach(({ text }, index) => {
+    const cell = row.cells[index + 1];
     if (cell !== undefined) setText(cell, text(node));
   });
   const link = row.querySelector("a");
   if (link === null) return;
-  const failed = (node.picture?.checks ?? []).filter(({ ok }) => !ok).map(({ name }) => name);
+  const failed = (node.statusSnapshot?.checks ?? []).filter(({ ok }) => !ok).map(({ name }) => name);
   setAttribute(link, "href", `${node.url}/readyz?verbose`);
   setAttribute(link, "data-failed", node.fresh && failed.length > 0);
   const state = failed.length === 0 ? "ready" : `not ready: ${failed.join(", ")}`;
-  const words = state + clockWords(node.picture?.status.clockAheadMs);
-  setText(link, node.fresh ? words : "ask it");
-  setAttribute(link, "aria-label", `Checks of ${node.id}: ${node.fresh ? words : "ask it"}`);
+  const label = state + describeClockSkew(node.statusSnapshot?.status.clockAheadMs);
+  setText(link, node.fresh ? label : "ask it");
+  setAttribute(link, "aria-label", `Checks of ${node.id}: ${node.fresh ? label : "ask it"}`);
 }
 
 /** A clock that is off harms no count, but its owner should know. */
-function clockWords(aheadMs: number = 0): string {
-  if (Math.abs(aheadMs) < CLOCK_OFF_MS) return "";
-  return `, clock ${span(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead" : "behind"}`;
+function describeClockSkew(aheadMs: number = 0): string {
+  if (Math.abs(aheadMs) < CLOCK_SKEW_MIN_MS) return "";
+  return `, clock ${formatTimeSpan(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead" : "behind"}`;
 }
 
 /** The round-trip time from the row's node to the column's node. */
@@ -168,9 +185,9 @@ function showMatrix(matrix: HTMLTableElement, { nodes }: ClusterView): void {
 function trip(from: ViewedNode, to: string): { readonly text: string; readonly state: string } {
   if (from.id === to) return { text: "·", state: "self" };
   if (!from.fresh) return { text: "–", state: "unknown" };
-  const peer = from.picture?.status.peers.find(({ id }) => id === to);
+  const peer = from.statusSnapshot?.status.peers.find(({ id }) => id === to);
   if (peer === undefined) return { text: "–", state: "unknown" };
   if (!peer.reachable) return { text: "no link", state: "cut" };
   if (peer.roundTripMs === undefined) return { text: "linked", state: "near" };
-  return { text: duration(peer.roundTripMs), state: peer.roundTripMs > 50 ? "far" : "near" };
+  return { text: formatDuration(peer.roundTripMs), state: peer.roundTripMs > 50 ? "far" : "near" };
 }

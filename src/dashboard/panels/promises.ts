@@ -2,17 +2,17 @@
 
 import { compareDigests } from "../../base/index.ts";
 import { h, setAttribute, setText } from "../dom.ts";
+import { formatInteger, formatList } from "../format.ts";
 import type { Writer } from "../live/writer.ts";
 import type { Promises } from "../model/promises.ts";
 import type { ClusterView, Tone } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
-import { listed, whole } from "../words.ts";
 
 interface Tile {
   readonly element: HTMLElement;
   show(
     tone: Tone,
-    parts: { readonly figure: string; readonly words: string; readonly evidence: string },
+    parts: { readonly figure: string; readonly caption: string; readonly evidence: string },
   ): void;
 }
 
@@ -42,9 +42,9 @@ export function mountPromises(root: HTMLElement, store: ClusterStore, writer: Wr
 function tile(title: string): Tile {
   const mark = h("span", { class: "tag" });
   const figure = h("p", { class: "promise-figure" });
-  const words = h("p", { class: "promise-words" });
+  const caption = h("p", { class: "promise-words" });
   const evidence = h("p", { class: "faint small" });
-  const element = h("div", { class: "promise" }, h("h3", {}, title, " ", mark), figure, words, evidence);
+  const element = h("div", { class: "promise" }, h("h3", {}, title, " ", mark), figure, caption, evidence);
   return {
     element,
     show: (tone, parts) => {
@@ -52,28 +52,28 @@ function tile(title: string): Tile {
       setAttribute(mark, "data-tone", tone);
       setText(mark, MARKS[tone]);
       setText(figure, parts.figure);
-      setText(words, parts.words);
+      setText(caption, parts.caption);
       setText(evidence, parts.evidence);
     },
   };
 }
 
-function showLost(tile: Tile, { accounts, acknowledged, lost }: Promises, { nodes }: ClusterView): void {
-  if (accounts.length === 0) return tile.show("none", { figure: "–", words: "No data yet", evidence: "" });
-  const wrong = accounts.filter(({ settled, applied }) => settled > applied);
+function showLost(tile: Tile, { perNode, acknowledged, lost }: Promises, { nodes }: ClusterView): void {
+  if (perNode.length === 0) return tile.show("none", { figure: "–", caption: "No data yet", evidence: "" });
+  const wrong = perNode.filter(({ settled, applied }) => settled > applied);
   const evidence = (
-    wrong.length > 0 ? wrong : accounts.filter((account) => nodes.some(({ id }) => id === account.id))
+    wrong.length > 0 ? wrong : perNode.filter((totals) => nodes.some(({ id }) => id === totals.id))
   )
     .map(
       ({ id, settled, applied }) =>
-        `${id}: ${whole(settled)} ${settled > applied ? ">" : "≤"} ${whole(applied)}`,
+        `${id}: ${formatInteger(settled)} ${settled > applied ? ">" : "≤"} ${formatInteger(applied)}`,
     )
     .join(" · ");
-  const words =
+  const caption =
     lost > 0 ? `acknowledged changes were not applied` : `acknowledged, and all of them applied: 0 lost`;
   tile.show(lost > 0 ? "bad" : "good", {
-    figure: whole(lost > 0 ? lost : acknowledged),
-    words,
+    figure: formatInteger(lost > 0 ? lost : acknowledged),
+    caption,
     evidence: `Acknowledged more than 3 s ago ≤ applied, since each node started – ${evidence}`,
   });
 }
@@ -82,28 +82,29 @@ function showSame(tile: Tile, { nodes }: ClusterView): void {
   const digests = compareDigests(nodes);
   const { index, fault, digest } = digests;
   if (fault !== undefined) {
-    const evidence = fault.sides.map((side) => `${listed(side.nodes)}: ${hex(side.digest)}`).join(" · ");
-    const words = `is where replicas first differ`;
-    return tile.show("bad", { figure: `index ${whole(fault.index)}`, words, evidence });
+    const evidence = fault.sides.map((side) => `${formatList(side.nodes)}: ${hex(side.digest)}`).join(" · ");
+    const caption = `is where replicas first differ`;
+    return tile.show("bad", { figure: `index ${formatInteger(fault.index)}`, caption, evidence });
   }
   if (index === undefined) {
-    const words = nodes.length < 2 ? "There is only one replica" : "Nothing to compare yet";
+    const caption = nodes.length < 2 ? "There is only one replica" : "Nothing to compare yet";
     const isHidden = nodes.some(
-      ({ picture }) => picture?.status.state === "running" && picture.status.digest === undefined,
+      ({ statusSnapshot }) =>
+        statusSnapshot?.status.state === "running" && statusSnapshot.status.digest === undefined,
     );
     const evidence = isHidden ? "Comparing replicas needs a token that may read every counter" : "";
-    return tile.show("none", { figure: "–", words, evidence });
+    return tile.show("none", { figure: "–", caption, evidence });
   }
   tile.show("good", {
-    figure: `index ${whole(index)}`,
-    words: `is the last one at which ${listed(digests.nodes)} were compared: equal`,
+    figure: `index ${formatInteger(index)}`,
+    caption: `is the last one at which ${formatList(digests.nodes)} were compared: equal`,
     evidence: `Digest of all counters there: ${hex(digest ?? 0)}`,
   });
 }
 
-function showOnce(tile: Tile, { replays, unknown, accounts }: Promises): void {
-  if (accounts.length === 0) return tile.show("none", { figure: "–", words: "No data yet", evidence: "" });
-  const words =
+function showOnce(tile: Tile, { replays, unknown, perNode }: Promises): void {
+  if (perNode.length === 0) return tile.show("none", { figure: "–", caption: "No data yet", evidence: "" });
+  const caption =
     replays === 1
       ? "retry was recognised and not counted again"
       : "retries were recognised and not counted again";
@@ -112,29 +113,33 @@ function showOnce(tile: Tile, { replays, unknown, accounts }: Promises): void {
       ? "Every write got an answer"
       : unknown === 1
         ? "1 write ended as unknown: its client may safely retry"
-        : `${whole(unknown)} writes ended as unknown: their clients may safely retry`;
-  tile.show("good", { figure: whole(replays), words, evidence });
+        : `${formatInteger(unknown)} writes ended as unknown: their clients may safely retry`;
+  tile.show("good", { figure: formatInteger(replays), caption, evidence });
 }
 
 function showOwn(tile: Tile, writer: Writer): void {
-  const { sent, counted, refused, retried, unknown, sameRevision } = writer.tally;
+  const { sent, counted, refused, retried, unknown, sameRevision } = writer.totals;
   if (sent === 0) {
-    return tile.show("none", { figure: "0", words: "Click +1, and break something meanwhile", evidence: "" });
+    return tile.show("none", {
+      figure: "0",
+      caption: "Click +1, and break something meanwhile",
+      evidence: "",
+    });
   }
   const open = sent - counted - refused - unknown;
   const bad = sameRevision > 0;
-  const words = bad
+  const caption = bad
     ? "answers share a revision with another answer"
-    : `of ${whole(sent)} ${sent === 1 ? "click" : "clicks"} counted, each with its own revision`;
+    : `of ${formatInteger(sent)} ${sent === 1 ? "click" : "clicks"} counted, each with its own revision`;
   const evidence = [
-    ...(open > 0 ? [`${whole(open)} under way`] : []),
-    `${whole(retried)} retried`,
-    ...(refused > 0 ? [`${whole(refused)} refused`] : []),
-    ...(unknown > 0 ? [`${whole(unknown)} unknown`] : []),
+    ...(open > 0 ? [`${formatInteger(open)} under way`] : []),
+    `${formatInteger(retried)} retried`,
+    ...(refused > 0 ? [`${formatInteger(refused)} refused`] : []),
+    ...(unknown > 0 ? [`${formatInteger(unknown)} unknown`] : []),
   ].join(" · ");
   tile.show(bad ? "bad" : unknown > 0 ? "warn" : open > 0 && counted === 0 ? "busy" : "good", {
-    figure: whole(bad ? sameRevision : counted),
-    words,
+    figure: formatInteger(bad ? sameRevision : counted),
+    caption,
     evidence,
   });
 }

@@ -1,9 +1,9 @@
 /** The bar at the top with the health of the cluster in words. Screen readers announce its changes. */
 
-import { h, keyed, setAttribute, setText, svg } from "../dom.ts";
+import { h, setAttribute, setText, svg, updateKeyedChildren } from "../dom.ts";
+import { formatList } from "../format.ts";
 import type { ClusterView, Tone } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
-import { listed } from "../words.ts";
 
 /** A shape for each tone, so that colour is never the only distinction. Drawn on a grid of 24 by 24. */
 const SHAPES: Readonly<Record<Tone, string>> = {
@@ -47,7 +47,7 @@ export function mountVerdict(root: HTMLElement, store: ClusterStore): () => void
     setAttribute(bar, "data-kind", verdict.kind);
     setAttribute(path, "d", SHAPES[verdict.tone]);
     setText(sentence, verdict.sentence);
-    keyed(notes, verdict.notes.slice(0, 5), {
+    updateKeyedChildren(notes, verdict.notes.slice(0, 5), {
       // A changed number in a note does not make it a new note. A changed node id, such as n2 and n3, does.
       key: (note) => note.replace(/(?<=\s)[\d,]+/g, "#"),
       make: () => h("li"),
@@ -73,7 +73,7 @@ function showMeter(
   const ordered = [...quorum.voters].sort(
     (a, b) => Number(present.includes(b)) - Number(present.includes(a)),
   );
-  keyed(voters, ordered, {
+  updateKeyedChildren(voters, ordered, {
     key: (id) => id,
     make: (id) => h("span", { class: "quorum-voter" }, id),
     update: (element, id) => {
@@ -81,9 +81,9 @@ function showMeter(
       setAttribute(element, "data-last-needed", ordered.indexOf(id) === needed - 1 && count > 1);
     },
   });
-  const words = `${present.length} of ${count} voters work together; ${needed} are needed`;
-  setAttribute(meter, "aria-label", count === 0 ? "No voter is known" : words);
-  setAttribute(meter, "title", count === 0 ? undefined : words);
+  const label = `${present.length} of ${count} voters work together; ${needed} are needed`;
+  setAttribute(meter, "aria-label", count === 0 ? "No voter is known" : label);
+  setAttribute(meter, "title", count === 0 ? undefined : label);
   setText(caption, count < 2 ? "" : `${needed} needed`);
 }
 
@@ -92,7 +92,7 @@ function showMeter(
  * announced every second.
  */
 function awayText({ home, nodes }: ClusterView): string {
-  const others = nodes.filter(({ fresh, served }) => fresh && !served).map(({ id }) => id);
-  if (home.id === undefined || home.answers || others.length === 0) return "";
-  return `${home.id}, which served this page, does not answer any more. The page continues with ${listed(others)}.`;
+  const others = nodes.filter(({ fresh, servedPage }) => fresh && !servedPage).map(({ id }) => id);
+  if (home.id === undefined || home.responds || others.length === 0) return "";
+  return `${home.id}, which served this page, does not answer any more. The page continues with ${formatList(others)}.`;
 }

@@ -1,9 +1,9 @@
 /** Draws one node: a shape for its role, its name, its role in words, and a ring for the election timer. */
 
-import { setAttribute, setText, svg, vars } from "../dom.ts";
-import { nodeHue } from "../words.ts";
-import { type NodePlace, polygon, RING_GAP } from "./layout.ts";
-import type { Look, SceneNode } from "./scene.ts";
+import { setAttribute, setCssVariables, setText, svg } from "../dom.ts";
+import { nodeHue } from "../format.ts";
+import { type NodePosition, polygon, RING_GAP } from "./layout.ts";
+import type { Appearance, SceneNode } from "./scene.ts";
 
 /** Longer names are cut in the picture. The description beside it has the full name. */
 const NAME_LENGTH_MAX = 9;
@@ -26,24 +26,24 @@ export function makeNode(): SVGGElement {
 export function drawNode(
   element: SVGGElement,
   node: SceneNode,
-  { place, radius }: { readonly place: NodePlace; readonly radius: number },
+  { position, radius }: { readonly position: NodePosition; readonly radius: number },
 ): void {
-  setAttribute(element, "transform", `translate(${place.x.toFixed(1)} ${place.y.toFixed(1)})`);
-  setAttribute(element, "data-look", node.look);
+  setAttribute(element, "transform", `translate(${position.x.toFixed(1)} ${position.y.toFixed(1)})`);
+  setAttribute(element, "data-look", node.appearance);
   setAttribute(element, "data-node", node.id);
-  setAttribute(element, "aria-label", node.words);
-  vars(element, { "--hue": `var(--node-${nodeHue(node.id)})` });
+  setAttribute(element, "aria-label", node.description);
+  setCssVariables(element, { "--hue": `var(--node-${nodeHue(node.id)})` });
   const [focus, track, ring, shape, name, role, second, alarm] = [...element.children];
   if (!(ring instanceof SVGElement) || shape === undefined) return;
   setAttribute(focusable(focus), "r", radius + RING_GAP + 5);
   for (const circle of [focusable(track), ring]) setAttribute(circle, "r", radius + RING_GAP);
   setAttribute(element, "data-timed", node.timer !== undefined);
-  vars(ring, { "--left": (node.timer ?? 0).toFixed(3) });
-  drawShape(shape, node.look, radius);
-  write(name, shorten(node.id), node.look === "leader" ? 12 : node.look === "silent" ? 10 : 5);
+  setCssVariables(ring, { "--left": (node.timer ?? 0).toFixed(3) });
+  drawShape(shape, node.appearance, radius);
+  write(name, shorten(node.id), node.appearance === "leader" ? 12 : node.appearance === "silent" ? 10 : 5);
   const reach = radius + RING_GAP;
-  write(role, node.role, place.wordsAbove ? -reach - 24 : reach + 18);
-  write(second, node.second, place.wordsAbove ? -reach - 8 : reach + 34);
+  write(role, node.role, position.labelAbove ? -reach - 24 : reach + 18);
+  write(second, node.secondLine, position.labelAbove ? -reach - 8 : reach + 34);
   write(alarm, node.alarm ? "⚠" : "", radius * 0.75);
 }
 
@@ -62,16 +62,16 @@ function shorten(id: string): string {
 }
 
 /** Recreates the shape only when the role changes. */
-function drawShape(parent: Element, look: Look, radius: number): void {
-  const wanted = `${look} ${radius}`;
+function drawShape(parent: Element, appearance: Appearance, radius: number): void {
+  const wanted = `${appearance} ${radius}`;
   if (parent.getAttribute("data-shape") === wanted) return;
   parent.setAttribute("data-shape", wanted);
-  parent.replaceChildren(...shapesOf(look, radius));
+  parent.replaceChildren(...makeShapes(appearance, radius));
 }
 
-function shapesOf(look: Look, radius: number): readonly SVGElement[] {
+function makeShapes(appearance: Appearance, radius: number): readonly SVGElement[] {
   const r = radius;
-  switch (look) {
+  switch (appearance) {
     case "leader":
       return [
         svg("circle", { r, class: "topology-body" }),

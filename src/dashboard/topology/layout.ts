@@ -10,18 +10,18 @@ export interface Layout {
   readonly height: number;
   /** The radius of a node's shape, without its ring. */
   readonly radius: number;
-  readonly places: readonly NodePlace[];
+  readonly positions: readonly NodePosition[];
 }
 
-export interface NodePlace extends Point {
+export interface NodePosition extends Point {
   /** Whether the label stands above the node, where no edge runs. */
-  readonly wordsAbove: boolean;
+  readonly labelAbove: boolean;
 }
 
 /** The gap between a node's shape and its election timer. */
 export const RING_GAP = 6;
 /** The height of a node's two lines of text. */
-export const WORDS_HEIGHT = 38;
+export const LABEL_HEIGHT = 38;
 const NARROW = 480;
 const WIDTH_MIN = 240;
 
@@ -34,22 +34,22 @@ export function layOut(count: number, available: number): Layout {
   const narrow = width < NARROW;
   const radius = count > 5 || narrow ? 27 : 38;
   const height = heightOf(count, width);
-  const room = radius + RING_GAP + 4 + WORDS_HEIGHT;
-  const turns = Array.from({ length: count }, (_, at) =>
-    count === 2 ? Math.PI * (1 + at) : (2 * Math.PI * at) / count - Math.PI / 2,
+  const room = radius + RING_GAP + 4 + LABEL_HEIGHT;
+  const angles = Array.from({ length: count }, (_, index) =>
+    count === 2 ? Math.PI * (1 + index) : (2 * Math.PI * index) / count - Math.PI / 2,
   );
   // Stretch the ring so that the nodes use the full height, for example in a triangle of three.
-  const heights = turns.map((turn) => (count <= 2 ? 0 : Math.sin(turn)));
+  const heights = angles.map((angle) => (count <= 2 ? 0 : Math.sin(angle)));
   const [highest, lowest] = [Math.min(0, ...heights), Math.max(0, ...heights)];
   const down = Math.max(0, height / 2 - room);
   const stretch = lowest === highest ? 0 : (2 * down) / (lowest - highest);
   const widest = width / 2 - radius - (narrow ? 20 : 44);
   const across = count === 1 ? 0 : Math.max(0, Math.min(widest, count === 2 ? 190 : down * 2.1));
-  const places = turns.map((turn, at) => {
-    const y = count <= 2 ? height / 2 : room + ((heights[at] ?? 0) - highest) * stretch;
-    return { x: width / 2 + across * Math.cos(turn), y, wordsAbove: count > 2 && y < height / 2 - 1 };
+  const positions = angles.map((angle, index) => {
+    const y = count <= 2 ? height / 2 : room + ((heights[index] ?? 0) - highest) * stretch;
+    return { x: width / 2 + across * Math.cos(angle), y, labelAbove: count > 2 && y < height / 2 - 1 };
   });
-  return { width, height, radius, places };
+  return { width, height, radius, positions };
 }
 
 function heightOf(count: number, width: number): number {
@@ -62,7 +62,7 @@ function heightOf(count: number, width: number): number {
  * The position of a label along its edge, 0 to 1. With four nodes the diagonals cross in the middle, so their labels
  * stand elsewhere.
  */
-export function labelPlace(from: number, to: number, count: number): number {
+export function labelPosition(from: number, to: number, count: number): number {
   return count === 4 && Math.abs(from - to) === 2 ? 0.3 : 0.5;
 }
 
@@ -70,12 +70,12 @@ export function labelPlace(from: number, to: number, count: number): number {
  * The visible part of an edge, from ring to ring. It is shifted `aside` pixels to the right of its direction, so that
  * the two directions do not overlap.
  */
-export function between(from: Point, to: Point, gap: number, aside = 0): readonly [Point, Point] {
+export function edgeSegment(from: Point, to: Point, gap: number, offset = 0): readonly [Point, Point] {
   const [dx, dy] = [to.x - from.x, to.y - from.y];
   const length = Math.hypot(dx, dy);
   if (length <= 2 * gap) return [from, to];
   const [ux, uy] = [dx / length, dy / length];
-  const [sx, sy] = [-uy * aside, ux * aside];
+  const [sx, sy] = [-uy * offset, ux * offset];
   return [
     { x: from.x + ux * gap + sx, y: from.y + uy * gap + sy },
     { x: to.x - ux * gap + sx, y: to.y - uy * gap + sy },
@@ -84,8 +84,8 @@ export function between(from: Point, to: Point, gap: number, aside = 0): readonl
 
 /** The `points` attribute of an SVG polygon with one corner at the top. */
 export function polygon(corners: number, radius: number): string {
-  return Array.from({ length: corners }, (_, at) => {
-    const turn = (2 * Math.PI * at) / corners - Math.PI / 2;
-    return `${(radius * Math.cos(turn)).toFixed(1)},${(radius * Math.sin(turn)).toFixed(1)}`;
+  return Array.from({ length: corners }, (_, index) => {
+    const angle = (2 * Math.PI * index) / corners - Math.PI / 2;
+    return `${(radius * Math.cos(angle)).toFixed(1)},${(radius * Math.sin(angle)).toFixed(1)}`;
   }).join(" ");
 }

@@ -1,14 +1,14 @@
 /** Computes what the picture shows: the look of each node and the state of each link, also in words. */
 
+import { formatInteger, formatList } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";
-import { listed, whole } from "../words.ts";
 
 /**
  * How a node is drawn. Each look has its own shape. `down`: the process does not answer at all. `silent`: the node was
  * connected but sends nothing, because it is paused, hangs, or is cut off from this page. `unheard`: there has never
  * been a picture of it.
  */
-export type Look =
+export type Appearance =
   | "leader"
   | "formerLeader"
   | "follower"
@@ -21,17 +21,17 @@ export type Look =
 
 export interface SceneNode {
   readonly id: string;
-  readonly look: Look;
+  readonly appearance: Appearance;
   /** The role in words. */
   readonly role: string;
   /** "term 7", or the time since the last picture. */
-  readonly second: string;
+  readonly secondLine: string;
   /** The remaining part of the election timer, 0 to 1. Undefined if none is running. */
   readonly timer: number | undefined;
   /** The node's data cannot be trusted. */
   readonly alarm: boolean;
   /** A description of the node in one sentence. */
-  readonly words: string;
+  readonly description: string;
 }
 
 /**
@@ -46,11 +46,11 @@ export interface SceneEdge {
   readonly to: string;
   readonly state: EdgeState;
   /** For a `halfCut` edge: the node whose messages do not arrive. */
-  readonly unheard: string | undefined;
+  readonly blockedSender: string | undefined;
   /** The shorter of the two measured round-trip times, ms. */
   readonly roundTripMs: number | undefined;
   /** Whether one of the nodes leads. In a large cluster only these edges have labels. */
-  readonly ofLeader: boolean;
+  readonly touchesLeader: boolean;
 }
 
 export interface Scene {
@@ -59,36 +59,36 @@ export interface Scene {
 }
 
 /** The time until the next picture, ms, by which the timer is advanced. */
-const PICTURE_MS = 250;
+const SNAPSHOT_INTERVAL_MS = 250;
 
-export function sceneOf(view: ClusterView): Scene {
-  const edges = edgesOf(view.nodes);
+export function buildScene(view: ClusterView): Scene {
+  const edges = buildEdges(view.nodes);
   const nodes = view.nodes.map((node) => sceneNode(node, edges));
   return { nodes, edges };
 }
 
 function sceneNode(node: ViewedNode, edges: readonly SceneEdge[]): SceneNode {
-  const look = lookOf(node);
-  const role = roleText(node, look);
-  const { picture } = node;
+  const appearance = nodeAppearance(node);
+  const role = roleText(node, appearance);
+  const { statusSnapshot } = node;
   const age = node.ageMs === undefined ? "" : `for ${ageText(node.ageMs)}`;
-  const second = node.fresh && picture !== undefined ? `term ${picture.status.term}` : age;
+  const secondLine = node.fresh && statusSnapshot !== undefined ? `term ${statusSnapshot.status.term}` : age;
   return {
     id: node.id,
-    look,
+    appearance,
     role,
-    second,
-    timer: node.fresh ? timerOf(node) : undefined,
-    alarm: node.fresh && picture?.status.alarm !== undefined,
-    words: nodeWords(node, look, edges),
+    secondLine,
+    timer: node.fresh ? timerFraction(node) : undefined,
+    alarm: node.fresh && statusSnapshot?.status.alarm !== undefined,
+    description: describeNode(node, appearance, edges),
   };
 }
 
-export function lookOf(node: ViewedNode): Look {
-  const { picture } = node;
-  if (picture === undefined) return "unheard";
+export function nodeAppearance(node: ViewedNode): Appearance {
+  const { statusSnapshot } = node;
+  if (statusSnapshot === undefined) return "unheard";
   if (!node.fresh) return node.link === "connecting" ? "down" : "silent";
-  const { status } = picture;
+  const { status } = statusSnapshot;
   if (status.state !== "running") return "joining";
   switch (status.role) {
     case "leader":
@@ -103,9 +103,9 @@ export function lookOf(node: ViewedNode): Look {
   }
 }
 
-function roleText(node: ViewedNode, look: Look): string {
-  const status = node.picture?.status;
-  switch (look) {
+function roleText(node: ViewedNode, appearance: Appearance): string {
+  const status = node.statusSnapshot?.status;
+  switch (appearance) {
     case "formerLeader":
       return "old leader";
     case "candidate":
@@ -119,30 +119,30 @@ function roleText(node: ViewedNode, look: Look): string {
     case "unheard":
       return node.link === "blocked" ? "not shown" : "no answer yet";
     default:
-      return look;
+      return appearance;
   }
 }
 
 /** The remaining part of the election timer at the time of the next picture. */
-function timerOf({ picture }: ViewedNode): number | undefined {
-  const election = picture?.election;
+function timerFraction({ statusSnapshot }: ViewedNode): number | undefined {
+  const election = statusSnapshot?.election;
   if (election === undefined || election.timeoutMs <= 0) return undefined;
   // If no heartbeat arrived since the last picture, assume that none will arrive before the next one.
-  const runsDown = election.elapsedMs > PICTURE_MS;
-  const elapsed = election.elapsedMs + (runsDown ? PICTURE_MS : 0);
+  const runsDown = election.elapsedMs > SNAPSHOT_INTERVAL_MS;
+  const elapsed = election.elapsedMs + (runsDown ? SNAPSHOT_INTERVAL_MS : 0);
   return Math.max(0, Math.min(1, 1 - elapsed / election.timeoutMs));
 }
 
-function edgesOf(nodes: readonly ViewedNode[]): readonly SceneEdge[] {
-  return nodes.flatMap((from, at) => nodes.slice(at + 1).map((to) => edgeOf(from, to)));
+function buildEdges(nodes: readonly ViewedNode[]): readonly SceneEdge[] {
+  return nodes.flatMap((from, index) => nodes.slice(index + 1).map((to) => buildEdge(from, to)));
 }
 
-function edgeOf(from: ViewedNode, to: ViewedNode): SceneEdge {
-  const there = linkSeen(from, to.id);
-  const back = linkSeen(to, from.id);
-  const said = [there, back].filter((link) => link !== undefined);
-  const state = edgeState(from, to, said);
-  const trips = said
+function buildEdge(from: ViewedNode, to: ViewedNode): SceneEdge {
+  const there = linkReport(from, to.id);
+  const back = linkReport(to, from.id);
+  const reports = [there, back].filter((link) => link !== undefined);
+  const state = edgeState(from, to, reports);
+  const trips = reports
     .filter(({ reachable }) => reachable)
     .map(({ roundTripMs }) => roundTripMs)
     .filter((ms) => ms !== undefined);
@@ -151,29 +151,29 @@ function edgeOf(from: ViewedNode, to: ViewedNode): SceneEdge {
     from: from.id,
     to: to.id,
     state,
-    unheard: state !== "halfCut" ? undefined : there?.reachable === false ? from.id : to.id,
+    blockedSender: state !== "halfCut" ? undefined : there?.reachable === false ? from.id : to.id,
     roundTripMs: trips.length === 0 ? undefined : Math.min(...trips),
-    ofLeader: from.leads || to.leads,
+    touchesLeader: from.leads || to.leads,
   };
 }
 
-interface LinkSeen {
+interface LinkReport {
   readonly reachable: boolean;
   readonly roundTripMs?: number | undefined;
 }
 
 /** What a live node reports about its link to `peer`. */
-function linkSeen(node: ViewedNode, peer: string): LinkSeen | undefined {
+function linkReport(node: ViewedNode, peer: string): LinkReport | undefined {
   if (!node.fresh) return undefined;
-  return node.picture?.status.peers.find(({ id }) => id === peer);
+  return node.statusSnapshot?.status.peers.find(({ id }) => id === peer);
 }
 
-function edgeState(from: ViewedNode, to: ViewedNode, said: readonly LinkSeen[]): EdgeState {
-  if (said.length === 0) return "unknown";
-  const missing = said.filter(({ reachable }) => !reachable).length;
+function edgeState(from: ViewedNode, to: ViewedNode, reports: readonly LinkReport[]): EdgeState {
+  if (reports.length === 0) return "unknown";
+  const missing = reports.filter(({ reachable }) => !reachable).length;
   if (missing === 0) return "open";
   if (!from.fresh || !to.fresh) return "gone";
-  return missing === said.length ? "cut" : "halfCut";
+  return missing === reports.length ? "cut" : "halfCut";
 }
 
 /** "3 s", "2 min", "1 h". There are no fractions, so the text changes at most once a second. */
@@ -184,23 +184,23 @@ export function ageText(ms: number): string {
   return minutes < 120 ? `${minutes} min` : `${Math.round(minutes / 60)} h`;
 }
 
-function nodeWords(node: ViewedNode, look: Look, edges: readonly SceneEdge[]): string {
-  const sentences = [`${node.id} ${lookWords(node, look)}.`];
-  const alarm = node.fresh ? node.picture?.status.alarm : undefined;
+function describeNode(node: ViewedNode, appearance: Appearance, edges: readonly SceneEdge[]): string {
+  const sentences = [`${node.id} ${describeAppearance(node, appearance)}.`];
+  const alarm = node.fresh ? node.statusSnapshot?.status.alarm : undefined;
   if (alarm !== undefined) sentences.push(`Do not trust its counters: ${alarm.replace(/\.$/, "")}.`);
   if (node.fresh && node.lag !== undefined && node.lag > 0) {
-    sentences.push(`It is ${whole(node.lag)} ${node.lag === 1 ? "entry" : "entries"} behind.`);
+    sentences.push(`It is ${formatInteger(node.lag)} ${node.lag === 1 ? "entry" : "entries"} behind.`);
   }
-  const links = node.fresh ? linkWords(node.id, edges) : "";
+  const links = node.fresh ? describeLinks(node.id, edges) : "";
   if (links !== "") sentences.push(links);
   return sentences.join(" ");
 }
 
-function lookWords(node: ViewedNode, look: Look): string {
-  const status = node.picture?.status;
+function describeAppearance(node: ViewedNode, appearance: Appearance): string {
+  const status = node.statusSnapshot?.status;
   const term = status?.term;
   const since = node.ageMs === undefined ? "" : ` for ${ageText(node.ageMs)}`;
-  switch (look) {
+  switch (appearance) {
     case "leader":
       return `leads term ${term}`;
     case "formerLeader":
@@ -230,18 +230,18 @@ function lookWords(node: ViewedNode, look: Look): string {
   }
 }
 
-function linkWords(id: string, edges: readonly SceneEdge[]): string {
+function describeLinks(id: string, edges: readonly SceneEdge[]): string {
   const own = edges.filter(({ from, to }) => from === id || to === id);
   const other = ({ from, to }: SceneEdge): string => (from === id ? to : from);
   const open = own.filter(({ state }) => state === "open").map(other);
   const cut = own.filter(({ state }) => state === "cut").map(other);
   const half = own.filter(({ state }) => state === "halfCut");
-  const mute = half.filter(({ unheard }) => unheard === id).map(other);
-  const deaf = half.filter(({ unheard }) => unheard !== id).map(other);
+  const cannotSendTo = half.filter(({ blockedSender }) => blockedSender === id).map(other);
+  const cannotReceiveFrom = half.filter(({ blockedSender }) => blockedSender !== id).map(other);
   const parts: string[] = [];
-  if (open.length > 0) parts.push(`Linked to ${listed(open)}.`);
-  if (cut.length > 0) parts.push(`The link to ${listed(cut)} is cut.`);
-  if (mute.length > 0) parts.push(`Its messages do not reach ${listed(mute)}.`);
-  if (deaf.length > 0) parts.push(`It gets no messages from ${listed(deaf)}.`);
+  if (open.length > 0) parts.push(`Linked to ${formatList(open)}.`);
+  if (cut.length > 0) parts.push(`The link to ${formatList(cut)} is cut.`);
+  if (cannotSendTo.length > 0) parts.push(`Its messages do not reach ${formatList(cannotSendTo)}.`);
+  if (cannotReceiveFrom.length > 0) parts.push(`It gets no messages from ${formatList(cannotReceiveFrom)}.`);
   return parts.join(" ");
 }

@@ -3,11 +3,11 @@
 import { TABLE_HEAD, tableRow } from "../../base/index.ts";
 import type { Counter, ListOptions, RaftallyClient } from "../../client/index.ts";
 import { h, setText } from "../dom.ts";
-import { whole } from "../words.ts";
+import { formatInteger } from "../format.ts";
 
 /** Beyond this the page would need too much memory. */
 const ROWS_MAX = 100_000;
-const READ_MS = 10_000;
+const READ_TIMEOUT_MS = 10_000;
 
 export interface Search {
   readonly client: RaftallyClient;
@@ -19,26 +19,26 @@ export interface Search {
 }
 
 export function saveButton(search: () => Search): HTMLElement {
-  const said = h("span", { class: "faint", role: "status" });
+  const status = h("span", { class: "faint", role: "status" });
   const button = h("button", { class: "button quiet small", type: "button" }, "Save as CSV");
   button.addEventListener("click", async () => {
     button.disabled = true;
-    setText(said, "");
+    setText(status, "");
     try {
-      const rows = await found(search());
-      setText(said, rows === undefined ? `More than ${whole(ROWS_MAX)}: use raftally export.` : "");
+      const rows = await fetchMatches(search());
+      setText(status, rows === undefined ? `More than ${formatInteger(ROWS_MAX)}: use raftally export.` : "");
       if (rows !== undefined) save(rows);
     } catch (error) {
-      setText(said, `Not saved: ${error instanceof Error ? error.message : String(error)}`);
+      setText(status, `Not saved: ${error instanceof Error ? error.message : String(error)}`);
     } finally {
       button.disabled = false;
     }
   });
-  return h("div", { class: "chips" }, button, said);
+  return h("div", { class: "chips" }, button, status);
 }
 
 /** Undefined if there are too many. */
-async function found({
+async function fetchMatches({
   client,
   prefixes,
   options,
@@ -46,8 +46,14 @@ async function found({
 }: Search): Promise<readonly Counter[] | undefined> {
   const rows: Counter[] = [];
   for (const prefix of prefixes) {
-    const asked = { ...options, prefix, limit: 1_000, consistency: "stale", timeoutMs: READ_MS } as const;
-    for await (const counter of client.counters(asked)) {
+    const query = {
+      ...options,
+      prefix,
+      limit: 1_000,
+      consistency: "stale",
+      timeoutMs: READ_TIMEOUT_MS,
+    } as const;
+    for await (const counter of client.counters(query)) {
       if (rows.length === ROWS_MAX) return undefined;
       rows.push(counter);
     }

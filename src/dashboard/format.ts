@@ -1,31 +1,31 @@
 /** Formats names, numbers and times. */
 
-const WHOLE = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
-const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+const INTEGER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 
 /** "n1", "n1 and n2", "n1, n2 and n3". */
-export function listed(names: readonly string[]): string {
+export function formatList(names: readonly string[]): string {
   if (names.length < 2) return names.join("");
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
 /** All digits, grouped: 12,345. */
-export function whole(value: number | bigint): string {
-  return WHOLE.format(value);
+export function formatInteger(value: number | bigint): string {
+  return INTEGER.format(value);
 }
 
 /** 12.3K */
-export function short(value: number): string {
-  return SHORT.format(value);
+export function formatCompact(value: number): string {
+  return COMPACT.format(value);
 }
 
 /** "just now", "4 s ago". */
-export function ago(ms: number): string {
-  return ms < 1_000 ? "just now" : `${span(ms)} ago`;
+export function formatAgo(ms: number): string {
+  return ms < 1_000 ? "just now" : `${formatTimeSpan(ms)} ago`;
 }
 
 /** 4 s, 3 min, 2 h 5 min, 3 d 4 h. */
-export function span(ms: number): string {
+export function formatTimeSpan(ms: number): string {
   const seconds = Math.floor(ms / 1_000);
   if (seconds < 120) return `${seconds} s`;
   const minutes = Math.floor(seconds / 60);
@@ -36,14 +36,14 @@ export function span(ms: number): string {
 }
 
 /** 3.2 ms, 850 ms, 1.4 s, 3 min. */
-export function duration(ms: number | undefined): string {
+export function formatDuration(ms: number | undefined): string {
   if (ms === undefined) return "–";
   if (ms < 10) return `${ms.toFixed(1)} ms`;
   if (ms < 1_000) return `${Math.round(ms)} ms`;
-  return ms < 10_000 ? `${(ms / 1_000).toFixed(1)} s` : span(ms);
+  return ms < 10_000 ? `${(ms / 1_000).toFixed(1)} s` : formatTimeSpan(ms);
 }
 
-export function bytes(count: number): string {
+export function formatBytes(count: number): string {
   if (count < 1_048_576) return `${Math.round(count / 1_024)} KiB`;
   return count < 1_073_741_824
     ? `${Math.round(count / 1_048_576)} MiB`
@@ -51,7 +51,7 @@ export function bytes(count: number): string {
 }
 
 /** The time of day by the browser's clock: 14:03:27. */
-export function clock(atMs: number): string {
+export function formatTime(atMs: number): string {
   return new Date(atMs).toLocaleTimeString("en-GB");
 }
 

@@ -133,17 +133,17 @@ export function sceneView({
   const model = new ClusterModel(urlOf(home ?? first), START);
   const now = START + 100_000;
   for (const { id } of configuration.members) {
-    model.line(urlOf(id), "connecting", now - (asked[id] ?? 100_000));
+    model.setLinkState(urlOf(id), "connecting", now - (asked[id] ?? 100_000));
   }
   for (const [id, ago] of Object.entries(gone)) {
-    model.heard(urlOf(id), pictureOf(id, configuration, { commit: 90 }), now - ago);
-    model.line(urlOf(id), "connecting", now - ago);
+    model.addSnapshot(urlOf(id), pictureOf(id, configuration, { commit: 90 }), now - ago);
+    model.setLinkState(urlOf(id), "connecting", now - ago);
   }
-  for (const id of blocked) model.line(urlOf(id), "blocked", START);
+  for (const id of blocked) model.setLinkState(urlOf(id), "blocked", START);
   // Show the state twice. A node that lacked entries a second ago as well is really behind.
   for (const atMs of [now - 1_200, now]) {
     for (const [id, sketch] of Object.entries(nodes)) {
-      model.heard(urlOf(id), pictureOf(id, configuration, sketch), atMs);
+      model.addSnapshot(urlOf(id), pictureOf(id, configuration, sketch), atMs);
     }
   }
   return model.view(now);

@@ -3,15 +3,15 @@
  * page is open.
  */
 
-import { h, setAttribute, svg, vars } from "../dom.ts";
-import { onTheme, token } from "../theme.ts";
-import type { Subject } from "./comets.ts";
-import { type Departure, Flight } from "./flight.ts";
+import { h, setAttribute, setCssVariables, svg } from "../dom.ts";
+import { cssVariable, onThemeChange } from "../theme.ts";
+import { DotAnimation, type DotRoute } from "./dot-animation.ts";
+import type { MessageCategory } from "./message-dots.ts";
 
 /** Time between two drawings, ms: every second frame of most screens. */
 const DRAW_MS = 25;
 
-interface Sign {
+interface Marker {
   /** A path around 0, 0, px. */
   readonly shape: string;
   /** A colour of tokens.css. */
@@ -19,10 +19,10 @@ interface Sign {
 }
 
 /** Each subject has its own shape, the same in the picture and in the legend. */
-const SIGNS: Readonly<Record<Subject, Sign>> = {
+const MARKERS: Readonly<Record<MessageCategory, Marker>> = {
   append: { shape: circle(5.5), colour: "--vermillion" },
   heartbeat: { shape: circle(2.5), colour: "--ink-faint" },
-  answer: { shape: `${circle(4)} ${circle(2)}`, colour: "--green" },
+  response: { shape: `${circle(4)} ${circle(2)}`, colour: "--green" },
   vote: { shape: "M0,-6 L6,0 L0,6 L-6,0 Z", colour: "--orange" },
   read: { shape: "M0,-5.5 L5.5,5.5 L-5.5,5.5 Z", colour: "--blue" },
   snapshot: { shape: "M-5,-5 H5 V5 H-5 Z", colour: "--purple" },
@@ -34,10 +34,10 @@ function circle(radius: number): string {
 }
 
 /** The shape of a subject, for the legend. */
-export function signOf(subject: Subject): SVGElement {
-  const { shape, colour } = SIGNS[subject];
+export function legendMarker(category: MessageCategory): SVGElement {
+  const { shape, colour } = MARKERS[category];
   const path = svg("path", { d: shape, "fill-rule": "evenodd" });
-  vars(path, { "--subject": `var(${colour})` });
+  setCssVariables(path, { "--subject": `var(${colour})` });
   return svg(
     "svg",
     { class: "topology-sign", viewBox: "-6 -6 12 12", width: 12, height: 12, "aria-hidden": "true" },
@@ -45,15 +45,15 @@ export function signOf(subject: Subject): SVGElement {
   );
 }
 
-export class FlightCanvas {
+export class DotCanvas {
   readonly element: HTMLCanvasElement = h("canvas", { class: "topology-flight", "aria-hidden": "true" });
-  readonly #flight = new Flight();
-  readonly #pens: Map<Subject, { readonly path: Path2D; readonly colour: string }> = new Map();
+  readonly #animation = new DotAnimation();
+  readonly #pens: Map<MessageCategory, { readonly path: Path2D; readonly colour: string }> = new Map();
   #frame = 0;
   #drawnMs = 0;
 
   constructor() {
-    onTheme(() => this.#pens.clear());
+    onThemeChange(() => this.#pens.clear());
   }
 
   /** @param size in px; the canvas has the pixels of the screen. */
@@ -62,17 +62,17 @@ export class FlightCanvas {
     setAttribute(this.element, "height", Math.round(size.height * devicePixelRatio));
   }
 
-  start(departures: readonly Departure[]): void {
-    this.#flight.add(departures, performance.now());
-    this.#plan();
+  start(departures: readonly DotRoute[]): void {
+    this.#animation.add(departures, performance.now());
+    this.#scheduleFrame();
   }
 
-  #plan(): void {
-    if (this.#frame !== 0 || this.#flight.isOver) return;
+  #scheduleFrame(): void {
+    if (this.#frame !== 0 || this.#animation.isOver) return;
     this.#frame = requestAnimationFrame((nowMs) => {
       this.#frame = 0;
       if (nowMs - this.#drawnMs >= DRAW_MS) this.#draw(nowMs);
-      this.#plan();
+      this.#scheduleFrame();
     });
   }
 
@@ -82,8 +82,8 @@ export class FlightCanvas {
     if (context === null) return;
     context.resetTransform();
     context.clearRect(0, 0, this.element.width, this.element.height);
-    for (const { x, y, subject, opacity } of this.#flight.at(nowMs)) {
-      const { path, colour } = this.#penOf(subject);
+    for (const { x, y, category, opacity } of this.#animation.advanceTo(nowMs)) {
+      const { path, colour } = this.#pen(category);
       context.setTransform(
         devicePixelRatio,
         0,
@@ -98,12 +98,12 @@ export class FlightCanvas {
     }
   }
 
-  #penOf(subject: Subject): { readonly path: Path2D; readonly colour: string } {
-    const known = this.#pens.get(subject);
+  #pen(category: MessageCategory): { readonly path: Path2D; readonly colour: string } {
+    const known = this.#pens.get(category);
     if (known !== undefined) return known;
-    const { shape, colour } = SIGNS[subject];
-    const pen = { path: new Path2D(shape), colour: token(colour) };
-    this.#pens.set(subject, pen);
+    const { shape, colour } = MARKERS[category];
+    const pen = { path: new Path2D(shape), colour: cssVariable(colour) };
+    this.#pens.set(category, pen);
     return pen;
   }
 }

@@ -3,13 +3,13 @@
 import type { ClusterView, ViewedNode } from "../model/view.ts";
 
 /** The subject of a message. Several kinds of Raft messages share one. */
-export type Subject = "append" | "answer" | "heartbeat" | "vote" | "read" | "snapshot";
+export type MessageCategory = "append" | "response" | "heartbeat" | "vote" | "read" | "snapshot";
 
 /** One moving dot. */
-export interface Comet {
+export interface MessageDot {
   readonly from: string;
   readonly to: string;
-  readonly subject: Subject;
+  readonly category: MessageCategory;
   /** Whether the message is lost, as far as the sender knows. */
   readonly lost: boolean;
   /** The time until it starts, ms. */
@@ -22,13 +22,13 @@ export type Rates = ReadonlyMap<string, number>;
 /** Maximum number of dots for each kind, direction and picture. */
 const PER_KIND_MAX = 3;
 /** The messages of a picture are spread over this time, ms. */
-const SPREAD_MS = 250;
+const WINDOW_MS = 250;
 
-const SUBJECTS: Readonly<Record<string, Subject>> = {
+const CATEGORIES: Readonly<Record<string, MessageCategory>> = {
   append: "append",
-  appendResponse: "answer",
+  appendResponse: "response",
   heartbeat: "heartbeat",
-  heartbeatResponse: "answer",
+  heartbeatResponse: "response",
   requestPreVote: "vote",
   preVoteResponse: "vote",
   requestVote: "vote",
@@ -39,26 +39,26 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
   snapshot: "snapshot",
 };
 
-export function subjectOf(kind: string): Subject {
-  return SUBJECTS[kind] ?? "answer";
+export function categorize(kind: string): MessageCategory {
+  return CATEGORIES[kind] ?? "response";
 }
 
-interface SeenPicture {
-  readonly pictures: number;
+interface SeenSnapshot {
+  readonly snapshotCount: number;
   readonly atMs: number;
 }
 
 /** Finds the messages that are new since the last call. */
 export class MessageTraffic {
-  readonly #seen = new Map<string, SeenPicture>();
+  readonly #seen = new Map<string, SeenSnapshot>();
   readonly #rates = new Map<string, number>();
 
   /** The dots for the new messages in `view`. None for a node whose picture is its first, or out of date. */
-  comets(view: ClusterView): readonly Comet[] {
+  dots(view: ClusterView): readonly MessageDot[] {
     const ids = new Set(view.nodes.map(({ id }) => id));
-    const comets = view.nodes.flatMap((node) => this.#of(node, ids));
+    const dots = view.nodes.flatMap((node) => this.#newDotsFrom(node, ids));
     for (const id of this.#seen.keys()) if (!ids.has(id)) this.#seen.delete(id);
-    return comets;
+    return dots;
   }
 
   /** Keyed by "from to". */
@@ -66,24 +66,26 @@ export class MessageTraffic {
     return this.#rates;
   }
 
-  #of(node: ViewedNode, ids: ReadonlySet<string>): readonly Comet[] {
-    const { picture } = node;
+  #newDotsFrom(node: ViewedNode, ids: ReadonlySet<string>): readonly MessageDot[] {
+    const { statusSnapshot } = node;
     const seen = this.#seen.get(node.id);
-    if (picture === undefined) return [];
-    if (seen?.pictures === node.pictures && node.fresh) return [];
-    this.#seen.set(node.id, { pictures: node.pictures, atMs: picture.atMs });
+    if (statusSnapshot === undefined) return [];
+    if (seen?.snapshotCount === node.snapshotCount && node.fresh) return [];
+    this.#seen.set(node.id, { snapshotCount: node.snapshotCount, atMs: statusSnapshot.atMs });
     for (const key of this.#rates.keys()) if (key.startsWith(`${node.id} `)) this.#rates.delete(key);
     if (!node.fresh || seen === undefined) return [];
-    const seconds = Math.max(SPREAD_MS, picture.atMs - seen.atMs) / 1_000;
-    const missed = new Set(picture.status.peers.filter(({ reachable }) => !reachable).map(({ id }) => id));
-    const sent = picture.messages.filter(({ to }) => ids.has(to) && to !== node.id);
+    const seconds = Math.max(WINDOW_MS, statusSnapshot.atMs - seen.atMs) / 1_000;
+    const missed = new Set(
+      statusSnapshot.status.peers.filter(({ reachable }) => !reachable).map(({ id }) => id),
+    );
+    const sent = statusSnapshot.messages.filter(({ to }) => ids.has(to) && to !== node.id);
     for (const { to, count } of sent) {
       const key = `${node.id} ${to}`;
       this.#rates.set(key, (this.#rates.get(key) ?? 0) + count / seconds);
     }
     return sent.flatMap(({ to, kind, count }) => {
-      const way = { from: node.id, to, lost: missed.has(to) };
-      return sample(way, subjectOf(kind), count);
+      const route = { from: node.id, to, lost: missed.has(to) };
+      return sample(route, categorize(kind), count);
     });
   }
 }
@@ -92,9 +94,17 @@ export class MessageTraffic {
  * At most {@link PER_KIND_MAX} dots, spread evenly over the time of the picture. Answers start half a step later. So do
  * heartbeats, which would otherwise cover the entries sent at the same time.
  */
-function sample(way: Pick<Comet, "from" | "to" | "lost">, subject: Subject, count: number): readonly Comet[] {
+function sample(
+  route: Pick<MessageDot, "from" | "to" | "lost">,
+  category: MessageCategory,
+  count: number,
+): readonly MessageDot[] {
   const dots = Math.min(PER_KIND_MAX, Math.max(0, Math.floor(count)));
-  const step = SPREAD_MS / Math.max(1, dots);
-  const shift = subject === "answer" || subject === "heartbeat" ? step / 2 : 0;
-  return Array.from({ length: dots }, (_, at) => ({ ...way, subject, delayMs: at * step + shift }));
+  const step = WINDOW_MS / Math.max(1, dots);
+  const shift = category === "response" || category === "heartbeat" ? step / 2 : 0;
+  return Array.from({ length: dots }, (_, index) => ({
+    ...route,
+    category,
+    delayMs: index * step + shift,
+  }));
 }
