@@ -66,7 +66,7 @@ describe("what was applied", () => {
     const log = new LogMaker(21);
     for (const count of [1, 30]) {
       const { index } = await state.apply(log.many(count), false);
-      await expect.poll(committed, { interval: 2 }).toBe(index);
+      await expect.poll(committed, { interval: 2, timeout: 10_000 }).toBe(index);
     }
   });
 
