@@ -45,7 +45,7 @@ const RECOGNISED_MAX = 10_000;
 export type Uses = ReadonlyMap<string, number>;
 
 export class Authenticator {
-  readonly #service: Pick<NodeService, "status" | "read">;
+  readonly #service: Pick<NodeService, "cluster" | "status" | "read">;
   /** By the hashes of the tokens that are derived from a secret. */
   #own: ReadonlyMap<string, Caller>;
   #list: AccessList = { anyone: undefined, tokens: new Map() };
@@ -72,7 +72,7 @@ export class Authenticator {
    * @param others what the other threads of the node have seen.
    */
   constructor(
-    service: Pick<NodeService, "status" | "read">,
+    service: Pick<NodeService, "cluster" | "status" | "read">,
     operators: readonly string[],
     onRefused?: (counts: RefusalCounts) => void,
     others: () => Promise<readonly Uses[]> = async () => [],
@@ -116,7 +116,7 @@ export class Authenticator {
   identify(token: string | undefined, knowledge: Knowledge = "current"): Identified | Promise<Identified> {
     const nowMs = performance.now();
     const ageMs = nowMs - this.#lookedMs;
-    if (ageMs > STALE_MS)
+    if (ageMs > STALE_MS || this.#service.cluster.view.settingsChanged !== this.#changes)
       return this.#look().then((refusal) => refusal ?? this.#identify(token, knowledge, performance.now()));
     if (ageMs > FRESH_MS) void this.#look();
     return this.#identify(token, knowledge, nowMs);
@@ -204,6 +204,7 @@ export class Authenticator {
 
   async #lookOnce(): Promise<NodeRefusal | undefined> {
     const beganMs = performance.now();
+    // The age of the state changes all the time, so the cluster view does not have it.
     const { settingsChanged, ageMs = Number.POSITIVE_INFINITY } = await this.#service.status();
     const refusal = settingsChanged === this.#changes ? undefined : await this.#read("stale");
     // A node that cannot say goes on with what it knew last.

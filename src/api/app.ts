@@ -3,13 +3,7 @@
 import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
 import { InvariantViolation } from "../base/index.ts";
-import {
-  type NodeLimits,
-  type NodeService,
-  OwnLimits,
-  type RateLimit,
-  withUpgradeGate,
-} from "../service/index.ts";
+import { type NodeLimits, type NodeService, OwnLimits, type RateLimit } from "../service/index.ts";
 import { AccessGate, type OperatorRequest } from "./access.ts";
 import { type BackupWriter, backupRoutes, writeBackupFile } from "./backup.ts";
 import { badgeRoutes } from "./badge.ts";
@@ -122,12 +116,11 @@ interface RouteParts {
 }
 
 /**
- * The HTTP API of the node behind `node`.
+ * The HTTP API of the node behind `service`.
  *
  * Routes are matched against the target as it was sent, not against a normalised URL.
  */
-export function createApi(node: NodeService, options: ApiOptions): Api {
-  const service = withUpgradeGate(node);
+export function createApi(service: NodeService, options: ApiOptions): Api {
   const api: Api = new Hono<ApiEnv>({
     getPath: (request, from) => pathOf(targetOf(request, from?.env)),
   });
@@ -155,7 +148,7 @@ export function createApi(node: NodeService, options: ApiOptions): Api {
     metrics.timeOthers(async (context) => {
       // Preflights are not limited: a browser sends no token with them, and hides the error from the page.
       if (!isPreflight(new Call(context))) await gate.admit(context);
-      return gate.leave(context, await refuseRoute(context, routes, gate));
+      return gate.leave(context, refuseRoute(context, routes, gate));
     }),
   );
   api.onError((error, context) => {
@@ -167,7 +160,7 @@ export function createApi(node: NodeService, options: ApiOptions): Api {
 }
 
 /** 404, 405 with the allowed methods, or 400 if the key in the path is empty. */
-async function refuseRoute(context: ApiContext, routes: readonly Route[], gate: Gate): Promise<Response> {
+function refuseRoute(context: ApiContext, routes: readonly Route[], gate: Gate): Response {
   const call = new Call(context);
   const path = pathOf(call.target);
   const fitting = routes.filter((route) => matches(route.path, path));
@@ -179,7 +172,7 @@ async function refuseRoute(context: ApiContext, routes: readonly Route[], gate: 
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
   }
   if (isPreflight(call)) {
-    if (await gate.knows(context)) return preflightResponse(allowed(fitting), call.requestId());
+    if (gate.knows(context)) return preflightResponse(allowed(fitting), call.requestId());
     throw new ProblemError(
       "FOREIGN_ORIGIN",
       "only pages that a member of the cluster has served may ask for this",

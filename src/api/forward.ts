@@ -117,7 +117,7 @@ interface ForwardOptions {
   /** This node's id. */
   readonly self: NodeId;
   /** Who leads, as far as this node knows. */
-  readonly leader: () => Promise<NodeId | undefined>;
+  readonly leader: () => NodeId | undefined;
   /** How long to look for a leader that takes the request, ms. */
   readonly holdMs: number;
   /** How long the leader may take for its answer, ms: a little more than nodes take for a write at most. */
@@ -160,22 +160,13 @@ interface ForwardProgress {
   unreached: LeaderRedirect | undefined;
 }
 
-/** Requests that wait for the leader's response share one status query for this long, ms. */
-const LEADER_MS = 50;
-
 /** Serves requests at this node if it leads, and otherwise forwards them. `orRedirect` is that of {@link ForwardOptions}. */
 export function forwarding(
   service: NodeService,
   options: { readonly forwardAnswerMs?: number; readonly forwardHoldMs?: number },
   orRedirect: boolean,
 ): ToLeader {
-  let known: { readonly id: Promise<NodeId | undefined>; readonly atMs: number } | undefined;
-  const query = async (): Promise<NodeId | undefined> => (await service.status()).leader?.id;
-  const leader = (): Promise<NodeId | undefined> => {
-    const now = performance.now();
-    if (known === undefined || now - known.atMs > LEADER_MS) known = { id: query(), atMs: now };
-    return known.id;
-  };
+  const leader = (): NodeId | undefined => service.cluster.view.leader?.id;
   const { forwardAnswerMs: answerMs = 6_000, forwardHoldMs: holdMs = 3_000 } = options;
   return new Forwarder({ self: service.id, leader, answerMs, holdMs, orRedirect }).serve;
 }
@@ -294,15 +285,15 @@ export class Forwarder {
   ): Promise<RelayResult> {
     const { answerMs, holdMs } = this.#options;
     const stop = new AbortController();
-    const look = async (): Promise<void> => {
+    const look = (): void => {
       const passedMs = performance.now() - startedMs;
-      const now = await this.#options.leader();
+      const now = this.#options.leader();
       if (passedMs >= answerMs) stop.abort(new Error(`it took longer than ${answerMs} ms`));
       else if (repeatable && now !== undefined && now !== leader && passedMs < holdMs) {
         stop.abort(new Error(`${now} leads by now`));
       }
     };
-    const watch = setInterval(() => void look(), Math.min(WATCH_MS, answerMs));
+    const watch = setInterval(look, Math.min(WATCH_MS, answerMs));
     try {
       const method = call.method === "HEAD" ? "GET" : call.method;
       const headers = this.#headersFor(call);

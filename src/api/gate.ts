@@ -1,7 +1,7 @@
 /** What every request passes before its route, and every answer after it: origins, and the rate limit if there is one. */
 
 import { isIP } from "node:net";
-import type { NodeService } from "../service/index.ts";
+import type { ClusterView, NodeService } from "../service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 import type { RateLimiter } from "./rate-limit.ts";
@@ -36,7 +36,7 @@ export class Gate {
     if (
       origin !== undefined &&
       changesSomething(context.req.method) &&
-      !(await this.#origins.allows(origin, context))
+      !this.#origins.allows(origin, context)
     ) {
       const advice = origin === "null" ? NO_ORIGIN : "--allow-origin would let them";
       const detail = `pages of ${JSON.stringify(origin.slice(0, 100))} may not change anything here; ${advice}`;
@@ -51,15 +51,15 @@ export class Gate {
   }
 
   /** Whether the page that sent the request may know more than that it was refused. */
-  async knows(context: ApiContext): Promise<boolean> {
+  knows(context: ApiContext): boolean {
     const origin = originOf(context);
-    return origin !== undefined && (await this.#origins.allows(origin, context));
+    return origin !== undefined && this.#origins.allows(origin, context);
   }
 
   /** An answer on its way out. */
-  async leave(context: ApiContext, response: Response): Promise<Response> {
+  leave(context: ApiContext, response: Response): Response {
     const origin = originOf(context);
-    if (origin !== undefined) await this.#origins.mark(response, origin, context);
+    if (origin !== undefined) this.#origins.mark(response, origin, context);
     return this.#limiter?.mark(response, context) ?? response;
   }
 }
@@ -99,8 +99,6 @@ const RESPONSE_HEADERS = [
 
 /** How long a browser may remember that it may ask, s. */
 const PREFLIGHT_S = 600;
-/** The members are looked up no more often, ms. */
-const MEMBERS_MS = 250;
 /** No origin is longer. */
 const ORIGIN_CHARACTERS_MAX = 300;
 
@@ -121,7 +119,8 @@ export class Origins {
   readonly #service: NodeService;
   readonly #others: readonly string[];
   #known: ReadonlySet<string> = new Set();
-  #readMs = Number.NEGATIVE_INFINITY;
+  /** The view from which `#known` was computed. */
+  #view: ClusterView | undefined;
 
   /** @param others URLs of pages that whoever runs the node trusts as well. */
   constructor(service: NodeService, others: readonly string[] = []) {
@@ -130,25 +129,25 @@ export class Origins {
   }
 
   /** Whether `origin` is that of a member's URL, or the request came to the very address that the page came from. */
-  async allows(origin: string, context: ApiContext): Promise<boolean> {
+  allows(origin: string, context: ApiContext): boolean {
     if (origin.length > ORIGIN_CHARACTERS_MAX) return false;
-    return (await this.#members()).has(origin) || isOwnAddress(origin, headerOf(context, "host"));
+    return this.#members().has(origin) || isOwnAddress(origin, headerOf(context, "host"));
   }
 
-  async #members(): Promise<ReadonlySet<string>> {
-    const now = performance.now();
-    if (now - this.#readMs < MEMBERS_MS) return this.#known;
-    const { apiUrl, configuration } = await this.#service.status();
+  #members(): ReadonlySet<string> {
+    const { view } = this.#service.cluster;
+    if (view === this.#view) return this.#known;
+    const { apiUrl, configuration } = view;
     const urls = [...this.#others, apiUrl, ...configuration.members.map(({ api }) => api)];
     this.#known = new Set(urls.flatMap(originsOf));
-    this.#readMs = now;
+    this.#view = view;
     return this.#known;
   }
 
   /** Tells the browser of `origin` whether its page may see the answer. */
-  async mark(response: Response, origin: string, context: ApiContext): Promise<void> {
+  mark(response: Response, origin: string, context: ApiContext): void {
     response.headers.append("Vary", "Origin");
-    if (!(await this.allows(origin, context))) return;
+    if (!this.allows(origin, context)) return;
     response.headers.set("Access-Control-Allow-Origin", origin);
     response.headers.set("Access-Control-Expose-Headers", RESPONSE_HEADERS);
   }

@@ -28,7 +28,7 @@ export class MemberAddresses {
 }
 
 async function addressesOf(service: NodeService): Promise<ReadonlySet<string>> {
-  const { members } = (await service.status()).configuration;
+  const { members } = service.cluster.view.configuration;
   const hosts = members.flatMap(({ peer, api }) => [hostOf(`http://${peer}`), hostOf(api)]);
   const found = await Promise.all([...new Set(hosts)].map(resolve));
   return new Set(found.flat());

@@ -23,6 +23,7 @@ import type {
   BundleResult,
   Certificate,
   Check,
+  ClusterView,
   FollowOptions,
   MemberStatus,
   NodeId,
@@ -38,6 +39,8 @@ import type {
 export interface FrontEndSettings {
   readonly id: NodeId;
   readonly version: string;
+  /** The view at the start; `setView` brings the later ones. */
+  readonly view: ClusterView;
   readonly api: Pick<
     ApiOptions,
     "writes" | "forwardAnswerMs" | "badges" | "origins" | "rateLimit" | "exportCounters" | "page"
@@ -119,6 +122,7 @@ export interface FrontEndCalls {
   readonly renew: (certificate: Certificate) => void;
   /** These are the operators' tokens from here on. */
   readonly trust: (operatorTokens: readonly string[]) => void;
+  readonly setView: (view: ClusterView) => void;
   readonly ping: () => void;
   readonly use: () => HttpUse;
   readonly tokenUses: () => Uses;

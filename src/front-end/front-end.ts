@@ -69,6 +69,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
     const settings: FrontEndSettings = {
       ...{ id, version, api, server, redis, tls, authorities, place, isOneOfSeveral, tellsRequests },
       operatorTokens,
+      view: service.cluster.view,
     };
     return attend(newThread(settings), service, { server, redis, hooks }, common);
   });
@@ -128,6 +129,7 @@ export async function attend(
   common: Common = { limits: new OwnLimits(undefined), links: [] },
 ): Promise<FrontEnd> {
   const frontEnd = new Link<FrontEndCalls>(worker, queueMicrotask);
+  const unsubscribe = service.cluster.subscribe((view) => frontEnd.tell("setView", view));
   let isClosing = false;
   const exited = new Promise<void>((resolve) => {
     const lost = (why: string, cause?: unknown): void => {
@@ -138,6 +140,7 @@ export async function attend(
     };
     worker.on("error", (error: unknown) => lost(String(error), error));
     worker.on("exit", (code) => {
+      unsubscribe();
       lost(`exit code ${code}`);
       resolve();
     });

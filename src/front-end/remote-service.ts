@@ -7,11 +7,14 @@ import {
   type BundleResult,
   Bundler,
   type BundleTaker,
+  type ClusterView,
+  ClusterWatch,
   type Consistency,
   type NodeId,
   type NodeService,
   type TelemetrySource,
   type TelemetryUpdate,
+  withUpgradeGate,
 } from "../service/index.ts";
 import { type FrontEndCalls, type FrontEndSettings, type NodeCalls, unpackResult } from "./calls.ts";
 import { Gets } from "./gets.ts";
@@ -26,6 +29,8 @@ export class RemoteService implements NodeService {
   readonly id: NodeId;
   readonly version: string;
   readonly telemetry: TelemetrySource;
+  readonly cluster: ClusterWatch = new ClusterWatch(() => this.#view);
+  #view: ClusterView;
   readonly #node: Link<NodeCalls>;
   readonly #bundler: Bundler;
   /** For writes that are not to be held. */
@@ -36,9 +41,13 @@ export class RemoteService implements NodeService {
   readonly #followers: Map<number, (news: TelemetryUpdate) => void> = new Map();
   #ids = 0;
 
-  constructor({ id, version }: Pick<FrontEndSettings, "id" | "version">, node: Link<NodeCalls>) {
+  constructor(
+    { id, version, view }: Pick<FrontEndSettings, "id" | "version" | "view">,
+    node: Link<NodeCalls>,
+  ) {
     this.id = id;
     this.version = version;
+    this.#view = view;
     this.#node = node;
     this.#bundler = new Bundler((...taken) => this.#take({}, ...taken));
     this.#failFast = new Bundler((...taken) => this.#take({ failFast: true }, ...taken));
@@ -63,7 +72,11 @@ export class RemoteService implements NodeService {
   }
 
   /** What the main thread tells this service. */
-  readonly hears: Pick<FrontEndCalls, "wrote" | "news"> = {
+  readonly hears: Pick<FrontEndCalls, "setView" | "wrote" | "news"> = {
+    setView: (view) => {
+      this.#view = view;
+      this.cluster.publish();
+    },
     wrote: (id, result) => {
       const { items, answer } = defined(this.#writers.get(id), "front end: each bundle has one answer");
       this.#writers.delete(id);
@@ -86,7 +99,9 @@ export class RemoteService implements NodeService {
     return taken;
   }
 
-  readonly write: NodeService["write"] = (command) => this.#bundler.write(command);
+  readonly write: NodeService["write"] = withUpgradeGate(this.cluster, (command) =>
+    this.#bundler.write(command),
+  );
   readonly writeNow: NodeService["writeNow"] = (bundle) => this.#failFast.writeAll(bundle);
   readonly read: NodeService["read"] = (query, consistency, minIndex = 0) =>
     query.kind === "get" && query.per === undefined && minIndex === 0

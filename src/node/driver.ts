@@ -56,6 +56,8 @@ export interface DriverOptions {
   /** Hears what the driver does. */
   readonly telemetry: Telemetry;
   readonly onTrace: (trace: NodeTrace) => void;
+  /** Called after each batch of events and before its responses, so that callers see the cluster view that goes with a response. */
+  readonly onBatch: () => void;
   readonly onResponse: (response: Response) => void;
   /** The node has ended: the disk failed, an invariant broke, or the node was removed. Called at most once. */
   readonly onFatal: (error: Error) => void;
@@ -234,7 +236,9 @@ export class NodeDriver {
   #drainNow(): void {
     if (this.#closed) return;
     try {
-      this.#runEffects(this.#reducer.drain(performance.now()));
+      const effects = this.#reducer.drain(performance.now());
+      this.#options.onBatch();
+      this.#runEffects(effects);
       this.#peers.follow(this.#reducer);
     } catch (error) {
       const entry = this.#reducer.failedPrediction;

@@ -10,6 +10,7 @@ import type {
   BackupResult,
   BundleResult,
   Check,
+  ClusterView,
   Consistency,
   DiskSpace,
   MemberStatus,
@@ -24,7 +25,7 @@ import type {
   TransferResult,
   WriteResult,
 } from "../service/index.ts";
-import { Bundler } from "../service/index.ts";
+import { Bundler, ClusterWatch, withUpgradeGate } from "../service/index.ts";
 import type { Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
 import type { NodeEvent, RequestId, Response } from "./decide/events.ts";
@@ -60,6 +61,8 @@ export class LocalService implements NodeService, NodeView {
   readonly id: NodeId;
   readonly version: string;
   readonly telemetry: Telemetry;
+  readonly cluster: ClusterWatch = new ClusterWatch(() => this.#clusterView());
+  readonly #gatedWrite = withUpgradeGate(this.cluster, (command) => this.#bundler.write(command));
   readonly #bundler = new Bundler((bundle, callback) => this.writeBundle(bundle, callback));
   readonly #failFast = new Bundler((bundle, callback) =>
     this.writeBundle({ ...bundle, failFast: true }, callback),
@@ -82,7 +85,7 @@ export class LocalService implements NodeService, NodeView {
   }
 
   write(command: Command): Promise<WriteResult> {
-    return this.#bundler.write(command);
+    return this.#gatedWrite(command);
   }
 
   writeNow(bundle: Bundle): Promise<BundleResult> {
@@ -156,6 +159,7 @@ export class LocalService implements NodeService, NodeView {
   /** The data directory has said who this node is, and it does not take part yet. */
   begin(starting: StartingState): void {
     this.#starting = starting;
+    this.cluster.publish();
   }
 
   /** The node takes part from now on. */
@@ -167,6 +171,24 @@ export class LocalService implements NodeService, NodeView {
 
   #notRunningRefusal(): NodeRefusal {
     return this.#starting?.state === "joining" ? JOINING : STARTING;
+  }
+
+  /** Runs for every batch of Raft events, so it avoids the cost of a whole status. */
+  #clusterView(): ClusterView {
+    if (this.#running === undefined) return { ...this.#startingStatus(), isLeader: false };
+    const { driver, reducer, own } = this.#running;
+    const { isLeader, configuration, clusterVersion } = reducer;
+    const leader = configuration.members.find(({ id }) => id === reducer.leader);
+    return {
+      state: "running",
+      apiUrl: own.api,
+      isLeader,
+      leader: leader === undefined ? undefined : { id: leader.id, url: leader.api },
+      configuration,
+      clusterVersion,
+      upgradeAwaits: isLeader ? reducer.upgradeAwaits : undefined,
+      settingsChanged: driver.totals.settingsChanged,
+    };
   }
 
   status(): NodeStatus {

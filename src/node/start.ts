@@ -357,6 +357,7 @@ class Start {
         telemetry.report(trace);
         onTrace?.(trace);
       },
+      onBatch: () => service.cluster.publish(),
       onResponse: (response) => service.respond(response),
       onFatal,
     });

@@ -1,73 +1,56 @@
-/** What a thread knows of the leader, for all connections of its port: asked once for all of them. */
+/** The leader and the cluster's time, shared by all connections of one thread. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeService } from "../service/index.ts";
 
-/** What is known is asked again after this time, ms. */
-const STANDING_MS = 200;
-/** How often a missing leader is looked for, and after which time those that wait try for themselves, ms. */
-const LOOK_MS = 20;
-const WAIT_MS = 200;
-
-interface Standing {
-  readonly leads: boolean;
-  readonly hasLeader: boolean;
-  /** The cluster's time, ms since 1970. */
-  readonly timeNow: () => number;
-}
+/** The offset of the cluster's clock is cached for this long, ms. It changes too often to be part of the cluster view. */
+const CLOCK_CACHE_MS = 200;
+/** The shortest and the longest pause before commands that found no leader are retried, ms. */
+const RETRY_MS_MIN = 20;
+const RETRY_MS_MAX = 200;
 
 export class Leadership {
-  readonly #service: Pick<NodeService, "status">;
-  #standing: Promise<Standing> | undefined;
-  #askedMs = Number.NEGATIVE_INFINITY;
-  #next: Promise<void> | undefined;
+  readonly #service: Pick<NodeService, "cluster" | "status">;
+  #clock: { readonly aheadMs: Promise<number>; readonly readMs: number } | undefined;
+  #retry: Promise<void> | undefined;
 
-  constructor(service: Pick<NodeService, "status">) {
+  constructor(service: Pick<NodeService, "cluster" | "status">) {
     this.#service = service;
+  }
+
+  /** Whether writes go to this node. They also do while no leader is known: the node then refuses them, or becomes the leader. */
+  get writesLocally(): boolean {
+    const { isLeader, leader } = this.#service.cluster.view;
+    return isLeader || leader === undefined;
   }
 
   /** Whether commands are held because no leader is known. */
   get isAwaited(): boolean {
-    return this.#next !== undefined;
+    return this.#retry !== undefined;
   }
 
-  /** As of a moment ago. */
-  now(): Promise<Standing> {
+  /** Resolves when held commands should be retried. They all share one promise, which keeps them in order. */
+  nextRetry(): Promise<void> {
+    this.#retry ??= this.#pause();
+    return this.#retry;
+  }
+
+  async #pause(): Promise<void> {
+    await sleep(RETRY_MS_MIN);
+    await this.#service.cluster.until(({ leader }) => leader !== undefined, RETRY_MS_MAX - RETRY_MS_MIN);
+    this.#retry = undefined;
+  }
+
+  /** The cluster's time, ms since 1970. */
+  async time(): Promise<number> {
     const nowMs = performance.now();
-    if (this.#standing === undefined || nowMs - this.#askedMs >= STANDING_MS) {
-      this.#askedMs = nowMs;
-      this.#standing = this.#ask();
-    }
-    return this.#standing;
+    if (this.#clock === undefined || nowMs - this.#clock.readMs >= CLOCK_CACHE_MS)
+      this.#clock = { aheadMs: this.#readClockOffset(), readMs: nowMs };
+    const aheadMs = await this.#clock.aheadMs;
+    return Date.now() - aheadMs;
   }
 
-  /** What is known has turned out to be wrong. */
-  forget(): void {
-    this.#askedMs = Number.NEGATIVE_INFINITY;
-  }
-
-  /** Resolves when it is worth another attempt. */
-  next(): Promise<void> {
-    this.#next ??= this.#look().finally(() => {
-      this.#next = undefined;
-      this.forget();
-    });
-    return this.#next;
-  }
-
-  async #look(): Promise<void> {
-    const untilMs = performance.now() + WAIT_MS;
-    do await sleep(LOOK_MS);
-    while (performance.now() < untilMs && !(await this.#ask()).hasLeader);
-  }
-
-  async #ask(): Promise<Standing> {
-    const { role, leader, clockAheadMs = 0 } = await this.#service.status();
-    return {
-      // Without a leader the node says so, or takes part in finding one.
-      leads: role === "leader" || leader === undefined,
-      hasLeader: leader !== undefined,
-      timeNow: () => Date.now() - clockAheadMs,
-    };
+  async #readClockOffset(): Promise<number> {
+    return (await this.#service.status()).clockAheadMs ?? 0;
   }
 }

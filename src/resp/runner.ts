@@ -30,8 +30,8 @@ import {
   type NodeService,
   type ReadResult,
   resultOf,
-  UpgradeGate,
   type WriteResult,
+  withUpgradeGate,
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
@@ -69,7 +69,7 @@ export interface RunnerParts {
 /** For the commands of one connection. */
 export class Runner {
   readonly #service: NodeService;
-  readonly #gate: Pick<NodeService, "write">;
+  readonly #writeLocally: NodeService["write"];
   readonly #toLeader: ToLeader;
   readonly #isGone: () => boolean;
   readonly #leadership: Leadership;
@@ -83,15 +83,12 @@ export class Runner {
   ) {
     this.#service = service;
     this.#identity = identity;
-    const writer: Pick<NodeService, "write" | "status"> = {
-      write: async (command) => {
-        const gathered = new Combiner();
-        const ticket = gathered.add(command);
-        return resultOf(await service.writeNow(gathered.take()), ticket);
-      },
-      status: () => service.status(),
+    const writeNow: NodeService["write"] = async (command) => {
+      const gathered = new Combiner();
+      const ticket = gathered.add(command);
+      return resultOf(await service.writeNow(gathered.take()), ticket);
     };
-    this.#gate = new UpgradeGate(writer, 0);
+    this.#writeLocally = withUpgradeGate(service.cluster, writeNow, 0);
     this.#toLeader = toLeader;
     this.#leadership = leadership;
     this.#isGone = isGone;
@@ -141,7 +138,7 @@ export class Runner {
   }
 
   async #runAll(given: readonly Counting[]): Promise<readonly string[]> {
-    if (given.every(isPlainAdd) && (await this.#leads())) return await this.#add(given);
+    if (given.every(isPlainAdd) && this.#leadership.writesLocally) return await this.#add(given);
     return ofEach(given, await this.#run(given.flatMap(oneByOne)));
   }
 
@@ -173,7 +170,7 @@ export class Runner {
 
   /** Commands with identities. On the leader they share its entries, in their order; elsewhere each waits for the one before. */
   async runEach(plans: readonly Counting[]): Promise<readonly string[]> {
-    const areAhead = await this.#leads();
+    const areAhead = this.#leadership.writesLocally;
     let before: Promise<readonly string[]> = Promise.resolve([]);
     const replies = plans.map((plan) => {
       const after = before;
@@ -224,14 +221,13 @@ export class Runner {
   }
 
   /** The cluster's time, ms since 1970. */
-  async time(): Promise<number> {
-    return (await this.#leadership.now()).timeNow();
+  time(): Promise<number> {
+    return this.#leadership.time();
   }
 
   /** Other nodes that had every write before it was answered, at least. */
-  async followers(): Promise<number> {
-    const { configuration } = await this.#service.status();
-    return Math.floor(configuration.voters.length / 2);
+  followers(): number {
+    return Math.floor(this.#service.cluster.view.configuration.voters.length / 2);
   }
 
   #tell(plans: readonly Counting[], outcomes: readonly Outcome[], time: number): readonly string[] {
@@ -245,7 +241,7 @@ export class Runner {
 
   async #read(plans: readonly Counting[], looks: readonly Read[]): Promise<readonly string[]> {
     const outcomes = await this.#look(looks.map(({ key }) => key));
-    const time = plans.some(({ needsTime }) => needsTime) ? (await this.#leadership.now()).timeNow() : 0;
+    const time = plans.some(({ needsTime }) => needsTime) ? await this.time() : 0;
     return this.#tell(plans, outcomes, time);
   }
 
@@ -316,10 +312,8 @@ export class Runner {
     const problem = commandProblem(command);
     if (problem !== undefined) throw new Inadmissible(`ERR ${problem}`);
     const result = await this.#held(async (): Promise<WriteResult> => {
-      if (!(await this.#leads())) return { kind: "redirect", leader: this.#service.id, url: "" };
-      const written = await this.#gate.write(command);
-      if (written.kind === "redirect") this.#leadership.forget();
-      return written;
+      if (!this.#leadership.writesLocally) return { kind: "redirect", leader: this.#service.id, url: "" };
+      return await this.#writeLocally(command);
     }, after);
     if (result.kind === "applied") return result.outcome;
     await after;
@@ -359,16 +353,12 @@ export class Runner {
       const result = await attempt();
       if (!isRefusal(result)) return result;
       if (!PASSING.has(result.code) || performance.now() >= untilMs) throw failureOf(result);
-      if (result.code === "NO_LEADER") await this.#leadership.next();
+      if (result.code === "NO_LEADER") await this.#leadership.nextRetry();
       else await sleep(FULL_MS);
       await after;
       // It may send the same again over another connection.
       if (this.#isGone()) throw failureOf(result);
     }
-  }
-
-  async #leads(): Promise<boolean> {
-    return (await this.#leadership.now()).leads;
   }
 }
 

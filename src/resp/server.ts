@@ -148,13 +148,10 @@ function securePort(
 }
 
 /** Knows all members, so that it finds the next leader when one dies. */
-function clientFor(
-  service: NodeService,
-  { writeMs: timeoutMs, token }: RedisOptions,
-): () => Promise<RaftallyClient> {
-  let client: Promise<RaftallyClient> | undefined;
-  const make = async (): Promise<RaftallyClient> => {
-    const { configuration, apiUrl } = await service.status();
+function clientFor(service: NodeService, { writeMs: timeoutMs, token }: RedisOptions): () => RaftallyClient {
+  let client: RaftallyClient | undefined;
+  const make = (): RaftallyClient => {
+    const { configuration, apiUrl } = service.cluster.view;
     const urls = configuration.members.map(({ api }) => api);
     return new RaftallyClient({
       urls: urls.length === 0 ? [apiUrl] : urls,
@@ -165,10 +162,7 @@ function clientFor(
     });
   };
   return () => {
-    client ??= make().catch((failure: unknown) => {
-      client = undefined;
-      throw failure;
-    });
+    client ??= make();
     return client;
   };
 }

@@ -362,6 +362,6 @@ export class Session {
   }
 
   wait(): Plan {
-    return { kind: "ask", ask: async () => integer(await this.runner.followers()) };
+    return { kind: "ask", ask: async () => integer(this.runner.followers()) };
   }
 }

@@ -26,14 +26,14 @@ interface Waiting {
 
 export class ToLeader {
   readonly #self: string;
-  readonly #client: () => Promise<RaftallyClient>;
+  readonly #client: () => RaftallyClient;
   #waiting: Waiting[] = [];
 
   /**
    * @param self the id of this node.
    * @param client with sessions, for the members of the cluster.
    */
-  constructor(self: string, client: () => Promise<RaftallyClient>) {
+  constructor(self: string, client: () => RaftallyClient) {
     this.#self = self;
     this.#client = client;
   }
@@ -92,7 +92,7 @@ export class ToLeader {
 
   async #send(operation: Operation, idempotencyKey: string | undefined): Promise<Outcome> {
     const bytes = packOperation(operation);
-    const client = await this.#client();
+    const client = this.#client();
     try {
       const text = await client.passOn(
         Buffer.from(bytes).toString("base64"),

@@ -6,6 +6,7 @@
  * |---|---|
  * | types.ts | `NodeService`: what the HTTP API asks of a node |
  * | bundler.ts, batching-delay.ts | gathers the writes of a moment into bundles; when the next one leaves |
+ * | cluster-view.ts | the leader, members, version and settings revision, pushed to every thread |
  * | limits.ts | limits that hold for a node, whichever of its threads a request meets |
  * | probes.ts | what `/livez` and `/readyz` answer |
  * | secure-port.ts, trust.ts | TLS for clients, and whose certificates are trusted |
@@ -18,6 +19,7 @@
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
 export { BatchingDelay } from "./batching-delay.ts";
 export { Bundler, type BundleTaker, resultOf } from "./bundler.ts";
+export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export {
   type Charge,
   type NodeLimits,
@@ -72,4 +74,4 @@ export type {
   TransferResult,
   WriteResult,
 } from "./types.ts";
-export { UpgradeGate, withUpgradeGate } from "./upgrade-gate.ts";
+export { withUpgradeGate } from "./upgrade-gate.ts";

@@ -7,6 +7,7 @@ import type { ErrorCode } from "../base/index.ts";
 import type { Bundle, Command, ItemOutcome, Outcome } from "../counter/index.ts";
 import type { Configuration, Member, NodeId, RoleKind } from "../raft/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest, StateDigest } from "../store/index.ts";
+import type { ClusterWatch } from "./cluster-view.ts";
 import type {
   ClusterEvent,
   Counts,
@@ -24,11 +25,15 @@ import type {
 export interface NodeService {
   readonly id: NodeId;
   readonly version: string;
-  /** Resolves at the latest after the write timeout (5 s by default). */
+  readonly cluster: ClusterWatch;
+  /**
+   * Resolves at the latest after the write timeout (5 s by default). A command that needs a later cluster version is refused
+   * (`withUpgradeGate`).
+   */
   write(command: Command): Promise<WriteResult>;
   /**
    * For callers that gather commands, and hold them themselves: refused with NO_LEADER at once while no leader is known. `resultOf`
-   * finds the result of each command.
+   * finds the result of each command. The caller must check the cluster version.
    */
   writeNow(bundle: Bundle): Promise<BundleResult>;
   /**

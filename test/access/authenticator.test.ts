@@ -119,6 +119,15 @@ describe("once access is required", () => {
     expect(await authenticator.identify("old")).toBe("unknown");
   });
 
+  it("a revoked token is refused as soon as the cluster view shows the change", async () => {
+    const service = await closed();
+    await setting(service, "token:old", { hash: hashOfToken("old"), may: {} });
+    const authenticator = deskFor(service);
+    expect(await authenticator.identify("old")).toMatchObject({ token: "old" });
+    await setting(service, "token:old", undefined);
+    expect(await authenticator.identify("old")).toBe("unknown");
+  });
+
   it("a token that has ended is refused", async () => {
     const service = await closed();
     await setting(service, "token:past", { hash: hashOfToken("past"), may: {}, ends: Date.now() - 1 });

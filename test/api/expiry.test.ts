@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
 import { type Bench, expectRefusal, get, INCREMENT, makeBench, post } from "./kit.ts";
 
@@ -275,6 +275,13 @@ describe("what is no end", () => {
 });
 
 describe("in a cluster with an older member", () => {
+  /** Changes the node's status as soon as a request waits for a change. */
+  async function changeWhileWaiting(about: typeof bench.service.about): Promise<void> {
+    const subscribe = vi.spyOn(bench.service.cluster, "subscribe");
+    await vi.waitFor(() => expect(subscribe).toHaveBeenCalled(), { interval: 1 });
+    bench.service.about = about;
+  }
+
   it("is refused by name until that one is upgraded, and plain increments are not", async () => {
     bench.service.about = { clusterVersion: 2, upgradeAwaits: [nodeId("n3")] };
     const operations = [{ key: "a" }, { op: "expire", key: "a", expires: "never" }];
@@ -298,15 +305,10 @@ describe("in a cluster with an older member", () => {
   });
 
   it("waits for an upgrade that is under way", async () => {
-    let looks = 0;
-    bench.service.about = {
-      upgradeAwaits: [],
-      get clusterVersion() {
-        return ++looks < 3 ? 2 : 3;
-      },
-    };
-    expect((await increment({ expires: "1m" })).status).toBe(200);
-    expect(looks).toBe(3);
+    bench.service.about = { upgradeAwaits: [], clusterVersion: 2 };
+    const response = increment({ expires: "1m" });
+    await changeWhileWaiting({ upgradeAwaits: [], clusterVersion: 3 });
+    expect((await response).status).toBe(200);
   });
 
   it("is for the leader to say", async () => {
@@ -318,14 +320,10 @@ describe("in a cluster with an older member", () => {
 
   it("waits for a leader, unless the node does not take part yet", async () => {
     const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
-    let looks = 0;
-    bench.service.about = {
-      role: "follower",
-      get leader() {
-        return ++looks < 4 ? undefined : leader;
-      },
-    };
-    expect((await increment({ expires: "1m" })).status).toBe(307);
+    bench.service.about = { role: "follower", leader: undefined };
+    const response = increment({ expires: "1m" });
+    await changeWhileWaiting({ role: "follower", leader });
+    expect((await response).status).toBe(307);
     bench.service.about = { role: "follower", state: "forming", leader: undefined };
     await expectRefusal(await increment({ expires: "1m" }), "NO_LEADER");
   });

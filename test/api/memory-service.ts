@@ -35,7 +35,7 @@ import type {
   TransferResult,
   WriteResult,
 } from "../../src/service/index.ts";
-import { periodAt } from "../../src/service/index.ts";
+import { ClusterWatch, periodAt, withUpgradeGate } from "../../src/service/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { ChangeHistory } from "../../src/store/state/change-history.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
@@ -100,8 +100,20 @@ export class MemoryService implements NodeService {
   reads: { readonly query: Query; readonly consistency: Consistency; readonly minIndex?: number }[] = [];
   /** If set, the answer to every query about many counters. */
   insteadOfAnswers: QueryAnswer | undefined;
+  #about: Partial<NodeStatus> = {};
   /** Replaces parts of the status. */
-  about: Partial<NodeStatus> = {};
+  get about(): Partial<NodeStatus> {
+    return this.#about;
+  }
+  set about(about: Partial<NodeStatus>) {
+    this.#about = about;
+    this.cluster.publish();
+  }
+  readonly cluster: ClusterWatch = new ClusterWatch(() => {
+    const status = this.status();
+    return { ...status, isLeader: status.role === "leader" };
+  });
+  readonly #gatedWrite = withUpgradeGate(this.cluster, (command) => this.#write(command));
   known: MemberStatus[] = [OWN];
   /** The requested membership changes, and their result. */
   changes: MembershipRequest[] = [];
@@ -129,7 +141,11 @@ export class MemoryService implements NodeService {
   onEntry: ((data: Uint8Array) => void) | undefined;
   readonly telemetry: Telemetry = new Telemetry(ID, this);
 
-  async write(command: Command): Promise<WriteResult> {
+  write(command: Command): Promise<WriteResult> {
+    return this.#gatedWrite(command);
+  }
+
+  async #write(command: Command): Promise<WriteResult> {
     if (typeof this.instead === "function") return this.instead();
     if (this.instead !== undefined) return this.instead;
     return { kind: "applied", outcome: this.#apply(command), index: this.#index, term: TERM };

@@ -5,13 +5,16 @@ import type { NodeCalls } from "../../src/front-end/calls.ts";
 import { Link } from "../../src/front-end/link.ts";
 import { RemoteService } from "../../src/front-end/remote-service.ts";
 import { nodeId } from "../../src/raft/index.ts";
+import { MemoryService } from "../api/memory-service.ts";
+
+const VIEW = new MemoryService().cluster.view;
 
 /** A watch compares the answers of two reads, which must come from one state. */
 it("sends the reads of one turn as one message, so that one state answers them", async () => {
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const node = new Link<NodeCalls>(port1, setImmediate);
-  const service = new RemoteService({ id: nodeId("n1"), version: "1.2.3" }, node);
+  const service = new RemoteService({ id: nodeId("n1"), version: "1.2.3", view: VIEW }, node);
   void service.read({ kind: "changes", after: 7, limit: 1 }, "linearizable");
   void service.read({ kind: "get", key: "a" }, "linearizable");
   const [message] = (await once(port2, "message")) as [readonly unknown[]];
@@ -19,4 +22,23 @@ it("sends the reads of one turn as one message, so that one state answers them",
     "changes",
     "getMany",
   ]);
+});
+
+it("refuses only the command that needs a later version, until a pushed view has that version", async () => {
+  const { port1, port2 } = new MessageChannel();
+  onTestFinished(() => port1.close());
+  const view = { ...VIEW, clusterVersion: 1, upgradeAwaits: [nodeId("n3")] };
+  const node = new Link<NodeCalls>(port1, setImmediate);
+  const service = new RemoteService({ id: nodeId("n1"), version: "1.2.3", view }, node);
+  const commandsInNextBundle = async (): Promise<unknown> => (await once(port2, "message"))[0][2][1];
+  const add = { operation: { kind: "add", key: "a", by: 1n } } as const;
+  const setting = { operation: { kind: "setting", name: "access", value: "{}" } } as const;
+  void service.write(add);
+  const refused = service.write(setting);
+  void service.write(add);
+  expect(await refused).toMatchObject({ code: "UPGRADE_PENDING" });
+  expect(await commandsInNextBundle()).toBe(2);
+  service.hears.setView(VIEW);
+  void service.write(setting);
+  expect(await commandsInNextBundle()).toBe(1);
 });

@@ -87,6 +87,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     digests: [],
     tickMs,
     telemetry: service.telemetry,
+    onBatch: () => service.cluster.publish(),
     onResponse: (response) => service.respond(response),
     onTrace: () => undefined,
     onFatal,

@@ -63,6 +63,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
     transport: { setPeers: () => undefined, send: () => undefined } as unknown as Transport,
     tickMs: 1_000,
     telemetry: service.telemetry,
+    onBatch: () => undefined,
     onResponse: (response) => service.respond(response),
     onTrace: () => undefined,
     onFatal: (error) => void order.push(error.message),

@@ -23,7 +23,9 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   const stream = new Duplex({ read: () => undefined, write: () => undefined });
   const socket = Object.assign(stream, { setTimeout: () => undefined });
   onTestFinished(() => void socket.destroy());
-  const toLeader = new ToLeader(service.id, () => Promise.reject(new Error("it leads")));
+  const toLeader = new ToLeader(service.id, () => {
+    throw new Error("it leads");
+  });
   const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
   const session = new Session({ id: 1, identity, runner, keyspace: new Keyspace(service), info });

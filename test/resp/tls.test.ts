@@ -69,7 +69,7 @@ it("says that a follower does not trust the certificate of its leader", async ()
   const leader = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
   onTestFinished(() => leader.close(0));
   const client = new RaftallyClient({ urls: [`https://localhost:${leader.port}`] });
-  const toLeader = new ToLeader("n1", async () => client);
+  const toLeader = new ToLeader("n1", () => client);
   const operation = { kind: "add", key: "a", by: 1n } as const;
   await expect(toLeader.write({ operation })).rejects.toThrow(
     /^CLUSTERDOWN Nothing was changed, .* not trusted here\. To do: name the file/,

@@ -239,6 +239,14 @@ export class NodeReducer {
     return at === undefined ? undefined : this.entry(at);
   }
 
+  get leader(): NodeId | undefined {
+    return this.#raft.leader;
+  }
+
+  get isLeader(): boolean {
+    return this.#raft.isLeader;
+  }
+
   get configuration(): Configuration {
     return this.#raft.configuration;
   }

@@ -83,7 +83,9 @@ function requestsIn(pieces: readonly Buffer[]): Understood {
 /** Everything that a connection replies before it ends. */
 function answered(bytes: Buffer): Promise<string> {
   const service = new MemoryService();
-  const toLeader = new ToLeader(service.id, () => Promise.reject(new Error("it leads")));
+  const toLeader = new ToLeader(service.id, () => {
+    throw new Error("it leads");
+  });
   const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
   const session = new Session({

@@ -1,0 +1,80 @@
+/**
+ * What a node knows about its cluster, readable synchronously in every thread. The main thread pushes the view to the front-end
+ * threads when it changes, so values that change all the time (indexes, the age of the state, clocks) do not belong in it: they would
+ * wake an idle node.
+ */
+
+import type { Configuration, NodeId } from "../raft/index.ts";
+
+/** All fields but `isLeader` are those of `NodeStatus`, and are described there. */
+export interface ClusterView {
+  readonly state: "joining" | "forming" | "running";
+  readonly apiUrl: string;
+  readonly isLeader: boolean;
+  readonly leader: { readonly id: NodeId; readonly url: string } | undefined;
+  readonly configuration: Configuration;
+  readonly clusterVersion: number;
+  readonly upgradeAwaits: readonly NodeId[] | undefined;
+  readonly settingsChanged: number;
+}
+
+/** Gives access to the current view, and notifies subscribers of changes. */
+export class ClusterWatch {
+  readonly #read: () => ClusterView;
+  readonly #listeners: Set<(view: ClusterView) => void> = new Set();
+  #published: ClusterView | undefined;
+
+  constructor(read: () => ClusterView) {
+    this.#read = read;
+  }
+
+  get view(): ClusterView {
+    return this.#read();
+  }
+
+  /** Notifies the subscribers, unless the view is the same as at the last call. */
+  publish(): void {
+    const view = this.#read();
+    if (this.#published !== undefined && isSameView(view, this.#published)) return;
+    this.#published = view;
+    for (const listener of this.#listeners) listener(view);
+  }
+
+  /** @returns a function that unsubscribes. */
+  subscribe(listener: (view: ClusterView) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Resolves with the first view that satisfies `condition`, or with the current view after `timeoutMs`. */
+  async until(condition: (view: ClusterView) => boolean, timeoutMs: number): Promise<ClusterView> {
+    const current = this.view;
+    if (timeoutMs <= 0 || condition(current)) return current;
+    return await new Promise((resolve) => {
+      const finish = (view: ClusterView): void => {
+        clearTimeout(timer);
+        unsubscribe();
+        resolve(view);
+      };
+      const timer = setTimeout(() => finish(this.view), timeoutMs);
+      const unsubscribe = this.subscribe((view) => {
+        if (condition(view)) finish(view);
+      });
+    });
+  }
+}
+
+/** Runs for every batch of Raft events, so configurations, which are immutable, are compared by identity. */
+function isSameView(a: ClusterView, b: ClusterView): boolean {
+  return (
+    a.state === b.state &&
+    a.apiUrl === b.apiUrl &&
+    a.isLeader === b.isLeader &&
+    a.leader?.id === b.leader?.id &&
+    a.leader?.url === b.leader?.url &&
+    a.configuration === b.configuration &&
+    a.clusterVersion === b.clusterVersion &&
+    a.upgradeAwaits?.join() === b.upgradeAwaits?.join() &&
+    a.settingsChanged === b.settingsChanged
+  );
+}
