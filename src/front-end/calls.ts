@@ -22,16 +22,14 @@ import type {
   Backup,
   BundleResult,
   Certificate,
-  Check,
   ClusterView,
   FollowOptions,
-  MemberStatus,
+  ForwardedMethods,
   NodeId,
   NodeLimits,
   NodeMeasures,
   NodeRefusal,
   NodeService,
-  NodeStatus,
   TelemetryUpdate,
 } from "../service/index.ts";
 
@@ -68,7 +66,7 @@ export interface HeldBackup extends Omit<Backup, "release"> {
 }
 
 /** What the main thread does for the door. */
-export interface NodeCalls {
+export interface NodeCalls extends ForwardedMethods {
   /** The reply says that the next one may come. What became of it follows as `wrote`. */
   readonly write: (
     id: number,
@@ -78,14 +76,8 @@ export interface NodeCalls {
     rest?: Pick<Bundle, "periods" | "failFast">,
   ) => void;
   readonly read: NodeService["read"];
-  readonly changeMembership: NodeService["changeMembership"];
-  readonly planMembership: NodeService["planMembership"];
-  readonly transferLeadership: NodeService["transferLeadership"];
   readonly backup: () => Promise<HeldBackup | NodeRefusal>;
   readonly release: (backup: number) => void;
-  readonly status: () => NodeStatus;
-  readonly members: () => readonly MemberStatus[];
-  readonly checks: () => readonly Check[];
   readonly measures: () => Promise<NodeMeasures>;
   readonly follow: (id: number, options: FollowOptions) => void;
   readonly unfollow: (id: number) => void;

@@ -8,9 +8,9 @@ import type { ApiOptions, ApiServer } from "../api/index.ts";
 import { defined, InvariantViolation, ListenError } from "../base/index.ts";
 import { unpackBundle } from "../counter/index.ts";
 import type { LocalService } from "../node/index.ts";
-import { type NodeLimits, OwnLimits } from "../service/index.ts";
+import { FORWARDED_METHODS, type ForwardedMethods, type NodeLimits, OwnLimits } from "../service/index.ts";
+import { Link } from "../threads/index.ts";
 import { type FrontEndCalls, type FrontEndSettings, type NodeCalls, packResult } from "./calls.ts";
-import { Link } from "./link.ts";
 
 export interface FrontEndOptions
   extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities"> {
@@ -222,13 +222,19 @@ function answersOf(
   const backups = new Map<number, () => void>();
   let backupsMade = 0;
   // The other thread gets a copy of the error, which has lost its class.
-  const orEnd = <T>(result: Promise<T>): Promise<T> => {
+  const orEnd = <T>(result: T): T => {
+    if (!(result instanceof Promise)) return result;
     result.catch((error: unknown) => {
       if (error instanceof InvariantViolation) hooks.onFatal(error);
     });
     return result;
   };
+  const forwarded = FORWARDED_METHODS.map((name) => [
+    name,
+    (...args: unknown[]) => orEnd(Reflect.apply(service[name], service, args)),
+  ]);
   return {
+    ...(Object.fromEntries(forwarded) as ForwardedMethods),
     write: (id, commands, bytes, items, rest) => {
       const bundle = { ...rest, items: unpackBundle(items), commands, bytes };
       service.writeBundle(bundle, (result) => {
@@ -238,9 +244,6 @@ function answersOf(
       });
     },
     read: (...args) => service.read(...args),
-    changeMembership: (request) => service.changeMembership(request),
-    planMembership: (request) => orEnd(service.planMembership(request)),
-    transferLeadership: (to, from) => service.transferLeadership(to, from),
     backup: async () => {
       const result = await service.backup();
       if (result.kind === "failed") return result;
@@ -253,9 +256,6 @@ function answersOf(
       backups.get(id)?.();
       backups.delete(id);
     },
-    status: () => service.status(),
-    members: () => service.members(),
-    checks: () => service.checks(),
     measures: () => orEnd(service.telemetry.measures()),
     follow: (id, options) => {
       followers.set(

@@ -12,7 +12,7 @@
  * | front-end.ts | the main thread's side: starts the thread, and answers it |
  * | thread.ts, remote-service.ts, gets.ts | the thread, and the node as it sees it |
  * | probes.ts | `/livez` and `/readyz` at an address that no client fills |
- * | calls.ts, link.ts | what the two do for each other, and how it crosses |
+ * | calls.ts | the calls between the two sides |
  */
 export { type FrontEnd, type FrontEndHooks, type FrontEndOptions, startFrontEnd } from "./front-end.ts";
 export { listenForProbes, type ProbeServer } from "./probes.ts";

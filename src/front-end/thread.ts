@@ -6,16 +6,16 @@ import { type ApiServer, createApi, Metrics, serveApi } from "../api/index.ts";
 import { defined, ListenError } from "../base/index.ts";
 import type { RedisServer } from "../resp/index.ts";
 import { type NodeLimits, OwnLimits, trustOnly } from "../service/index.ts";
+import { errorOf, Link } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, ListenFailure, NodeCalls } from "./calls.ts";
-import { errorOf, Link } from "./link.ts";
-import { RemoteService } from "./remote-service.ts";
+import { remoteService } from "./remote-service.ts";
 
 const settings = workerData as FrontEndSettings;
 if (settings.authorities !== undefined) trustOnly(settings.authorities);
 const port = defined(parentPort ?? undefined, "front end: this module runs in a thread of its own");
 // At the end of the turn, so that requests from several connections share a message.
 const node = new Link<NodeCalls>(port, setImmediate);
-const service = new RemoteService(settings, node);
+const service = remoteService(settings, node);
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
 const metrics = new Metrics(service, {
   certificateEndsMs: () => certificateEndsMs,
@@ -65,7 +65,7 @@ async function failureOf(listening: Promise<number>): Promise<number | ListenFai
 }
 
 node.answer<FrontEndCalls>({
-  ...service.hears,
+  ...service.handlers,
   listen: () =>
     failureOf(
       serveApi(api, {

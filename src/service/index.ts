@@ -56,6 +56,7 @@ export type {
   Consistency,
   FaultTolerance,
   FollowOptions,
+  ForwardedMethods,
   MemberStatus,
   MembershipPlan,
   MembershipRefusal,
@@ -74,4 +75,5 @@ export type {
   TransferResult,
   WriteResult,
 } from "./types.ts";
+export { FORWARDED_METHODS } from "./types.ts";
 export { withUpgradeGate } from "./upgrade-gate.ts";

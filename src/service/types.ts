@@ -61,6 +61,21 @@ export interface NodeService {
   readonly telemetry: TelemetrySource;
 }
 
+/**
+ * The methods of {@link NodeService} that a front-end thread passes to the main thread unchanged. To add a query, declare it above,
+ * list it here, and implement it in `LocalService`.
+ */
+export const FORWARDED_METHODS = [
+  "changeMembership",
+  "planMembership",
+  "transferLeadership",
+  "status",
+  "members",
+  "checks",
+] as const;
+
+export type ForwardedMethods = Pick<NodeService, (typeof FORWARDED_METHODS)[number]>;
+
 /** A refusal by the node, as opposed to one by the state machine. */
 export interface NodeRefusal {
   readonly kind: "failed";

@@ -14,20 +14,25 @@
 
 import { parentPort, Worker, type WorkerOptions } from "node:worker_threads";
 import { defined, InvariantViolation } from "../base/index.ts";
+import { type Calls, type Handlers, Link } from "../threads/index.ts";
 import { EntryFailure, type EntryFailureDetails } from "./entry-failure.ts";
 import { CorruptionError, IdentityError, NewerFormatError, StorageFailure } from "./errors.ts";
 
-/** What a worker does, by name. Arguments and results are copied between the threads. */
-type Calls<Names extends PropertyKey> = {
-  readonly [Name in Names]: (...args: never[]) => unknown;
-} & {
-  /** The last call: lets go of all files. */
+interface Closable {
+  /** The last call: closes all files. */
   readonly close: () => void;
-};
+}
 
-type WorkerRequest = { readonly id: number; readonly name: string; readonly args: readonly unknown[] };
-/** An error answers every call that is not answered yet. */
-type WorkerReply = { readonly id: number; readonly value: unknown } | { readonly error: PlainError };
+/** What a worker reports to the thread that started it. */
+interface OwnerCalls {
+  /** The worker has failed and ends. The error is the result of every pending call. */
+  readonly failed: (error: PlainError) => void;
+}
+
+/** Calls and replies are not batched, so that the other thread can start on each one while this thread is still busy. */
+function sendAtOnce(send: () => void): void {
+  send();
+}
 
 interface WorkerClientOptions {
   /** The module that the thread runs: its path below this folder, without its extension. */
@@ -41,11 +46,6 @@ interface WorkerClientOptions {
   readonly onFailure?: (failure: Error) => void;
 }
 
-interface WaitingCall {
-  readonly resolve: (value: unknown) => void;
-  readonly reject: (error: Error) => void;
-}
-
 /** @param module its path below this folder, without its extension. */
 export function startThread(module: string, options: WorkerOptions): Worker {
   // TypeScript in the repository, JavaScript in an installed package.
@@ -54,31 +54,29 @@ export function startThread(module: string, options: WorkerOptions): Worker {
 }
 
 /** A worker thread, as the thread that starts it sees it. */
-export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls>> {
+export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closable> {
   readonly #subject: string;
   readonly #onFailure: ((failure: Error) => void) | undefined;
-  readonly #worker: Worker;
+  readonly #link: Link<WorkerCalls>;
   /**
    * The worker ends by itself, after `close` or its first error. It is never terminated: Node would do so in the middle
    * of a call into SQLite, which could bring down the process.
    */
   readonly #exited: Promise<void>;
-  /** Calls without an answer, by their number. */
-  readonly #waiting: Map<number, WaitingCall> = new Map();
-  #calls = 0;
   #failure: Error | undefined;
   #closing: Promise<void> | undefined;
 
   constructor({ module, name, subject, workerData, onFailure }: WorkerClientOptions) {
     this.#subject = subject;
     this.#onFailure = onFailure;
-    this.#worker = startThread(module, { workerData, name });
+    const worker = startThread(module, { workerData, name });
+    this.#link = new Link(worker, sendAtOnce);
+    this.#link.answer<OwnerCalls>({ failed: (error) => this.fail(reviveError(error)) });
     const lost = (cause: unknown): void => this.fail(new StorageFailure(`go on with ${subject}`, cause));
-    this.#worker.on("message", (reply: WorkerReply) => this.#settle(reply));
-    this.#worker.on("messageerror", lost);
-    this.#worker.on("error", lost);
+    worker.on("messageerror", lost);
+    worker.on("error", lost);
     this.#exited = new Promise((resolve) => {
-      this.#worker.on("exit", (code) => {
+      worker.on("exit", (code) => {
         lost(`its worker ended with exit code ${code}`);
         resolve();
       });
@@ -100,14 +98,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls>> {
     transfer: readonly ArrayBuffer[] = [],
   ): Promise<Awaited<ReturnType<WorkerCalls[Name]>>> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    const id = ++this.#calls;
-    return new Promise((resolve, reject) => {
-      this.#waiting.set(id, {
-        resolve: (value) => resolve(value as Awaited<ReturnType<WorkerCalls[Name]>>),
-        reject,
-      });
-      this.#worker.postMessage({ id, name, args } satisfies WorkerRequest, transfer);
-    });
+    return this.#link.callWithTransfer(name, args, transfer);
   }
 
   /**
@@ -122,13 +113,11 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls>> {
   /** Ends the worker because of an error outside it. */
   fail(failure: Error): void {
     // After close(), this is why the last calls have no answer.
-    const waiting = [...this.#waiting.values()];
-    this.#waiting.clear();
-    for (const { reject } of waiting) reject(failure);
+    this.#link.fail(failure);
     if (this.#failure !== undefined) return;
     this.#failure = failure;
     // A worker that has ended ignores it.
-    this.#worker.postMessage({ id: 0, name: "close", args: [] } satisfies WorkerRequest);
+    this.#link.tell("close", ...([] as never));
     this.#onFailure?.(failure);
   }
 
@@ -142,12 +131,6 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls>> {
       await this.#exited;
     }
   }
-
-  #settle(reply: WorkerReply): void {
-    if ("error" in reply) return this.fail(reviveError(reply.error));
-    this.#waiting.get(reply.id)?.resolve(reply.value);
-    this.#waiting.delete(reply.id);
-  }
 }
 
 /**
@@ -155,33 +138,28 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls>> {
  * @param begin prepares the worker at its first call. It gets a function that reports an error outside of any call.
  * @param explain turns whatever a call has thrown into an error of the store, and ends what may still be planned.
  */
-export function answerCalls<WorkerCalls extends Calls<keyof WorkerCalls>>(
+export function answerCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closable>(
   begin: (fail: (name: string, error: unknown) => void) => WorkerCalls,
   explain: (name: string, error: unknown) => Error,
 ): void {
   const port = defined(parentPort ?? undefined, "worker: this module runs in one");
-  let calls: Readonly<Record<string, (...args: readonly unknown[]) => unknown>> | undefined;
+  const link = new Link<OwnerCalls>(port, sendAtOnce);
+  let calls: Handlers | undefined;
   /** Lets the thread end once its replies are on their way. */
   const end = (): void => {
     port.removeAllListeners("message");
     port.unref();
   };
   const fail = (name: string, error: unknown): void => {
-    port.postMessage({ error: plainError(explain(name, error)) } satisfies WorkerReply);
+    link.tell("failed", plainError(explain(name, error)));
     end();
   };
-  port.on("message", ({ id, name, args }: WorkerRequest) => {
-    const answer = (value: unknown): void => port.postMessage({ id, value } satisfies WorkerReply);
-    try {
-      calls ??= begin(fail) as unknown as NonNullable<typeof calls>;
-      const value = calls[name]?.(...args);
-      if (value instanceof Promise) value.then(answer, (error: unknown) => fail(name, error));
-      else answer(value);
-      if (name === "close") end();
-    } catch (error) {
-      fail(name, error);
-    }
-  });
+  link.listen((name, args) => {
+    calls ??= begin(fail) as unknown as Handlers;
+    const value = calls[name]?.(...args);
+    if (name === "close") end();
+    return value;
+  }, fail);
 }
 
 /** An error on its way between threads: structured cloning would lose its class. */

@@ -2,9 +2,9 @@ import { once } from "node:events";
 import { MessageChannel } from "node:worker_threads";
 import { expect, it, onTestFinished } from "vitest";
 import type { NodeCalls } from "../../src/front-end/calls.ts";
-import { Link } from "../../src/front-end/link.ts";
-import { RemoteService } from "../../src/front-end/remote-service.ts";
+import { remoteService } from "../../src/front-end/remote-service.ts";
 import { nodeId } from "../../src/raft/index.ts";
+import { Link } from "../../src/threads/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 
 const VIEW = new MemoryService().cluster.view;
@@ -14,7 +14,7 @@ it("sends the reads of one turn as one message, so that one state answers them",
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const node = new Link<NodeCalls>(port1, setImmediate);
-  const service = new RemoteService({ id: nodeId("n1"), version: "1.2.3", view: VIEW }, node);
+  const service = remoteService({ id: nodeId("n1"), version: "1.2.3", view: VIEW }, node);
   void service.read({ kind: "changes", after: 7, limit: 1 }, "linearizable");
   void service.read({ kind: "get", key: "a" }, "linearizable");
   const [message] = (await once(port2, "message")) as [readonly unknown[]];
@@ -29,7 +29,7 @@ it("refuses only the command that needs a later version, until a pushed view has
   onTestFinished(() => port1.close());
   const view = { ...VIEW, clusterVersion: 1, upgradeAwaits: [nodeId("n3")] };
   const node = new Link<NodeCalls>(port1, setImmediate);
-  const service = new RemoteService({ id: nodeId("n1"), version: "1.2.3", view }, node);
+  const service = remoteService({ id: nodeId("n1"), version: "1.2.3", view }, node);
   const commandsInNextBundle = async (): Promise<unknown> => (await once(port2, "message"))[0][2][1];
   const add = { operation: { kind: "add", key: "a", by: 1n } } as const;
   const setting = { operation: { kind: "setting", name: "access", value: "{}" } } as const;
@@ -38,7 +38,7 @@ it("refuses only the command that needs a later version, until a pushed view has
   void service.write(add);
   expect(await refused).toMatchObject({ code: "UPGRADE_PENDING" });
   expect(await commandsInNextBundle()).toBe(2);
-  service.hears.setView(VIEW);
+  service.handlers.setView(VIEW);
   void service.write(setting);
   expect(await commandsInNextBundle()).toBe(1);
 });

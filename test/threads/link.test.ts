@@ -1,6 +1,6 @@
 import { MessageChannel } from "node:worker_threads";
 import { expect, it, onTestFinished } from "vitest";
-import { Link } from "../../src/front-end/link.ts";
+import { Link } from "../../src/threads/index.ts";
 
 interface Ours {
   readonly half: (number: number) => number;
@@ -73,4 +73,20 @@ it("rejects what waits when the other side has ended", async () => {
   const waiting = here.call("half", 1);
   here.fail(new Error("it is gone"));
   await expect(waiting).rejects.toThrow("it is gone");
+});
+
+it("ignores the reply to a call that it has already rejected", async () => {
+  const { here } = linked();
+  const rejected = here.call("half", 1);
+  here.fail(new Error("given up"));
+  await expect(rejected).rejects.toThrow("given up");
+  expect(await here.call("half", 4)).toBe(2);
+});
+
+it("moves the buffers of one call instead of copying them", async () => {
+  const { here } = linked();
+  const buffer = new ArrayBuffer(8);
+  await here.callWithTransfer("half", [1], [buffer]);
+  expect(buffer.byteLength).toBe(0);
+  expect(await here.proxy(["half"]).half(4)).toBe(2);
 });
