@@ -8,9 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../chaos/index.ts";
-import { askForRestart } from "../../src/cli/local/ask.ts";
 import { readControlFile, removeControlFile, writeControlFile } from "../../src/cli/local/control-file.ts";
 import { ControlServer, type Restart, readLinks, readTarget } from "../../src/cli/local/control-server.ts";
+import { requestRestart } from "../../src/cli/local/requests.ts";
 import { until } from "../support/until.ts";
 
 describe("the control server", () => {
@@ -178,16 +178,16 @@ describe("a rolling restart", () => {
   }
 
   it("reports each line as it is said, and the sentence at the end", async () => {
-    publish((say) => {
-      say("one");
-      say("two");
+    publish((print) => {
+      print("one");
+      print("two");
       return Promise.resolve("n2 is down.");
     });
     const lines: string[] = [];
-    expect(await askForRestart(data, (line) => lines.push(line))).toBe("n2 is down.");
+    expect(await requestRestart(data, (line) => lines.push(line))).toBe("n2 is down.");
     expect(lines).toEqual(["one", "two"]);
     removeControlFile(data);
-    await expect(askForRestart(data, () => {})).rejects.toThrow("no launcher runs");
+    await expect(requestRestart(data, () => {})).rejects.toThrow("no launcher runs");
   });
 
   it("is for the owner of control.json only, by POST", async () => {
@@ -204,7 +204,7 @@ describe("a rolling restart", () => {
     expect((await ask("")).status).toBe(401);
     expect((await ask(`Bearer ${restart.token}`, "GET")).status).toBe(405);
     expect(asked).toBe(0);
-    expect(await askForRestart(data, () => {})).toBeUndefined();
+    expect(await requestRestart(data, () => {})).toBeUndefined();
     expect(asked).toBe(1);
   });
 
@@ -219,7 +219,7 @@ describe("a rolling restart", () => {
     first.on("error", () => {});
     first.end();
     await until(() => heard.length === 1, "the first request is heard");
-    expect(await askForRestart(data, () => {})).toBe(
+    expect(await requestRestart(data, () => {})).toBe(
       "a rolling restart of this cluster is under way already.",
     );
     first.destroy();
@@ -229,9 +229,9 @@ describe("a rolling restart", () => {
   it("is not asked for where control.json is damaged, or another program has the launcher's port", async () => {
     publish(() => Promise.resolve(undefined));
     writeControlFile(data, { url: server.url, token: "of an earlier launcher" }, false);
-    await expect(askForRestart(data, () => {})).rejects.toThrow("no launcher runs");
+    await expect(requestRestart(data, () => {})).rejects.toThrow("no launcher runs");
     writeFileSync(join(data, "control.json"), '{"port":1}');
-    await expect(askForRestart(data, () => {})).rejects.toThrow(
+    await expect(requestRestart(data, () => {})).rejects.toThrow(
       /control\.json is damaged: start the cluster again/,
     );
   });

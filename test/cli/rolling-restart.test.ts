@@ -263,7 +263,7 @@ describe("waiting for a node", () => {
     const signal = new AbortController().signal;
     const restarted = await restartAll({
       nodes: await pair(1, "running"),
-      say: (line) => said.push(line),
+      print: (line) => said.push(line),
       signal,
     });
     expect([restarted, said.at(-1)]).toEqual([
@@ -271,7 +271,7 @@ describe("waiting for a node", () => {
       expect.stringMatching(/^All 2 nodes were restarted/),
     ]);
     // This node would answer a second round of requests, so the refusal shows that there was only one.
-    const refused = await restartAll({ nodes: await pair(1, "gone"), say: () => undefined, signal });
+    const refused = await restartAll({ nodes: await pair(1, "gone"), print: () => undefined, signal });
     expect(refused).toMatch(/^n2 does not answer \(no answer in [\d.]+ s\)\. No node is stopped/);
   });
 });

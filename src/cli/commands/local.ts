@@ -15,7 +15,7 @@ export const LOCAL_GROUP: CommandGroup = {
 
 const LOCAL_OPTIONS = { data: SHARED.data, json: SHARED.json };
 
-const launcher = () => import("../local/ask.ts");
+const launcher = () => import("../local/requests.ts");
 
 const status = command({
   name: "local status",

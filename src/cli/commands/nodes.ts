@@ -86,7 +86,7 @@ const rollingRestartCommand = command({
   examples: [{ description: "after npm install brought a new version", line: "raftally rolling-restart" }],
   exits: USUAL_EXITS,
   run: async (parsed, terminal): Promise<number> =>
-    (await import("../local/ask.ts")).rollingRestart(parsed, terminal),
+    (await import("../local/requests.ts")).rollingRestart(parsed, terminal),
 });
 
 export const serveCommand = command({

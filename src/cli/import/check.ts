@@ -63,7 +63,7 @@ async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise
   let last: Entry | undefined;
   for await (const entries of entriesOf(layout, mark)) {
     examples.push(...entries.slice(0, EXAMPLES - examples.length));
-    if (entries.some(({ expires }) => expires !== undefined)) isEnd ??= await endReader();
+    if (entries.some(({ expires }) => expires !== undefined)) isEnd ??= await loadExpiryCheck();
     for (const entry of entries) {
       if (entry.expires !== undefined && isEnd?.(entry.expires) === false) {
         const why = NO_ZONE.test(entry.expires) ? "has no time zone" : "is no moment and no duration";
@@ -84,7 +84,7 @@ async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise
 }
 
 /** The rule of the API, which is loaded for files that need it. */
-async function endReader(): Promise<(text: string) => boolean> {
+async function loadExpiryCheck(): Promise<(text: string) => boolean> {
   const { parseExpiry } = await import("../../api/index.ts");
   return (text) => parseExpiry(text) !== undefined;
 }

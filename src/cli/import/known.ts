@@ -12,11 +12,11 @@ export async function knownCounters(
   keys: readonly string[],
   client: Pick<RaftallyClient, "query">,
 ): Promise<readonly Counter[]> {
-  const answers = await Promise.all(questions(keys).map((names) => client.query(names)));
+  const answers = await Promise.all(queries(keys).map((names) => client.query(names)));
   return answers.flatMap(({ counters }) => counters);
 }
 
-function questions(keys: readonly string[]): readonly (readonly string[])[] {
+function queries(keys: readonly string[]): readonly (readonly string[])[] {
   const all: string[][] = [];
   let length = LENGTH_MAX;
   for (const key of keys) {

@@ -10,7 +10,7 @@ import { knownCounters } from "./known.ts";
 /** Keys that are asked for together. */
 const PAGE = 1_000;
 /** Redis before version 7 tells only how long a key lives on, so the end moves a little with every look. */
-const END_MS = 2_000;
+const EXPIRY_TOLERANCE_MS = 2_000;
 
 interface Found {
   readonly key: string;
@@ -132,7 +132,7 @@ async function integersOf(
   keys: readonly string[],
   skipped: string[],
 ): Promise<readonly Found[]> {
-  const [values = [], times = []] = await Promise.all([redis.mget([...keys]), endsOf(redis, keys)]);
+  const [values = [], times = []] = await Promise.all([redis.mget([...keys]), readExpiries(redis, keys)]);
   const found: Found[] = [];
   const others: string[] = [];
   for (const [at, key] of keys.entries()) {
@@ -159,7 +159,7 @@ async function integersOf(
 }
 
 /** For each key its end, Unix ms; undefined if it has none. */
-async function endsOf(
+async function readExpiries(
   redis: Redis,
   keys: readonly string[],
 ): Promise<readonly (number | undefined | "ended")[]> {
@@ -176,11 +176,11 @@ async function writeDifferent(integers: readonly Found[], client: RaftallyClient
     client,
   );
   const known = new Map(
-    counters.map(({ key, value, expiresAt }) => [key, { value, ends: momentOf(expiresAt) }]),
+    counters.map(({ key, value, expiresAt }) => [key, { value, ends: parseTimestamp(expiresAt) }]),
   );
   const different = integers.filter(({ key, value, ends }) => {
     const own = known.get(key);
-    return own === undefined || own.value !== value || !isSameEnd(own.ends, ends);
+    return own === undefined || own.value !== value || !isSameExpiry(own.ends, ends);
   });
   const operations = different.map(
     ({ key, value, ends }): Operation => ({
@@ -194,10 +194,10 @@ async function writeDifferent(integers: readonly Found[], client: RaftallyClient
   return operations.length;
 }
 
-function momentOf(text: string | undefined): number | undefined {
+function parseTimestamp(text: string | undefined): number | undefined {
   return text === undefined ? undefined : Date.parse(text);
 }
 
-function isSameEnd(a: number | undefined, b: number | undefined): boolean {
-  return a === undefined || b === undefined ? a === b : Math.abs(a - b) < END_MS;
+function isSameExpiry(a: number | undefined, b: number | undefined): boolean {
+  return a === undefined || b === undefined ? a === b : Math.abs(a - b) < EXPIRY_TOLERANCE_MS;
 }

@@ -16,7 +16,7 @@ const ENTRIES_MAX = 999;
 /** While the nodes work on one batch, the next one is read and sent. */
 const LANES = 2;
 /** The counter of an import that was given up goes by itself. */
-const FORGOTTEN = "720h";
+const MARKER_TTL = "720h";
 /**
  * Entries that are put in order of key before they are sent. For every batch a node writes each page of its database that has one of
  * the keys, and neighbours share pages.
@@ -104,7 +104,7 @@ async function write(
   batch: readonly Entry[],
   { client, manner, marker, number, onLeftOut }: Sending & { readonly number: number },
 ): Promise<void> {
-  const counted: Operation = { key: marker, by: 1, max: number + 1, expires: FORGOTTEN };
+  const counted: Operation = { key: marker, by: 1, max: number + 1, expires: MARKER_TTL };
   for (;;) {
     const entries = manner === "absent" ? await missing(batch, client) : batch;
     try {

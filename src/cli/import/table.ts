@@ -35,7 +35,7 @@ export class ImportError extends Error {
 }
 
 /** Columns that the user has named. */
-export interface Wishes {
+export interface ColumnChoice {
   readonly key: string | undefined;
   readonly value: string | undefined;
 }
@@ -48,28 +48,28 @@ const NAMES = {
 } as const;
 
 /** Enough to see the header below a title, and some rows. */
-const LOOKED_AT = 65_536;
+const SAMPLE_LENGTH = 65_536;
 /** JSON that is one text has to fit into memory. */
 const JSON_BYTES_MAX = 67_108_864;
 
 /** @throws {ImportError} */
-export async function layoutOf(source: Source, wishes: Wishes): Promise<Layout> {
+export async function layoutOf(source: Source, choice: ColumnChoice): Promise<Layout> {
   const beginning = await beginningOf(source);
   const first = beginning.trimStart();
   if (first === "") throw new ImportError("The file is empty.", "another file");
-  if (!JSON_BEGINS.test(first)) return await tableLayout(source, beginning, wishes);
-  return first.startsWith("{") && (await isLines(source, wishes))
-    ? linesLayout(source, wishes)
-    : jsonLayout(source, wishes);
+  if (!JSON_BEGINS.test(first)) return await tableLayout(source, beginning, choice);
+  return first.startsWith("{") && (await isLines(source, choice))
+    ? linesLayout(source, choice)
+    : jsonLayout(source, choice);
 }
 
 async function beginningOf(source: Source): Promise<string> {
   let text = "";
   for await (const part of textOf(source)) {
     text += part;
-    if (text.length >= LOOKED_AT) break;
+    if (text.length >= SAMPLE_LENGTH) break;
   }
-  return text.slice(0, LOOKED_AT);
+  return text.slice(0, SAMPLE_LENGTH);
 }
 
 /* Tables. */
@@ -88,19 +88,19 @@ const DRAWN = /^(?:[ |+]*-{3,}(?:[ |+]+-{3,})+[ |+]*\r?$|[┌╭╔])/m;
 /** `psql` ends what it prints unaligned with the number of rows. */
 const FOOTER = /^\([0-9]+ rows?\)$/;
 
-async function tableLayout(source: Source, beginning: string, wishes: Wishes): Promise<Layout> {
+async function tableLayout(source: Source, beginning: string, choice: ColumnChoice): Promise<Layout> {
   if (DRAWN.test(beginning))
     throw new ImportError("The table is drawn for people.", "psql --csv, or sqlite3 -csv -header");
   const separator = await separatorOf(beginning);
   const some = await firstRowsOf(beginning, separator);
-  const header = headerIn(some, wishes);
-  const places = header.places;
-  const nameAt = (place: number): string =>
-    header.cells === undefined ? `column ${place + 1}` : (header.cells[place] ?? "").trim();
+  const header = headerIn(some, choice);
+  const indexes = header.indexes;
+  const nameAt = (index: number): string =>
+    header.cells === undefined ? `column ${index + 1}` : (header.cells[index] ?? "").trim();
   const columns = {
-    key: nameAt(places.key),
-    value: nameAt(places.value),
-    ...(places.expires === undefined ? {} : { expires: nameAt(places.expires) }),
+    key: nameAt(indexes.key),
+    value: nameAt(indexes.value),
+    ...(indexes.expires === undefined ? {} : { expires: nameAt(indexes.expires) }),
   };
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     const read = source.hasQuotes ? recordsOf : plainRecordsOf;
@@ -114,11 +114,11 @@ async function tableLayout(source: Source, beginning: string, wishes: Wishes): P
 }
 
 /** @param isTrimmed if the spaces that are left around a key belong to it, because they were quoted. */
-function rowIn({ cells, line }: Found, { places, width }: Header, isTrimmed: boolean): Row | undefined {
-  const cell = (place: number | undefined): string | undefined =>
-    place === undefined ? undefined : (cells[place] ?? "").trim() || undefined;
-  const key = isTrimmed ? cells[places.key] || undefined : cell(places.key);
-  const value = cell(places.value);
+function rowIn({ cells, line }: Found, { indexes, width }: Header, isTrimmed: boolean): Row | undefined {
+  const cell = (index: number | undefined): string | undefined =>
+    index === undefined ? undefined : (cells[index] ?? "").trim() || undefined;
+  const key = isTrimmed ? cells[indexes.key] || undefined : cell(indexes.key);
+  const value = cell(indexes.value);
   // Spreadsheets save rows that were used once as separators alone.
   if (key === undefined && value === undefined) return undefined;
   if (cells.length === 1 && FOOTER.test(key ?? "")) return undefined;
@@ -128,7 +128,7 @@ function rowIn({ cells, line }: Found, { places, width }: Header, isTrimmed: boo
       `Line ${line} has more cells than there are columns.`,
       "the file again, with quotes around cells that have a separator in them",
     );
-  return { line, key: withoutGuard(key), value, expires: cell(places.expires) };
+  return { line, key: withoutGuard(key), value, expires: cell(indexes.expires) };
 }
 
 /** `raftally export` writes an apostrophe before what a spreadsheet would take for a formula. */
@@ -175,7 +175,7 @@ async function firstRowsOf(beginning: string, separator: Separator): Promise<rea
     if (!(error instanceof ImportError)) throw error;
   }
   // The last row may be cut off.
-  return beginning.length < LOOKED_AT ? found : found.slice(0, -1);
+  return beginning.length < SAMPLE_LENGTH ? found : found.slice(0, -1);
 }
 
 const QUOTES: Readonly<Record<string, string>> = {
@@ -255,7 +255,7 @@ async function* linesOf(text: AsyncIterable<string>): AsyncGenerator<readonly st
   yield [begun.join("")];
 }
 
-interface Places {
+interface ColumnIndexes {
   readonly key: number;
   readonly value: number;
   readonly expires: number | undefined;
@@ -264,7 +264,7 @@ interface Places {
 interface Header {
   /** Undefined if there is none. */
   readonly cells: readonly string[] | undefined;
-  readonly places: Places;
+  readonly indexes: ColumnIndexes;
   /** Counters begin after this line. */
   readonly lastLine: number;
   /** How many columns there are. */
@@ -272,25 +272,25 @@ interface Header {
 }
 
 /** Titles may stand above the header. Without one, the first two columns are the key and the value. */
-function headerIn(rows: readonly Found[], wishes: Wishes): Header {
+function headerIn(rows: readonly Found[], choice: ColumnChoice): Header {
   for (const { cells, line } of rows) {
     const names = cells.map((cell) => cell.trim().toLowerCase());
-    const places = placesIn(names, wishes);
-    if (places !== undefined) return { cells, places, lastLine: line, width: cells.length };
+    const indexes = findColumns(names, choice);
+    if (indexes !== undefined) return { cells, indexes, lastLine: line, width: cells.length };
   }
   const isNumber = (cell: string | undefined): boolean => /^[-+]?[0-9]/.test((cell ?? "").trim());
   const filled = ({ cells }: Found): number => cells.filter((cell) => cell.trim() !== "").length;
   // Spreadsheets save a title with as many separators as the rows below.
   const first = rows.find((row) => filled(row) > 1);
-  const isWished = wishes.key !== undefined || wishes.value !== undefined;
+  const isWished = choice.key !== undefined || choice.value !== undefined;
   if (first !== undefined && !isWished && Math.max(...rows.map(filled)) === 2) {
     // A header of other words, as in `page,views`, or none.
     const hasHeader = !isNumber(first.cells[1]);
-    const places = { key: 0, value: 1, expires: undefined };
+    const indexes = { key: 0, value: 1, expires: undefined };
     const width = first.cells.length;
     return hasHeader
-      ? { cells: first.cells, places, lastLine: first.line, width }
-      : { cells: undefined, places, lastLine: first.line - 1, width };
+      ? { cells: first.cells, indexes, lastLine: first.line, width }
+      : { cells: undefined, indexes, lastLine: first.line - 1, width };
   }
   throw unclear(first?.cells ?? [], "columns");
 }
@@ -303,16 +303,19 @@ function unclear(names: readonly string[], what: string): ImportError {
   );
 }
 
-function placesIn(names: readonly string[], wishes: Wishes): Places | undefined {
-  const [key, value] = [placeOf(names, wishes.key, NAMES.key), placeOf(names, wishes.value, NAMES.value)];
+function findColumns(names: readonly string[], choice: ColumnChoice): ColumnIndexes | undefined {
+  const [key, value] = [
+    findColumn(names, choice.key, NAMES.key),
+    findColumn(names, choice.value, NAMES.value),
+  ];
   if (key < 0 || value < 0 || key === value) return undefined;
-  const expires = placeOf(names, undefined, NAMES.expires);
+  const expires = findColumn(names, undefined, NAMES.expires);
   return { key, value, expires: expires < 0 ? undefined : expires };
 }
 
 /** @param names in small letters. @returns -1 if there is none. */
-function placeOf(names: readonly string[], wish: string | undefined, usual: readonly string[]): number {
-  if (wish !== undefined) return names.indexOf(wish.trim().toLowerCase());
+function findColumn(names: readonly string[], chosen: string | undefined, usual: readonly string[]): number {
+  if (chosen !== undefined) return names.indexOf(chosen.trim().toLowerCase());
   const name = usual.find((one) => names.includes(one));
   return name === undefined ? -1 : names.indexOf(name);
 }
@@ -325,7 +328,7 @@ type Fields = Readonly<Record<string, Json | undefined>>;
 const JSON_BEGINS = /^(?:\{\s*["}]|\[\s*["[{\]0-9])/;
 
 /** An object in each line, and not one object of keys and values, which may also be in one line. */
-async function isLines(source: Source, wishes: Wishes): Promise<boolean> {
+async function isLines(source: Source, choice: ColumnChoice): Promise<boolean> {
   let first: Json | undefined;
   for await (const lines of linesOf(upTo(JSON_BYTES_MAX, textOf(source)))) {
     for (const line of lines) {
@@ -336,7 +339,7 @@ async function isLines(source: Source, wishes: Wishes): Promise<boolean> {
     }
   }
   if (first === undefined) return false;
-  const { key, value } = rowOf(first, 1, wishes);
+  const { key, value } = rowOf(first, 1, choice);
   return key !== undefined && value !== undefined;
 }
 
@@ -357,20 +360,20 @@ function objectIn(text: string): Json | undefined {
   }
 }
 
-function linesLayout(source: Source, wishes: Wishes): Layout {
+function linesLayout(source: Source, choice: ColumnChoice): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     let line = 0;
     for await (const lines of linesOf(textOf(source))) {
       yield lines.flatMap((text) => {
         line += 1;
-        return text.trim() === "" ? [] : counterIn(parsed(text, `line ${line}`), line, wishes);
+        return text.trim() === "" ? [] : counterIn(parsed(text, `line ${line}`), line, choice);
       });
     }
   }
-  return { name: "JSON Lines", columns: namedColumns(wishes), rows };
+  return { name: "JSON Lines", columns: namedColumns(choice), rows };
 }
 
-function jsonLayout(source: Source, wishes: Wishes): Layout {
+function jsonLayout(source: Source, choice: ColumnChoice): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     if (source.bytes > JSON_BYTES_MAX) {
       const limit = `${JSON_BYTES_MAX / 1_048_576} MB`;
@@ -384,15 +387,15 @@ function jsonLayout(source: Source, wishes: Wishes): Layout {
     const all = parsed(text, "the file");
     // An object of keys and values, or a list of objects.
     yield Array.isArray(all)
-      ? all.map((item: Json, at) => counterIn(item, at + 1, wishes))
+      ? all.map((item: Json, at) => counterIn(item, at + 1, choice))
       : Object.entries(all as Fields).map(([key, value], at) => ({
           ...{ line: at + 1, key, value: textIn(value), expires: undefined },
         }));
   }
-  return { name: "JSON", columns: namedColumns(wishes), rows };
+  return { name: "JSON", columns: namedColumns(choice), rows };
 }
 
-function namedColumns({ key = "key", value = "value" }: Wishes): Layout["columns"] {
+function namedColumns({ key = "key", value = "value" }: ColumnChoice): Layout["columns"] {
   return { key, value };
 }
 
@@ -405,13 +408,13 @@ function parsed(text: string, where: string): Json {
 }
 
 /** @throws {ImportError} if it has neither a key nor a value. */
-function counterIn(item: Json, line: number, wishes: Wishes): Row {
-  const row = rowOf(item, line, wishes);
+function counterIn(item: Json, line: number, choice: ColumnChoice): Row {
+  const row = rowOf(item, line, choice);
   if (row.key !== undefined || row.value !== undefined) return row;
   throw unclear(Object.keys(item as Fields), `fields of line ${line}`);
 }
 
-function rowOf(item: Json, line: number, wishes: Wishes): Row {
+function rowOf(item: Json, line: number, choice: ColumnChoice): Row {
   if (typeof item !== "object" || item === null || Array.isArray(item))
     throw new ImportError(
       `There is no object in line ${line}.`,
@@ -420,11 +423,12 @@ function rowOf(item: Json, line: number, wishes: Wishes): Row {
   const fields = item as Fields;
   const names = Object.keys(fields);
   const small = names.map((name) => name.toLowerCase());
-  const find = (wish: string | undefined, usual: readonly string[]): string | undefined => {
-    const name = wish !== undefined && names.includes(wish) ? wish : names[placeOf(small, wish, usual)];
+  const find = (chosen: string | undefined, usual: readonly string[]): string | undefined => {
+    const name =
+      chosen !== undefined && names.includes(chosen) ? chosen : names[findColumn(small, chosen, usual)];
     return name === undefined ? undefined : textIn(fields[name]);
   };
-  const [key, value] = [find(wishes.key, NAMES.key), find(wishes.value, NAMES.value)];
+  const [key, value] = [find(choice.key, NAMES.key), find(choice.value, NAMES.value)];
   return { line, key, value, expires: find(undefined, NAMES.expires) };
 }
 

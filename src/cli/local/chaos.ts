@@ -5,13 +5,13 @@ import { join } from "node:path";
 import { StartRefusal, systemReason } from "../output.ts";
 import { survey } from "../status.ts";
 import type { ChildNode, ChildState } from "./child-node.ts";
-import type { LinkProxies, Way } from "./link-proxies.ts";
+import type { Direction, LinkProxies } from "./link-proxies.ts";
 import type { LocalNode, LocalNodes } from "./nodes.ts";
 import { freshId, replaceNode, wipeProblem } from "./replace.ts";
 
 /** How long a killed node stays down, so that there is something to see. */
 const DOWN_MS = 10_000;
-const LOOK_MS = 1_000;
+const POLL_TIMEOUT_MS = 1_000;
 
 interface ChaosOptions {
   readonly nodes: LocalNodes;
@@ -20,7 +20,7 @@ interface ChaosOptions {
   /** The command line of `raftally local WORDS` for this cluster. */
   readonly lineOf: (words: string) => string;
   /** A line for the terminal. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** The launcher stops. */
   readonly signal: AbortSignal;
 }
@@ -73,7 +73,7 @@ export class Chaos {
       return { status: 404, detail: `There is no node ${id} in this cluster: it has ${ids}.`, command };
     }
     const exact = this.#line(`${action} ${id}`);
-    if (action === "wipe") return await this.#wipe(found.place, found.node, exact);
+    if (action === "wipe") return await this.#wipe(found.position, found.node, exact);
     return await this.#doTo(found.node.child, action, exact);
   }
 
@@ -130,8 +130,8 @@ export class Chaos {
     }
   }
 
-  async #wipe(place: number, { member, child }: LocalNode, command: string): Promise<LocalResult> {
-    const { nodes, data, signal, say } = this.#options;
+  async #wipe(position: number, { member, child }: LocalNode, command: string): Promise<LocalResult> {
+    const { nodes, data, signal, print } = this.#options;
     const old = member.id;
     const no = (detail: string): LocalRefusal => ({ status: 409, detail, command });
     const pending = nodes.all.find(({ replaces }) => replaces !== undefined);
@@ -150,11 +150,11 @@ export class Chaos {
       await child.retire();
       const directory = join(data, old);
       await rm(directory, { recursive: true, force: true, maxRetries: 3 }).catch((error: unknown) => {
-        say(`${directory}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);
+        print(`${directory}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);
       });
       if (signal.aborted) return no(STOPPING);
-      nodes.admit(place);
-      void replaceNode({ nodes, signal, say }, old, by);
+      nodes.admit(position);
+      void replaceNode({ nodes, signal, print }, old, by);
       const next = `${by} joins in its place, copies everything, and gets its vote.`;
       return done({ command, node: by, replaces: old }, `${old} was killed and its data deleted.`, next);
     } catch (error) {
@@ -170,7 +170,7 @@ export class Chaos {
     const running = this.#options.nodes.all.filter(({ child }) => child.state === "running");
     const seen = await survey(
       running.map(({ member }) => member.api),
-      LOOK_MS,
+      POLL_TIMEOUT_MS,
       this.#options.nodes.token,
     );
     const views = seen.flatMap(({ view }) => (view?.role === "leader" ? view : []));
@@ -299,7 +299,7 @@ export type LocalResult = LocalDone | LocalRefusal;
 export function waysBetween(
   groups: readonly (readonly string[])[],
   { ids, oneWay }: { readonly ids: readonly string[]; readonly oneWay: boolean },
-): readonly Way[] | string {
+): readonly Direction[] | string {
   const named = groups.flat();
   const unknown = named.find((id) => !ids.includes(id));
   if (unknown !== undefined) return `There is no node ${unknown} in this cluster: it has ${ids.join(", ")}.`;
@@ -308,7 +308,7 @@ export function waysBetween(
   if (groups.some((group) => group.length === 0)) return "A group without a node cannot be cut off.";
   const rest = ids.filter((id) => !named.includes(id));
   const all = groups.length === 1 ? [...groups, rest] : groups;
-  const ways: Way[] = [];
+  const ways: Direction[] = [];
   for (const [at, group] of all.entries()) {
     for (const [other, others] of all.entries()) {
       if (at === other || (oneWay && other < at)) continue;

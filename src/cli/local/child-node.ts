@@ -20,7 +20,7 @@ interface ChildOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly logPath: string;
   /** A line for the terminal. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** Its state or its process has changed. */
   readonly onChange?: () => void;
 }
@@ -51,7 +51,7 @@ const RESTART_MS_MAX = 1_000;
 /** Signals for errors of the process itself. Any other signal comes from outside. */
 const CRASHES: ReadonlySet<string> = new Set(["SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP"]);
 /** After this uptime, the next death counts as the first. */
-const WELL_MS = 10_000;
+const HEALTHY_MS = 10_000;
 /** A node that dies so often before it ever answers is given up. */
 const FIRST_DEATHS_MAX = 4;
 
@@ -77,8 +77,8 @@ export function restartPause(death: Death, failures: number): number {
 }
 
 /** A restart that was asked for and is under way. */
-interface Wish {
-  readonly askedAt: number;
+interface PendingRestart {
+  readonly requestedAt: number;
   /** How the old process ended, and when; undefined while it lives. */
   stop: { readonly at: number; readonly death: Death } | undefined;
   readonly settle: (restarted: Restarted) => void;
@@ -105,9 +105,9 @@ export class ChildNode {
   #bornAt = 0;
   #startMs: number | undefined;
   #lastSentence: string | undefined;
-  #wish: Wish | undefined;
+  #pendingRestart: PendingRestart | undefined;
   /** True if the present process has answered. */
-  #answers = false;
+  #hasResponded = false;
   /** Wakes it if this process dies, while it is paused. */
   #paused: PauseGuard | undefined;
   /** How long it is to stay down once it is dead, ms, if it was killed here. */
@@ -139,7 +139,7 @@ export class ChildNode {
     if (this.#gaveUp) return "gone";
     if (this.#process === undefined) return "stopped";
     if (this.#paused !== undefined) return "paused";
-    return this.#answers ? "running" : "starting";
+    return this.#hasResponded ? "running" : "starting";
   }
 
   /** How long its latest start took until it answered, ms; undefined if it never has. */
@@ -168,7 +168,7 @@ export class ChildNode {
     const log = openLog(logPath);
     this.#bornAt = performance.now();
     this.#backAt = undefined;
-    this.#answers = false;
+    this.#hasResponded = false;
     this.#lastSentence = undefined;
     const child = spawn(
       process.execPath,
@@ -180,7 +180,7 @@ export class ChildNode {
     );
     closeSync(log);
     this.#process = child;
-    child.on("message", (message) => this.#hear(message));
+    child.on("message", (message) => this.#readOutput(message));
     // Without this listener a failed spawn would be thrown; "exit" does not come then.
     child.on("error", (error) => {
       if (child.pid === undefined) this.#died({}, systemReason(error));
@@ -244,7 +244,7 @@ export class ChildNode {
   async stop(killAfterMs: number): Promise<void> {
     this.#stopping = true;
     clearTimeout(this.#restart);
-    this.#fulfil({ kind: "failed", sentence: "the cluster is being stopped." });
+    this.#finishRestart({ kind: "failed", sentence: "the cluster is being stopped." });
     const child = this.#process;
     if (child === undefined) return;
     const gone = new Promise<void>((resolve) => child.once("exit", () => resolve()));
@@ -264,10 +264,11 @@ export class ChildNode {
   async restart(): Promise<Restarted> {
     const child = this.#process;
     if (child === undefined || this.#stopping) return { kind: "failed", sentence: "it does not run." };
-    if (this.#wish !== undefined) return { kind: "failed", sentence: "it is being restarted already." };
+    if (this.#pendingRestart !== undefined)
+      return { kind: "failed", sentence: "it is being restarted already." };
     const late = setTimeout(() => child.kill("SIGKILL"), RESTART_KILL_AFTER_MS);
     const restarted = new Promise<Restarted>((settle) => {
-      this.#wish = { askedAt: performance.now(), stop: undefined, settle };
+      this.#pendingRestart = { requestedAt: performance.now(), stop: undefined, settle };
     });
     child.once("exit", () => clearTimeout(late));
     child.kill("SIGTERM");
@@ -292,25 +293,25 @@ export class ChildNode {
     this.#options.onChange?.();
   }
 
-  #fulfil(restarted: Restarted): void {
-    this.#wish?.settle(restarted);
-    this.#wish = undefined;
+  #finishRestart(restarted: Restarted): void {
+    this.#pendingRestart?.settle(restarted);
+    this.#pendingRestart = undefined;
   }
 
-  #hear(message: unknown): void {
+  #readOutput(message: unknown): void {
     const report = readReport(message);
     if (report?.kind === "stopping") this.#lastSentence = report.sentence;
     if (report?.kind !== "listening") return;
-    const wish = this.#wish;
-    if (wish?.stop !== undefined) {
-      const { at, death } = wish.stop;
+    const pending = this.#pendingRestart;
+    if (pending?.stop !== undefined) {
+      const { at, death } = pending.stop;
       const startMs = performance.now() - at;
-      this.#fulfil({ kind: "listening", stopMs: at - wish.askedAt, startMs, stop: death });
+      this.#finishRestart({ kind: "listening", stopMs: at - pending.requestedAt, startMs, stop: death });
     } else if (this.#listened) {
-      this.#options.say(`${this.id} is back.`);
+      this.#options.print(`${this.id} is back.`);
     }
     this.#listened = true;
-    this.#answers = true;
+    this.#hasResponded = true;
     this.#startMs = performance.now() - this.#bornAt;
     this.#settle({ kind: "listening" });
     this.#changed();
@@ -328,13 +329,13 @@ export class ChildNode {
     this.#holdMs = undefined;
     if (this.#stopping) return;
     if (holdMs !== undefined) return this.#stayDown(holdMs);
-    if (this.#wish !== undefined && this.#wish.stop === undefined) {
-      this.#wish.stop = { at: performance.now(), death };
+    if (this.#pendingRestart !== undefined && this.#pendingRestart.stop === undefined) {
+      this.#pendingRestart.stop = { at: performance.now(), death };
       return this.#startAgain();
     }
-    const { say, logPath } = this.#options;
+    const { print, logPath } = this.#options;
     const { code } = death;
-    const well = performance.now() - this.#bornAt > WELL_MS;
+    const well = performance.now() - this.#bornAt > HEALTHY_MS;
     this.#deaths = well ? 1 : this.#deaths + 1;
     this.#failures = (well ? 0 : this.#failures) + (failedByItself(death) ? 1 : 0);
     const why = this.#lastSentence ?? `it died (${how}); its log is ${logPath}.`;
@@ -344,21 +345,21 @@ export class ChildNode {
       return this.#giveUp();
     }
     if (code === EXIT.refused) {
-      say(`${this.id} refuses to start again, and the others go on without it: ${why}`);
-      this.#fulfil({ kind: "failed", sentence: `it refuses to start again: ${why}` });
+      print(`${this.id} refuses to start again, and the others go on without it: ${why}`);
+      this.#finishRestart({ kind: "failed", sentence: `it refuses to start again: ${why}` });
       this.#giveUp();
       return;
     }
-    if (this.#deaths >= FIRST_DEATHS_MAX) this.#fulfil({ kind: "failed", sentence: why });
+    if (this.#deaths >= FIRST_DEATHS_MAX) this.#finishRestart({ kind: "failed", sentence: why });
     const told = this.#lastSentence === undefined ? "" : ` ${this.#lastSentence}`;
-    say(`${this.id} died (${how}); starting it again.${told}`);
+    print(`${this.id} died (${how}); starting it again.${told}`);
     this.#startAfter(restartPause(death, this.#failures));
   }
 
   /** The launcher killed it, so this does not count as a failure. */
   #stayDown(ms: number): void {
-    this.#fulfil({ kind: "failed", sentence: "it was killed meanwhile." });
-    this.#options.say(`${this.id} was killed as asked, and is started again in ${ms / 1_000} s.`);
+    this.#finishRestart({ kind: "failed", sentence: "it was killed meanwhile." });
+    this.#options.print(`${this.id} was killed as asked, and is started again in ${ms / 1_000} s.`);
     this.#startAfter(ms);
   }
 
@@ -372,8 +373,8 @@ export class ChildNode {
       this.start();
     } catch (error) {
       if (!(error instanceof StartRefusal)) throw error;
-      this.#options.say(`${this.id} cannot be started again: ${error.message}`);
-      this.#fulfil({ kind: "failed", sentence: error.message });
+      this.#options.print(`${this.id} cannot be started again: ${error.message}`);
+      this.#finishRestart({ kind: "failed", sentence: error.message });
       this.#giveUp();
     }
   }

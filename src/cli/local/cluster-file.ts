@@ -27,7 +27,7 @@ export interface ClusterPlan {
   readonly secret: string;
   readonly members: readonly MemberAddress[];
   /** Nodes that took the place of another one, or are about to; in that order. */
-  readonly newcomers: readonly Newcomer[];
+  readonly newcomers: readonly JoiningNode[];
   /** True if the file exists. */
   readonly existed: boolean;
   /** True until all nodes have answered once: until then they may begin on empty directories. */
@@ -35,7 +35,7 @@ export interface ClusterPlan {
 }
 
 /** A node that joined the cluster instead of making it, at the addresses of the one that it replaces. */
-export interface Newcomer {
+export interface JoiningNode {
   readonly id: string;
   readonly replaces: string;
   /** True once the cluster has replaced the node. */
@@ -177,10 +177,10 @@ function checkPlan(path: string, content: unknown): ClusterPlan {
   return { clusterId, secret, members: checked, ...rest };
 }
 
-function checkNewcomers(list: readonly unknown[]): readonly Newcomer[] | undefined {
-  const rows: Newcomer[] = [];
+function checkNewcomers(list: readonly unknown[]): readonly JoiningNode[] | undefined {
+  const rows: JoiningNode[] = [];
   for (const item of list) {
-    const row: Partial<Record<keyof Newcomer, unknown>> =
+    const row: Partial<Record<keyof JoiningNode, unknown>> =
       typeof item === "object" && item !== null ? item : {};
     const { id: name, replaces, done } = row;
     if (typeof name !== "string" || typeof replaces !== "string" || typeof done !== "boolean")

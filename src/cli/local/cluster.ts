@@ -23,9 +23,9 @@ const KILL_AFTER_MS = 2_200;
 const LEADER_WAIT_MS = 15_000;
 const POLL_MS = 100;
 /** Timeout for the answers of the other nodes when one cannot start. */
-const LOOK_MS = 2_000;
+const POLL_TIMEOUT_MS = 2_000;
 /** Nodes that cannot elect a leader are given up if they all answer and nothing changes for this long. */
-const VAIN_MS = 5_000;
+const GIVE_UP_MS = 5_000;
 /** Time between explanations of a wait. */
 const EXPLAIN_MS = 10_000;
 
@@ -57,8 +57,8 @@ export async function cluster(parsed: ParsedBy<typeof clusterCommand>, terminal:
   try {
     for (const child of children()) child.start();
     const failed = await firstFailure(children(), stopped);
-    if (failed === undefined || (failed !== "stopped" && (await goOnWithout(failed, nodes, launcher)))) {
-      nodes.founded();
+    if (failed === undefined || (failed !== "stopped" && (await continueWithout(failed, nodes, launcher)))) {
+      nodes.markBootstrapped();
       local.ready();
       await announce(local, data, launcher);
       const alone = nodes.allGone.then(() => EXIT.refused);
@@ -210,7 +210,7 @@ async function settled(
  * Returns true if an existing cluster runs although one node cannot start, because its disk is lost or it was removed. Waits
  * for the other nodes while they can still elect a leader.
  */
-async function goOnWithout(failed: Failed, nodes: LocalNodes, launcher: Launcher): Promise<boolean> {
+async function continueWithout(failed: Failed, nodes: LocalNodes, launcher: Launcher): Promise<boolean> {
   if (!nodes.plan.existed || nodes.all.length === 1) return false;
   if (!(await othersLead(failed, nodes, launcher))) return false;
   for (const { child } of nodes.all) {
@@ -235,7 +235,7 @@ async function othersLead(
     const left = nodes.all.filter(({ child }) => !child.hasGivenUp);
     if (left.length === 0) return false;
     const urls = left.map(({ member }) => member.api);
-    const all = await survey(urls, LOOK_MS, nodes.token);
+    const all = await survey(urls, POLL_TIMEOUT_MS, nodes.token);
     if (all.some(({ view }) => view?.leader !== undefined)) return true;
     // The survey also contains nodes that have given up.
     const seen = all.filter(({ url }) => urls.includes(url));
@@ -244,8 +244,9 @@ async function othersLead(
     if (picture !== before) changedAt = now;
     before = picture;
     // Nodes of a cluster that was made before say "forming" only until they have read their data.
-    const isInVain = left.length <= nodes.all.length / 2 || (nodes.plan.founding && isForming(seen));
-    if (isInVain && seen.every(({ view }) => view !== undefined) && now - changedAt > VAIN_MS) return false;
+    const isHopeless = left.length <= nodes.all.length / 2 || (nodes.plan.founding && isForming(seen));
+    if (isHopeless && seen.every(({ view }) => view !== undefined) && now - changedAt > GIVE_UP_MS)
+      return false;
     if (now > explainAt) {
       const others = left.map(({ child }) => `${child.id} is ${child.state}`).join(", ");
       terminal.error(`${id} does not start. Waiting for the others to elect a leader: ${others}.`);

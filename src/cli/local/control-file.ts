@@ -12,21 +12,21 @@ import { StartRefusal, systemReason } from "../output.ts";
 const FORMAT = 1;
 
 /** Where a launcher answers, and the token that it requires. */
-export interface Door {
+export interface Endpoint {
   readonly url: string;
   readonly token: string;
 }
 
 /** A launcher of an earlier version has a server of its own for each of the two. */
-interface Doors {
+interface Endpoints {
   /** For `raftally rolling-restart`. */
-  readonly restart: Door;
+  readonly restart: Endpoint;
   /** For `raftally local`; undefined without `--chaos`. */
-  readonly chaos: Door | undefined;
+  readonly chaos: Endpoint | undefined;
 }
 
 /** @throws {StartRefusal} if the file cannot be written. */
-export function writeControlFile(data: string, { url, token }: Door, chaos: boolean): void {
+export function writeControlFile(data: string, { url, token }: Endpoint, chaos: boolean): void {
   const path = pathIn(data);
   const local = chaos ? { local: { url, token } } : {};
   const content = { format: FORMAT, pid: process.pid, port: Number(new URL(url).port), token, ...local };
@@ -45,7 +45,7 @@ export function removeControlFile(data: string): void {
 }
 
 /** @throws {StartRefusal} if there is no file, or none that can be used. */
-export function readControlFile(data: string): Doors {
+export function readControlFile(data: string): Endpoints {
   const path = pathIn(data);
   let text: string;
   try {
@@ -58,7 +58,7 @@ export function readControlFile(data: string): Doors {
   try {
     const { port, token, local } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     if (typeof port === "number" && typeof token === "string") {
-      return { restart: { url: `http://127.0.0.1:${port}`, token }, chaos: doorIn(local) };
+      return { restart: { url: `http://127.0.0.1:${port}`, token }, chaos: parseEndpoint(local) };
     }
   } catch {
     // The sentence below says it.
@@ -88,8 +88,8 @@ function pathIn(data: string): string {
   return join(data, "control.json");
 }
 
-function doorIn(content: unknown): Door | undefined {
+function parseEndpoint(content: unknown): Endpoint | undefined {
   if (typeof content !== "object" || content === null) return undefined;
-  const { url, token }: Partial<Record<keyof Door, unknown>> = content;
+  const { url, token }: Partial<Record<keyof Endpoint, unknown>> = content;
   return typeof url === "string" && typeof token === "string" ? { url, token } : undefined;
 }

@@ -43,14 +43,14 @@ const REQUEST_MS = 15_000;
 const BODY_BYTES_MAX = 16_384;
 const HEARTBEAT_MS = 15_000;
 /** One event reports all changes within this time, ms. */
-const GATHER_MS = 20;
+const BATCH_MS = 20;
 /** A reader with a longer backlog is cut off, and reconnects. */
 const STREAM_BYTES_MAX = 1_048_576;
 /** Time for the last line about a rolling restart when the server closes, ms. */
 const CLOSE_MS = 200;
 
 /** Restarts all nodes. Resolves with a sentence if it did not restart all. */
-export type Restart = (say: (line: string) => void, signal: AbortSignal) => Promise<string | undefined>;
+export type Restart = (print: (line: string) => void, signal: AbortSignal) => Promise<string | undefined>;
 
 /** A line of the answer to a rolling restart. */
 export type RestartLine =
@@ -83,11 +83,11 @@ export class ControlServer {
   private constructor(apis: readonly string[]) {
     this.#origins = new Set(apis.flatMap(originsOf));
     const limits = { headersTimeout: REQUEST_MS, requestTimeout: REQUEST_MS };
-    this.#server = createServer(limits, (asked, answer) => {
-      this.#serve(asked, answer).catch((error: unknown) => {
+    this.#server = createServer(limits, (incoming, response) => {
+      this.#serve(incoming, response).catch((error: unknown) => {
         const detail = error instanceof Error ? error.message : String(error);
-        if (!answer.headersSent) refuse(answer, 500, detail);
-        else answer.destroy();
+        if (!response.headersSent) refuse(response, 500, detail);
+        else response.destroy();
       });
     });
   }
@@ -121,32 +121,32 @@ export class ControlServer {
     });
   }
 
-  async #serve(asked: IncomingMessage, answer: ServerResponse): Promise<void> {
-    answer.setHeader("Cache-Control", "no-store");
-    answer.setHeader("X-Content-Type-Options", "nosniff");
-    if (!isHere(asked.headers.host)) {
-      return refuse(answer, 403, "This is only for this machine: ask for 127.0.0.1 or localhost.");
+  async #serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
+    response.setHeader("Cache-Control", "no-store");
+    response.setHeader("X-Content-Type-Options", "nosniff");
+    if (!isHere(incoming.headers.host)) {
+      return refuse(response, 403, "This is only for this machine: ask for 127.0.0.1 or localhost.");
     }
-    const { origin } = asked.headers;
-    answer.setHeader("Vary", "Origin");
+    const { origin } = incoming.headers;
+    response.setHeader("Vary", "Origin");
     if (origin !== undefined) {
       if (!this.#origins.has(origin)) {
         const detail = `Pages of ${origin} may not control this cluster: only those of its nodes.`;
-        return refuse(answer, 403, detail);
+        return refuse(response, 403, detail);
       }
-      allow(answer, origin);
+      allow(response, origin);
     }
-    if (asked.method === "OPTIONS") return void answer.writeHead(204).end();
-    if (!this.#isTrusted(asked)) {
-      answer.setHeader("WWW-Authenticate", "Bearer");
+    if (incoming.method === "OPTIONS") return void response.writeHead(204).end();
+    if (!this.#isTrusted(incoming)) {
+      response.setHeader("WWW-Authenticate", "Bearer");
       const detail =
         "The token of this start is missing or wrong: control.json in the data directory has it.";
-      return refuse(answer, 401, detail);
+      return refuse(response, 401, detail);
     }
     if (this.#controlled === undefined) {
-      return refuse(answer, 409, "The cluster is still coming up: try again in a moment.");
+      return refuse(response, 409, "The cluster is still coming up: try again in a moment.");
     }
-    await this.#route(asked, answer, this.#controlled);
+    await this.#route(incoming, response, this.#controlled);
   }
 
   #isTrusted({ headers }: IncomingMessage): boolean {
@@ -156,46 +156,46 @@ export class ControlServer {
   }
 
   async #route(
-    asked: IncomingMessage,
-    answer: ServerResponse,
+    incoming: IncomingMessage,
+    response: ServerResponse,
     { restart, chaos }: Controlled,
   ): Promise<void> {
-    const { pathname } = new URL(asked.url ?? "/", `http://${HOST}`);
+    const { pathname } = new URL(incoming.url ?? "/", `http://${HOST}`);
     const only = (allowed: string): boolean => {
-      if (asked.method === allowed) return true;
-      answer.setHeader("Allow", allowed);
-      refuse(answer, 405, `${pathname} takes ${allowed}.`);
+      if (incoming.method === allowed) return true;
+      response.setHeader("Allow", allowed);
+      refuse(response, 405, `${pathname} takes ${allowed}.`);
       return false;
     };
     if (pathname === "/rolling-restart") {
-      if (only("POST")) await this.#restart(answer, restart);
+      if (only("POST")) await this.#restart(response, restart);
       return;
     }
-    if (chaos === undefined) return refuse(answer, 404, "This cluster runs without --chaos.");
-    if (pathname === "/v1/local") return only("GET") ? json(answer, 200, chaos.view()) : undefined;
-    if (pathname === "/v1/local/events") return only("GET") ? this.#stream(answer, chaos) : undefined;
+    if (chaos === undefined) return refuse(response, 404, "This cluster runs without --chaos.");
+    if (pathname === "/v1/local") return only("GET") ? json(response, 200, chaos.view()) : undefined;
+    if (pathname === "/v1/local/events") return only("GET") ? this.#stream(response, chaos) : undefined;
     if (pathname === "/v1/local/links") {
       if (!only("PUT")) return;
-      const links = readLinks(await bodyOf(asked));
-      if (typeof links === "string") return refuse(answer, 400, links);
-      return give(answer, chaos.cut(links.groups, links.oneWay));
+      const links = readLinks(await readBody(incoming));
+      if (typeof links === "string") return refuse(response, 400, links);
+      return give(response, chaos.cut(links.groups, links.oneWay));
     }
     const target = readTarget(pathname);
-    if (target === undefined) return refuse(answer, 404, `There is nothing at ${pathname}.`);
-    if (only("POST")) give(answer, await chaos.act(target.node, target.action));
+    if (target === undefined) return refuse(response, 404, `There is nothing at ${pathname}.`);
+    if (only("POST")) give(response, await chaos.act(target.node, target.action));
   }
 
   /** The restart ends early if the client hangs up. */
-  async #restart(answer: ServerResponse, restart: Restart): Promise<void> {
-    const write = (line: RestartLine): void => void answer.write(`${JSON.stringify(line)}\n`);
-    answer.writeHead(200, { "Content-Type": "application/x-ndjson", Connection: "close" });
+  async #restart(response: ServerResponse, restart: Restart): Promise<void> {
+    const write = (line: RestartLine): void => void response.write(`${JSON.stringify(line)}\n`);
+    response.writeHead(200, { "Content-Type": "application/x-ndjson", Connection: "close" });
     if (this.#isRestarting) {
       write({ kind: "end", refusal: "a rolling restart of this cluster is under way already." });
     } else {
       const gone = new AbortController();
-      answer.once("close", () => gone.abort());
+      response.once("close", () => gone.abort());
       // The headers tell the client that the launcher is alive, long before the first line.
-      answer.flushHeaders();
+      response.flushHeaders();
       this.#isRestarting = true;
       try {
         write({ kind: "end", refusal: await restart((line) => write({ kind: "line", line }), gone.signal) });
@@ -203,23 +203,23 @@ export class ControlServer {
         this.#isRestarting = false;
       }
     }
-    answer.end();
+    response.end();
   }
 
-  #stream(answer: ServerResponse, chaos: NonNullable<Controlled["chaos"]>): void {
-    answer.writeHead(200, { "Content-Type": "text/event-stream", "X-Accel-Buffering": "no" });
-    answer.write("retry: 1000\n\n");
+  #stream(response: ServerResponse, chaos: NonNullable<Controlled["chaos"]>): void {
+    response.writeHead(200, { "Content-Type": "text/event-stream", "X-Accel-Buffering": "no" });
+    response.write("retry: 1000\n\n");
     const send = (text: string): void => {
-      answer.write(text);
-      if (answer.writableLength > STREAM_BYTES_MAX) answer.destroy();
+      response.write(text);
+      if (response.writableLength > STREAM_BYTES_MAX) response.destroy();
     };
-    const tell = (): void => send(`event: state\ndata: ${JSON.stringify(chaos.view())}\n\n`);
+    const reportProgress = (): void => send(`event: state\ndata: ${JSON.stringify(chaos.view())}\n\n`);
     let gathering: NodeJS.Timeout | undefined;
     const stop = chaos.onChange(() => {
       gathering ??= setTimeout(() => {
         gathering = undefined;
-        tell();
-      }, GATHER_MS);
+        reportProgress();
+      }, BATCH_MS);
     });
     const heartbeat = setInterval(() => send(": heartbeat\n\n"), HEARTBEAT_MS);
     const end = (): void => {
@@ -227,11 +227,11 @@ export class ControlServer {
       clearTimeout(gathering);
       clearInterval(heartbeat);
       this.#streams.delete(end);
-      answer.end();
+      response.end();
     };
     this.#streams.add(end);
-    answer.once("close", end);
-    tell();
+    response.once("close", end);
+    reportProgress();
   }
 }
 
@@ -270,18 +270,18 @@ function isHere(host: string | undefined): boolean {
   return /^(?:127\.0\.0\.1|localhost|\[::1\])(?::[0-9]{1,5})?$/.test(host ?? "");
 }
 
-function allow(answer: ServerResponse, origin: string): void {
-  answer.setHeader("Access-Control-Allow-Origin", origin);
-  answer.setHeader("Access-Control-Allow-Methods", "GET, POST, PUT");
-  answer.setHeader("Access-Control-Allow-Headers", "Authorization, Content-Type, Last-Event-ID");
-  answer.setHeader("Access-Control-Max-Age", "600");
+function allow(response: ServerResponse, origin: string): void {
+  response.setHeader("Access-Control-Allow-Origin", origin);
+  response.setHeader("Access-Control-Allow-Methods", "GET, POST, PUT");
+  response.setHeader("Access-Control-Allow-Headers", "Authorization, Content-Type, Last-Event-ID");
+  response.setHeader("Access-Control-Max-Age", "600");
 }
 
 /** The text of a body; undefined if it is too long. */
-async function bodyOf(asked: IncomingMessage): Promise<string | undefined> {
+async function readBody(incoming: IncomingMessage): Promise<string | undefined> {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const chunk of asked) {
+  for await (const chunk of incoming) {
     bytes += (chunk as Buffer).length;
     // A long body is read to its end too: the answer would not arrive otherwise.
     if (bytes <= BODY_BYTES_MAX) chunks.push(chunk as Buffer);
@@ -289,18 +289,18 @@ async function bodyOf(asked: IncomingMessage): Promise<string | undefined> {
   return bytes > BODY_BYTES_MAX ? undefined : Buffer.concat(chunks).toString("utf8");
 }
 
-function give(answer: ServerResponse, result: LocalResult): void {
-  if ("status" in result) refuse(answer, result.status, result.detail, result.command);
-  else json(answer, 200, result);
+function give(response: ServerResponse, result: LocalResult): void {
+  if ("status" in result) refuse(response, result.status, result.detail, result.command);
+  else json(response, 200, result);
 }
 
-function refuse(answer: ServerResponse, status: number, detail: string, command?: string): void {
+function refuse(response: ServerResponse, status: number, detail: string, command?: string): void {
   const title = STATUS_CODES[status] ?? "";
-  json(answer, status, { type: "about:blank", title, status, detail, command }, "application/problem+json");
+  json(response, status, { type: "about:blank", title, status, detail, command }, "application/problem+json");
 }
 
-function json(answer: ServerResponse, status: number, content: unknown, type = "application/json"): void {
-  answer.writeHead(status, { "Content-Type": type }).end(`${JSON.stringify(content)}\n`);
+function json(response: ServerResponse, status: number, content: unknown, type = "application/json"): void {
+  response.writeHead(status, { "Content-Type": type }).end(`${JSON.stringify(content)}\n`);
 }
 
 interface Links {

@@ -46,7 +46,7 @@ export async function prepareLocal(
 ): Promise<Local> {
   const { values } = parsed;
   const { data } = values;
-  const say = (line: string): void => terminal.error(line);
+  const print = (line: string): void => terminal.error(line);
   const lines = linesFor(parsed);
   const links = values.chaos ? await LinkProxies.open(plan.members.map(({ peer }) => peer)) : undefined;
   const control = await ControlServer.open({
@@ -58,11 +58,13 @@ export async function prepareLocal(
     throw error;
   });
   const nodes = new LocalNodes({
-    ...{ plan, values, say, lostAdvice: lines.lostAdvice },
-    ...(links === undefined ? {} : { detours: (place) => links.detours(place), env: pageAccess(control) }),
+    ...{ plan, values, print, lostAdvice: lines.lostAdvice },
+    ...(links === undefined
+      ? {}
+      : { detours: (position) => links.detours(position), env: pageAccess(control) }),
   });
-  const chaos = links && new Chaos({ nodes, links, data, lineOf: lines.local, say, signal });
-  control.control({ restart: restartOf(nodes, say, signal), chaos });
+  const chaos = links && new Chaos({ nodes, links, data, lineOf: lines.local, print, signal });
+  control.control({ restart: restartOf(nodes, print, signal), chaos });
   let isPublished = false;
   return {
     nodes,
@@ -70,7 +72,7 @@ export async function prepareLocal(
     ready: () => {
       writeControlFile(data, control, chaos !== undefined);
       isPublished = true;
-      goOn({ nodes, data, signal, say });
+      resumeReplacements({ nodes, data, signal, print });
       chaos?.ready();
     },
     close: async () => {
@@ -110,37 +112,37 @@ function pageAccess({ url, token }: ControlServer): Readonly<Record<string, stri
 }
 
 /** A rolling restart reports to the command that asked for it and to the terminal of the launcher. */
-function restartOf(nodes: LocalNodes, sayHere: (line: string) => void, stopping: AbortSignal): Restart {
-  return async (tell, gone) => {
-    const say = (line: string): void => {
-      tell(line);
-      sayHere(`rolling restart: ${line}`);
+function restartOf(nodes: LocalNodes, printHere: (line: string) => void, stopping: AbortSignal): Restart {
+  return async (reportProgress, gone) => {
+    const print = (line: string): void => {
+      reportProgress(line);
+      printHere(`rolling restart: ${line}`);
     };
     const refusal = await restartAll({
-      ...{ nodes: nodes.all, token: nodes.token, say },
+      ...{ nodes: nodes.all, token: nodes.token, print },
       signal: AbortSignal.any([stopping, gone]),
     });
-    if (refusal !== undefined) sayHere(`rolling restart: ${refusal}`);
+    if (refusal !== undefined) printHere(`rolling restart: ${refusal}`);
     return refusal;
   };
 }
 
-interface GoingOn {
+interface Resuming {
   readonly nodes: LocalNodes;
   readonly data: string;
   readonly signal: AbortSignal;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /** Continues to replace nodes. */
-function goOn({ nodes, data, signal, say }: GoingOn): void {
+function resumeReplacements({ nodes, data, signal, print }: Resuming): void {
   for (const { member, replaces } of nodes.all) {
     if (replaces === undefined) continue;
     // The earlier launcher may have ended before it deleted all of this.
     const left = join(data, replaces);
     void rm(left, { recursive: true, force: true }).catch((error: unknown) => {
-      say(`${left}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);
+      print(`${left}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);
     });
-    void replaceNode({ nodes, signal, say }, replaces, member.id);
+    void replaceNode({ nodes, signal, print }, replaces, member.id);
   }
 }

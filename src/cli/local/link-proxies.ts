@@ -13,7 +13,7 @@ import { type Address, address } from "../values.ts";
 const HOST = "127.0.0.1";
 
 /** From the place of who dials to the place of who is dialled: positions in the list of members. */
-export interface Way {
+export interface Direction {
   readonly from: number;
   readonly to: number;
 }
@@ -25,7 +25,7 @@ interface Connection {
 
 /** The connections that `from` opens to `to`. */
 class LinkProxy {
-  readonly way: Way;
+  readonly way: Direction;
   readonly #target: Address;
   readonly #server: Server;
   readonly #connections: Set<Connection> = new Set();
@@ -33,7 +33,7 @@ class LinkProxy {
   #passed = 0;
   #cut = false;
 
-  constructor(way: Way, target: Address) {
+  constructor(way: Direction, target: Address) {
     this.way = way;
     this.#target = target;
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (near) => this.#accept(near));
@@ -131,15 +131,15 @@ export class LinkProxies {
   }
 
   /** The value of `--dial` for the node at `place`; undefined if it has no peers. */
-  detours(place: number): string | undefined {
+  detours(position: number): string | undefined {
     const pairs = [...this.#addresses].flatMap(([{ way }, at]) =>
-      way.from === place ? [`${this.#peers[way.to]}=${at}`] : [],
+      way.from === position ? [`${this.#peers[way.to]}=${at}`] : [],
     );
     return pairs.length === 0 ? undefined : pairs.join(",");
   }
 
   /** Cuts exactly these; all others are whole from now on. */
-  cut(ways: readonly Way[]): void {
+  cut(ways: readonly Direction[]): void {
     const names = new Set(ways.map(nameOf));
     for (const proxy of this.#proxies.values()) {
       const isCut = names.has(nameOf(proxy.way));
@@ -147,12 +147,12 @@ export class LinkProxies {
     }
   }
 
-  isCut(way: Way): boolean {
+  isCut(way: Direction): boolean {
     return this.#proxies.get(nameOf(way))?.isCut === true;
   }
 
   /** Bytes that have passed since the start; answers of the other side not counted. */
-  passed(way: Way): number {
+  passed(way: Direction): number {
     return this.#proxies.get(nameOf(way))?.passed ?? 0;
   }
 
@@ -160,12 +160,12 @@ export class LinkProxies {
     for (const proxy of this.#proxies.values()) proxy.close();
   }
 
-  #ways(): readonly Way[] {
+  #ways(): readonly Direction[] {
     const places = [...this.#peers.keys()];
     return places.flatMap((from) => places.flatMap((to) => (from === to ? [] : { from, to })));
   }
 
-  async #listen(way: Way): Promise<void> {
+  async #listen(way: Direction): Promise<void> {
     const target = address(this.#peers[way.to] ?? "");
     if (!target.ok) throw new Error(`a peer address must be ${target.expected}`);
     const proxy = new LinkProxy(way, target.value);
@@ -174,6 +174,6 @@ export class LinkProxies {
   }
 }
 
-function nameOf({ from, to }: Way): string {
+function nameOf({ from, to }: Direction): string {
   return `${from} ${to}`;
 }

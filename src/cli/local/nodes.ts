@@ -6,7 +6,7 @@ import { LOST_ADVICE, type MemberAddress } from "../../node/index.ts";
 import type { ServeValues } from "../commands/nodes.ts";
 import { formatMembers, formatRate } from "../values.ts";
 import { ChildNode } from "./child-node.ts";
-import { type ClusterPlan, type Newcomer, savePlan } from "./cluster-file.ts";
+import { type ClusterPlan, type JoiningNode, savePlan } from "./cluster-file.ts";
 
 export interface LocalNode {
   readonly member: MemberAddress;
@@ -21,11 +21,11 @@ interface LocalNodesOptions {
   readonly plan: ClusterPlan;
   readonly values: Pick<ServeValues, "data" | "writes" | "badges" | "allowOrigin" | "rateLimit">;
   /** A line for the terminal. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** What to do about the node `id` when its memory is lost, as a clause. */
   readonly lostAdvice: (id: string) => string;
   /** Where the node at a place dials its peers, for `--dial`. */
-  readonly detours?: (place: number) => string | undefined;
+  readonly detours?: (position: number) => string | undefined;
   /** More variables for the environment of the nodes. */
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -45,7 +45,7 @@ export class LocalNodes {
     this.allGone = new Promise((resolve) => {
       this.#letGo = resolve;
     });
-    this.#nodes = options.plan.members.map((member, place) => this.#make(member, place));
+    this.#nodes = options.plan.members.map((member, position) => this.#make(member, position));
   }
 
   /** As it is in the file, or is to be. */
@@ -73,10 +73,10 @@ export class LocalNodes {
     return sentence.replace(LOST_ADVICE, () => this.#options.lostAdvice(id));
   }
 
-  find(id: string): { readonly place: number; readonly node: LocalNode } | undefined {
-    const place = this.#nodes.findIndex(({ member }) => member.id === id);
-    const node = this.#nodes[place];
-    return node === undefined ? undefined : { place, node };
+  find(id: string): { readonly position: number; readonly node: LocalNode } | undefined {
+    const position = this.#nodes.findIndex(({ member }) => member.id === id);
+    const node = this.#nodes[position];
+    return node === undefined ? undefined : { position, node };
   }
 
   /** Calls `listener` when anything about any of them changes; gives what ends that. */
@@ -86,7 +86,7 @@ export class LocalNodes {
   }
 
   /** Every one has answered: from now on an empty directory is a lost one. @throws {StartRefusal} */
-  founded(): void {
+  markBootstrapped(): void {
     if (this.#plan.founding) this.#save({ ...this.#plan, founding: false });
   }
 
@@ -101,23 +101,23 @@ export class LocalNodes {
   }
 
   /** Puts the planned newcomer into its place, and starts it. @throws {StartRefusal} if its log cannot be written. */
-  admit(place: number): LocalNode {
-    const member = this.#plan.members[place];
-    if (member === undefined) throw new RangeError(`there is no place ${place}`);
-    const node = this.#make(member, place);
-    this.#nodes = this.#nodes.with(place, node);
+  admit(position: number): LocalNode {
+    const member = this.#plan.members[position];
+    if (member === undefined) throw new RangeError(`there is no place ${position}`);
+    const node = this.#make(member, position);
+    this.#nodes = this.#nodes.with(position, node);
     node.child.start();
     return node;
   }
 
   /** Sets the progress of the newcomer `id`. */
-  tell(id: string, progress: string): void {
+  reportProgress(id: string, progress: string): void {
     this.#update(id, { progress });
   }
 
   /** The newcomer `id` has taken its place. @throws {StartRefusal} */
   settled(id: string): void {
-    const newcomers = this.#plan.newcomers.map((each): Newcomer => {
+    const newcomers = this.#plan.newcomers.map((each): JoiningNode => {
       return each.id === id ? { ...each, done: true } : each;
     });
     this.#save({ ...this.#plan, newcomers });
@@ -139,20 +139,20 @@ export class LocalNodes {
     if (this.#nodes.every(({ child }) => child.hasGivenUp)) this.#letGo();
   }
 
-  #make(member: MemberAddress, place: number): LocalNode {
-    const { values, say, env, detours } = this.#options;
+  #make(member: MemberAddress, position: number): LocalNode {
+    const { values, print, env, detours } = this.#options;
     const { data, writes, badges, allowOrigin, rateLimit } = values;
     const { id, peer, api } = member;
     const { clusterId, secret, founding, newcomers, members } = this.#plan;
     const newcomer = newcomers.find((each) => each.id === id);
-    const dial = detours?.(place);
+    const dial = detours?.(position);
     const child = new ChildNode({
       id,
       secret,
       logPath: join(data, `${id}.log`),
-      say: (line) => say(this.explain(id, line)),
+      print: (line) => print(this.explain(id, line)),
       // A node that has answered once was there, and its directory is lost if it is empty.
-      firstArgs: founding ? foundingArgs(members.length) : [],
+      firstArgs: founding ? bootstrapArgs(members.length) : [],
       args: [
         ...["--id", id, "--cluster-id", clusterId],
         ...(newcomer === undefined ? ["--members", formatMembers(members)] : joiningArgs(member, members)),
@@ -174,7 +174,7 @@ export class LocalNodes {
 }
 
 /** The cluster's id was drawn for it: there is no older one to look for. */
-function foundingArgs(size: number): readonly string[] {
+function bootstrapArgs(size: number): readonly string[] {
   return ["--founding-wait", "0s", ...(size === 1 ? ["--new-cluster"] : [])];
 }
 

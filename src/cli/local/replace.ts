@@ -14,7 +14,7 @@ import { formatCatchUp } from "../membership.ts";
 import { StartRefusal } from "../output.ts";
 import type { LocalNodes } from "./nodes.ts";
 
-const ASK_MS = 2_000;
+const QUERY_MS = 2_000;
 /** A change may have to wait for a leader. */
 const CHANGE_MS = 4_000;
 const POLL_MS = 250;
@@ -24,21 +24,32 @@ interface Replacing {
   /** The launcher stops. */
   readonly signal: AbortSignal;
   /** A line for the terminal. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /** Gives the vote of `old` to `by`, however long that takes. Rejects only because of a defect. */
-export async function replaceNode({ nodes, signal, say }: Replacing, old: string, by: string): Promise<void> {
+export async function replaceNode(
+  { nodes, signal, print }: Replacing,
+  old: string,
+  by: string,
+): Promise<void> {
   const { urls, token } = nodes;
-  const done = await takePlace({ old, by, urls, token, signal, tell: (line) => nodes.tell(by, line) });
+  const done = await completeReplacement({
+    old,
+    by,
+    urls,
+    token,
+    signal,
+    reportProgress: (line) => nodes.reportProgress(by, line),
+  });
   if (!done) return;
   try {
     nodes.settled(by);
-    say(`${by} has taken the place of ${old}.`);
+    print(`${by} has taken the place of ${old}.`);
   } catch (error) {
     // The next start finds that it is done.
     if (!(error instanceof StartRefusal)) throw error;
-    say(`${by} has taken the place of ${old}, but that could not be written down: ${error.message}`);
+    print(`${by} has taken the place of ${old}, but that could not be written down: ${error.message}`);
   }
 }
 
@@ -50,26 +61,28 @@ interface Replacement {
   readonly token: string;
   readonly signal: AbortSignal;
   /** How far it is: a clause for people. */
-  readonly tell: (progress: string) => void;
+  readonly reportProgress: (progress: string) => void;
 }
 
 /** Resolves with true once `old` is replaced, or with false when `signal` aborts. */
-async function takePlace(replacement: Replacement): Promise<boolean> {
-  const { urls, token, signal, tell } = replacement;
+async function completeReplacement(replacement: Replacement): Promise<boolean> {
+  const { urls, token, signal, reportProgress } = replacement;
   // Without discovery, whose requests the signal could not abort.
   const client = new RaftallyClient({ urls, token, discoverMs: 0 });
   while (!signal.aborted) {
     try {
-      const { members } = await client.members({ timeoutMs: ASK_MS, signal });
+      const { members } = await client.members({ timeoutMs: QUERY_MS, signal });
       const step = nextStep(replacement, members);
       if (step === "done") return true;
-      tell(typeof step === "string" ? step : `${replacement.by} takes the place of ${replacement.old}`);
+      reportProgress(
+        typeof step === "string" ? step : `${replacement.by} takes the place of ${replacement.old}`,
+      );
       if (typeof step !== "string") await client.change(step, { timeoutMs: CHANGE_MS, signal });
     } catch (error) {
       if (signal.aborted) return false;
       // An answer that was lost, another change under way, no leader: the next look shows what came of it.
       if (!(error instanceof RaftallyError)) throw error;
-      tell(`waiting: ${error.message}`);
+      reportProgress(`waiting: ${error.message}`);
     }
     await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
   }
@@ -97,7 +110,7 @@ function nextStep(
  * lost, and only they can let a newcomer in.
  */
 export async function wipeProblem(nodes: LocalNodes, old: string): Promise<string | undefined> {
-  const members = await membersOf(nodes);
+  const members = await fetchMembers(nodes);
   if (members === undefined)
     return `${old} is not wiped: no node leads, so nothing says what the others hold.`;
   const voters = members.filter(({ role }) => role !== "learner");
@@ -119,12 +132,12 @@ function isUp(nodes: LocalNodes, { id, reachable }: MemberView): boolean {
 }
 
 /** As a leader sees them; undefined without one. */
-async function membersOf(nodes: LocalNodes): Promise<readonly MemberView[] | undefined> {
+async function fetchMembers(nodes: LocalNodes): Promise<readonly MemberView[] | undefined> {
   const urls = nodes.all.flatMap(({ member, child }) => (child.state === "running" ? member.api : []));
   if (urls.length === 0) return undefined;
   try {
     const client = new RaftallyClient({ urls, token: nodes.token, discoverMs: 0 });
-    const { members } = await client.members({ timeoutMs: ASK_MS });
+    const { members } = await client.members({ timeoutMs: QUERY_MS });
     return members.some(({ leads }) => leads) ? members : undefined;
   } catch (error) {
     if (error instanceof RaftallyError) return undefined;
@@ -149,7 +162,7 @@ export async function freshId(nodes: Pick<LocalNodes, "plan" | "urls">, data: st
 /** Every member, and everyone who was one, as the node at `url` knows it; none if it does not answer. */
 async function idsKnownAt(url: string, token: string): Promise<readonly string[]> {
   try {
-    const { status } = await new NodeClient(url, { token }).status({ timeoutMs: ASK_MS });
+    const { status } = await new NodeClient(url, { token }).status({ timeoutMs: QUERY_MS });
     const { members = [], removed = [] } = status.configuration ?? {};
     return [...members, ...removed].map(({ id }) => id);
   } catch {

@@ -17,13 +17,13 @@ interface RollingRestart {
   /** The operator's. */
   readonly token?: string;
   /** A line of progress, for people. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** Ends the rolling restart after the node that is being restarted. */
   readonly signal: AbortSignal;
 }
 
 /** First timeout for a node's answer, ms. It doubles while nodes are silent, as every process of the machine may be busy. */
-const LOOK_MS = 2_000;
+const POLL_TIMEOUT_MS = 2_000;
 const POLL_MS = 50;
 /** How long a node whose process runs may take to get ready: this long, or this many times the slowest start. */
 const PATIENCE_MS = 15_000;
@@ -35,19 +35,19 @@ const EXPLAIN_MS = 5_000;
  * Restarts all nodes, the leader last, each only while every member of the cluster is up, ready and caught up.
  * @returns undefined when all have been restarted, or a sentence that says why not.
  */
-export async function restartAll(asked: RollingRestart): Promise<string | undefined> {
-  const { say, signal } = asked;
+export async function restartAll(options: RollingRestart): Promise<string | undefined> {
+  const { print, signal } = options;
   const began = performance.now();
-  const before = await settled(asked);
+  const before = await settled(options);
   if (before.problem !== undefined) {
     return `${before.problem} No node is stopped while another is missing: see raftally status, and try again.`;
   }
-  const rolling = { ...asked, nodes: members(asked.nodes, before.statuses, say) };
+  const rolling = { ...options, nodes: members(options.nodes, before.statuses, print) };
   let left = rolling.nodes;
   const count = left.length;
   // Members that were started elsewhere count too.
-  const size = membersOf(before.statuses).size;
-  if (size < 3) say(`A cluster of ${size} cannot spare a node: requests wait while each restarts.`);
+  const size = memberIds(before.statuses).size;
+  if (size < 3) print(`A cluster of ${size} cannot spare a node: requests wait while each restarts.`);
   while (left.length > 0) {
     const seen = await settled(rolling);
     const done = `${count - left.length} of ${count} nodes were restarted.`;
@@ -61,7 +61,7 @@ export async function restartAll(asked: RollingRestart): Promise<string | undefi
     if (failure !== undefined) return `${next.member.id}: ${failure} It ends here: ${done}`;
   }
   const all = count === 1 ? "1 node was restarted" : `All ${count} nodes were restarted, one after the other`;
-  say(`${all}, in ${seconds(performance.now() - began)}.`);
+  print(`${all}, in ${seconds(performance.now() - began)}.`);
   return undefined;
 }
 
@@ -73,7 +73,7 @@ async function restartOne(
 ): Promise<string | undefined> {
   const { id } = node.member;
   const led = seen.leader?.id === id;
-  const asked = performance.now();
+  const options = performance.now();
   const restarted = await node.child.restart();
   if (restarted.kind === "failed") return restarted.sentence;
   const back = await settled(rolling, behind(id));
@@ -82,11 +82,11 @@ async function restartOne(
   const steps = [
     `stopped in ${seconds(stopMs)}`,
     `started in ${seconds(startMs)}`,
-    `caught up after ${seconds(performance.now() - asked - stopMs - startMs)}`,
+    `caught up after ${seconds(performance.now() - options - stopMs - startMs)}`,
   ];
   const handed = led ? `; ${back.leader?.id ?? "nobody"} leads now` : "";
   const rough = failedByItself(stop) || stop.signal !== undefined ? " It did not stop gracefully." : "";
-  rolling.say(`${id} (${led ? "leader" : "follower"}): ${steps.join(", ")}${handed}.${rough}`);
+  rolling.print(`${id} (${led ? "leader" : "follower"}): ${steps.join(", ")}${handed}.${rough}`);
   return undefined;
 }
 
@@ -94,16 +94,16 @@ async function restartOne(
 function members(
   nodes: readonly Restartable[],
   statuses: readonly StatusLook[],
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): readonly Restartable[] {
-  const known = membersOf(statuses);
+  const known = memberIds(statuses);
   const ours = new Set(nodes.map(({ member }) => member.id));
-  for (const id of ours) if (!known.has(id)) say(`${id} is no member any more.`);
-  for (const id of known) if (!ours.has(id)) say(`${id} was started elsewhere, and is not restarted.`);
+  for (const id of ours) if (!known.has(id)) print(`${id} is no member any more.`);
+  for (const id of known) if (!ours.has(id)) print(`${id} was started elsewhere, and is not restarted.`);
   return nodes.filter(({ member }) => known.has(member.id));
 }
 
-function membersOf(statuses: readonly StatusLook[]): ReadonlySet<string> {
+function memberIds(statuses: readonly StatusLook[]): ReadonlySet<string> {
   return new Set(statuses.flatMap(({ id, peers }) => [id, ...peers.map((peer) => peer.id)]));
 }
 
@@ -118,11 +118,11 @@ async function settled(
   const { nodes, signal } = rolling;
   const starts = nodes.map(({ child: { startMs = 0 } }) => startMs);
   const patienceMs = Math.max(PATIENCE_MS, PATIENCE_STARTS * Math.max(0, ...starts));
-  const looks = new Looks(rolling);
+  const poller = new Poller(rolling);
   let since = performance.now();
   let before: string | undefined;
   for (;;) {
-    const seen = await looks.next(patienceMs - (performance.now() - since));
+    const seen = await poller.next(patienceMs - (performance.now() - since));
     const lacking = seen.problem === undefined ? lack(seen) : undefined;
     const problem = seen.problem ?? lacking;
     if (problem === undefined || signal.aborted) return seen;
@@ -133,7 +133,7 @@ async function settled(
     if (isStarting || lacking !== before) since = performance.now();
     before = lacking;
     if (performance.now() - since > patienceMs) return { ...seen, problem };
-    looks.explain(problem);
+    poller.explain(problem);
     await sleep(POLL_MS);
   }
 }
@@ -150,9 +150,9 @@ function behind(id: string): (seen: Survey) => string | undefined {
 }
 
 /** Surveys of one wait. */
-class Looks {
+class Poller {
   readonly #rolling: RollingRestart;
-  #lookMs = LOOK_MS;
+  #pollMs = POLL_TIMEOUT_MS;
   #explainAt = performance.now() + EXPLAIN_MS;
 
   constructor(rolling: RollingRestart) {
@@ -161,15 +161,15 @@ class Looks {
 
   /** @param leftMs until the caller gives up. */
   async next(leftMs: number): Promise<Survey> {
-    const lookMs = Math.min(this.#lookMs, Math.max(LOOK_MS, Math.ceil(leftMs)));
-    const seen = await look(this.#rolling, lookMs);
-    if (seen.silent.length > 0) this.#lookMs *= 2;
+    const pollMs = Math.min(this.#pollMs, Math.max(POLL_TIMEOUT_MS, Math.ceil(leftMs)));
+    const seen = await poll(this.#rolling, pollMs);
+    if (seen.silent.length > 0) this.#pollMs *= 2;
     return seen;
   }
 
   explain(problem: string): void {
     if (performance.now() < this.#explainAt) return;
-    this.#rolling.say(`waiting: ${problem}`);
+    this.#rolling.print(`waiting: ${problem}`);
     this.#explainAt = performance.now() + EXPLAIN_MS;
   }
 }
@@ -185,24 +185,24 @@ interface Survey {
 }
 
 /** Asks every member whether it is up and ready. */
-async function look({ nodes, token }: RollingRestart, lookMs: number): Promise<Survey> {
-  const asked = await askNodes(
+async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<Survey> {
+  const options = await askNodes(
     nodes.map(({ member }) => member.api),
-    lookMs,
+    pollMs,
     token,
   );
-  const answers = asked.flatMap(({ url, status }) => (status === undefined ? [] : [{ url, status }]));
+  const answers = options.flatMap(({ url, status }) => (status === undefined ? [] : [{ url, status }]));
   const statuses = answers.map(({ status }) => status);
-  const known = membersOf(statuses);
+  const known = memberIds(statuses);
   // A node that was removed from the cluster may be down.
   const counts = (id: string | undefined): boolean => id === undefined || known.size === 0 || known.has(id);
-  const missing = asked.flatMap(({ url, status, reason }) => {
+  const missing = options.flatMap(({ url, status, reason }) => {
     const node = nodes.find(({ member }) => member.api === url);
     const id = node?.member.id;
     return status === undefined && counts(id) ? { node, name: id ?? url, reason } : [];
   });
   const silence = missing.map(({ name, reason }) => `${name} does not answer (${reason}).`);
-  const unready = await Promise.all(answers.map((answer) => unreadiness(answer, lookMs)));
+  const unready = await Promise.all(answers.map((answer) => unreadiness(answer, pollMs)));
   const guide = bestInformed(statuses);
   const health = judgeHealth(observe(answers, guide?.members ?? []), guide);
   const leaderless = health.state === "led" ? undefined : "No node leads a majority.";
@@ -217,9 +217,9 @@ async function look({ nodes, token }: RollingRestart, lookMs: number): Promise<S
 /** Why a node is not ready, in a sentence; undefined if it is. */
 async function unreadiness(
   { url, status: { id } }: { readonly url: string; readonly status: StatusLook },
-  lookMs: number,
+  pollMs: number,
 ): Promise<string | undefined> {
-  const failing = await failingChecks(url, lookMs);
+  const failing = await failingChecks(url, pollMs);
   if (failing === undefined) return `${id} does not answer.`;
   return failing.length === 0 ? undefined : `${id} is not ready (${failing.join("; ")}).`;
 }

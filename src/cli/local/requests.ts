@@ -9,11 +9,11 @@ import { EXIT } from "../command.ts";
 import { type Column, printable, StartRefusal, type Terminal, table } from "../output.ts";
 import type { Action, LocalDone, LocalView } from "./chaos.ts";
 import { storedPlan } from "./cluster-file.ts";
-import { type Door, notRunning, readControlFile } from "./control-file.ts";
+import { type Endpoint, notRunning, readControlFile } from "./control-file.ts";
 import type { RestartLine } from "./control-server.ts";
 
 /** A wipe kills a process and deletes its data before it is answered, and the machine may be busy. */
-const ANSWER_MS = 60_000;
+const RESPONSE_MS = 60_000;
 
 type LocalArguments = Parsed<{ readonly data: string; readonly json: boolean }>;
 
@@ -23,14 +23,14 @@ export async function rollingRestart(
   { out, error }: Terminal,
 ): Promise<number> {
   refuseWithoutCluster(values.data);
-  const refusal = await askForRestart(values.data, out);
+  const refusal = await requestRestart(values.data, out);
   if (refusal === undefined) return EXIT.done;
   error(`raftally: ${refusal}`);
   return EXIT.failed;
 }
 
 export async function localStatus(parsed: LocalArguments, terminal: Terminal): Promise<number> {
-  const view = await ask<LocalView>(parsed, terminal, { method: "GET", path: "/v1/local" });
+  const view = await callLauncher<LocalView>(parsed, terminal, { method: "GET", path: "/v1/local" });
   if (view === undefined) return EXIT.failed;
   if (parsed.values.json) terminal.out(printExact(view as unknown as Json, 2));
   else for (const line of showView(view)) terminal.out(line);
@@ -44,12 +44,12 @@ export async function localAction(
 ): Promise<number> {
   const [node = ""] = parsed.positionals;
   const path = `/v1/local/nodes/${encodeURIComponent(node)}/${action}`;
-  return report(await ask<LocalDone>(parsed, terminal, { method: "POST", path }), parsed, terminal);
+  return report(await callLauncher<LocalDone>(parsed, terminal, { method: "POST", path }), parsed, terminal);
 }
 
 export async function putLinks(links: object, parsed: LocalArguments, terminal: Terminal): Promise<number> {
-  const asked = { method: "PUT", path: "/v1/local/links", body: JSON.stringify(links) };
-  return report(await ask<LocalDone>(parsed, terminal, asked), parsed, terminal);
+  const outgoing = { method: "PUT", path: "/v1/local/links", body: JSON.stringify(links) };
+  return report(await callLauncher<LocalDone>(parsed, terminal, outgoing), parsed, terminal);
 }
 
 function report(done: LocalDone | undefined, { values }: LocalArguments, { out }: Terminal): number {
@@ -59,7 +59,7 @@ function report(done: LocalDone | undefined, { values }: LocalArguments, { out }
 }
 
 /** What a request to a launcher is. */
-interface Asked {
+interface LauncherRequest {
   readonly method: string;
   readonly path: string;
   readonly body?: string;
@@ -69,7 +69,11 @@ interface Asked {
  * Returns the launcher's answer. Prints a refusal, and then returns undefined.
  * @throws {StartRefusal} if no launcher runs there, or one without `--chaos`.
  */
-async function ask<T>(parsed: LocalArguments, { error }: Terminal, asked: Asked): Promise<T | undefined> {
+async function callLauncher<T>(
+  parsed: LocalArguments,
+  { error }: Terminal,
+  outgoing: LauncherRequest,
+): Promise<T | undefined> {
   const { data, json } = parsed.values;
   refuseWithoutCluster(data);
   const { chaos } = readControlFile(data);
@@ -78,12 +82,12 @@ async function ask<T>(parsed: LocalArguments, { error }: Terminal, asked: Asked)
       `the cluster in ${data} runs without --chaos: stop it, and start it with raftally cluster --chaos (npm start does).`,
     );
   }
-  const answer = await send(data, chaos, asked);
-  const text = await textOf(answer);
+  const response = await send(data, chaos, outgoing);
+  const text = await textOf(response);
   const content = parse(text);
   if (content === undefined) throw notRunning(data);
-  if (answer.statusCode === 200) return content as T;
-  const detail = String(content["detail"] ?? `status ${answer.statusCode}`);
+  if (response.statusCode === 200) return content as T;
+  const detail = String(content["detail"] ?? `status ${response.statusCode}`);
   error(json ? text.trim() : `raftally: ${printable(detail)}`);
   return undefined;
 }
@@ -93,15 +97,18 @@ async function ask<T>(parsed: LocalArguments, { error }: Terminal, asked: Asked)
  * @returns undefined when it has, or a sentence that says why it has not.
  * @throws {StartRefusal} if no launcher runs there.
  */
-export async function askForRestart(data: string, say: (line: string) => void): Promise<string | undefined> {
-  const asked = { method: "POST", path: "/rolling-restart" };
-  const answer = await send(data, readControlFile(data).restart, asked);
-  if (answer.statusCode !== 200) throw notRunning(data);
+export async function requestRestart(
+  data: string,
+  print: (line: string) => void,
+): Promise<string | undefined> {
+  const outgoing = { method: "POST", path: "/rolling-restart" };
+  const response = await send(data, readControlFile(data).restart, outgoing);
+  if (response.statusCode !== 200) throw notRunning(data);
   try {
-    for await (const text of createInterface({ input: answer })) {
+    for await (const text of createInterface({ input: response })) {
       const line = JSON.parse(text) as RestartLine;
       if (line.kind === "end") return line.refusal;
-      say(line.line);
+      print(line.line);
     }
   } catch {
     // The connection broke: the sentence below says all that is known.
@@ -120,21 +127,21 @@ function refuseWithoutCluster(data: string): void {
  */
 async function send(
   data: string,
-  { url, token }: Door,
-  { method, path, body }: Asked,
+  { url, token }: Endpoint,
+  { method, path, body }: LauncherRequest,
 ): Promise<IncomingMessage> {
   const headers = { Authorization: `Bearer ${token}` };
-  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const sent = request(`${url}${path}`, { method, headers, agent: false });
-    const late = setTimeout(() => sent.destroy(new Error("no answer")), ANSWER_MS);
+    const late = setTimeout(() => sent.destroy(new Error("no answer")), RESPONSE_MS);
     sent.once("response", resolve);
     sent.once("error", reject);
     sent.once("response", () => clearTimeout(late));
     sent.once("close", () => clearTimeout(late));
     sent.end(body);
   }).catch(() => undefined);
-  if (answer === undefined || answer.statusCode === 401) throw notRunning(data);
-  return answer;
+  if (response === undefined || response.statusCode === 401) throw notRunning(data);
+  return response;
 }
 
 function parse(text: string): Readonly<Record<string, unknown>> | undefined {
