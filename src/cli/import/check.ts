@@ -1,4 +1,7 @@
-/** Reads a whole file before anything is written: what is wrong in its last line is said before its first one counts. */
+/**
+ * Validates a whole file before anything is written, so that an error in its last line is reported before its first
+ * line is imported.
+ */
 
 import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
 import { type DecimalMark, readNumber, valueIn, type Written } from "./numbers.ts";
@@ -13,21 +16,21 @@ export interface Entry {
 
 export interface Checked {
   readonly rows: number;
-  /** The first few. */
+  /** The first few entries, to show to the user. */
   readonly examples: readonly Entry[];
-  /** How its numbers are written; undefined if every mark gives the same. */
+  /** The decimal mark of the file's numbers; undefined if either mark gives the same values. */
   readonly mark: DecimalMark | undefined;
 }
 
 const EXAMPLES = 5;
 const NO_ZONE = /^[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ][0-9:.]+)?$/;
-/** PostgreSQL leaves the minutes out of a time zone of whole hours. */
+/** PostgreSQL omits the minutes of a time zone offset of whole hours. */
 const WHOLE_HOURS = /(:[0-9.]+[+-][0-9]{2})$/;
-/** How spreadsheets of several countries call their last line. */
+/** The labels that spreadsheets in several languages give to a row of totals. */
 const SUM = /^(?:grand )?(?:total|sum|summe|gesamt|insgesamt|somme|suma|totale)(?=\s|:?$)/i;
 
 /**
- * @param given the decimal mark, if the user has said it.
+ * @param given the decimal mark, if the user has specified it.
  * @throws {ImportError} that names the line and the reason.
  */
 export async function check(layout: Layout, given: DecimalMark | undefined): Promise<Checked> {
@@ -44,7 +47,10 @@ class MarkFound extends Error {
   override readonly name: string = "MarkFound";
 }
 
-/** Ends with {@link MarkFound} at the first number that is more than digits. Most files have none, and are read once less. */
+/**
+ * Wraps a layout so that reading throws {@link MarkFound} at the first number that is not just digits. Most files have
+ * no such number, and so save one pass.
+ */
 function plain(layout: Layout): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     for await (const some of layout.rows()) {
@@ -83,13 +89,15 @@ async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise
   return { rows, examples, mark };
 }
 
-/** The rule of the API, which is loaded for files that need it. */
+/** Returns the API's own check of an expiry. The API is loaded lazily, only for files that have expiries. */
 async function loadExpiryCheck(): Promise<(text: string) => boolean> {
   const { parseExpiry } = await import("../../api/index.ts");
   return (text) => parseExpiry(text) !== undefined;
 }
 
-/** What one number of the column proves, holds for all. */
+/**
+ * Finds the decimal mark. If one number in the column can be read with only one mark, that mark applies to all of them.
+ */
 async function provenMark(layout: Layout): Promise<DecimalMark | undefined> {
   for await (const rows of layout.rows()) {
     for (const { value } of rows) {

@@ -51,7 +51,7 @@ export async function importCounters(
   });
 }
 
-/** A Redis is read again until all programs have moved, so its counters are set, and never added. */
+/** An import from Redis is repeated until all programs have migrated, so it sets counters and never adds to them. */
 async function importRedis(
   url: string,
   parsed: ParsedBy<typeof importCommand>,
@@ -90,7 +90,10 @@ async function importRedis(
 
 const FIRST_ANSWER_MS = 5_000;
 
-/** An import waits for a cluster that is away for a while, but not for one that was never there. */
+/**
+ * Checks that the cluster responds before the import starts. Later outages are waited out, but a wrong URL should fail
+ * at once.
+ */
 async function reached(values: ClientValues): Promise<RaftallyClient> {
   const first = createClient({ ...values, timeout: Math.min(values.timeout, FIRST_ANSWER_MS) });
   try {
@@ -121,7 +124,7 @@ const MANNERS: Readonly<Record<Manner, string>> = {
   absent: "sets those that do not exist yet",
 };
 
-/** What people should see before anything is written. */
+/** The summary that the user sees before anything is written. */
 function understood(
   { name, columns }: Layout,
   { rows, examples }: Checked,
@@ -144,7 +147,7 @@ function understood(
 }
 
 async function agreed(terminal: Terminal, file: string): Promise<boolean> {
-  // What was read from there cannot be asked there.
+  // If the file came from standard input, the user cannot be prompted there.
   const answer = file === "-" ? undefined : await terminal.ask?.('Type "yes" to write them: ');
   if (answer?.trim() === "yes") return true;
   terminal.error(answer === undefined ? "Nothing was written: say --yes." : "Nothing was written.");
@@ -209,7 +212,7 @@ async function write(
 const BAR = 30;
 const SHOWN_MS = 100;
 
-/** A line on standard error that replaces itself; nothing where nobody looks at it. */
+/** A progress line on standard error that overwrites itself. Prints nothing unless that is a terminal. */
 class Progress {
   readonly #rows: number;
   #shownMs = 0;

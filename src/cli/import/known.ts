@@ -1,13 +1,13 @@
-/** What the cluster has of the counters that are to be imported. */
+/** Looks up which of the counters to import already exist in the cluster. */
 
 import { type Counter, escapeGlob, type RaftallyClient } from "../../client/index.ts";
 
-/** Names that one question may have. */
+/** The maximum number of keys in one query. */
 const NAMES_MAX = 100;
-/** Characters of the names in one question: a node takes 16 KiB for the address and all headers. */
+/** The maximum total length of the keys in one query. A node accepts 16 KiB for the URL and all headers. */
 const LENGTH_MAX = 12_000;
 
-/** The counters with these keys that exist, asked for in as many questions as it takes. */
+/** Returns the existing counters with these keys, using as many queries as needed. */
 export async function knownCounters(
   keys: readonly string[],
   client: Pick<RaftallyClient, "query">,

@@ -1,19 +1,19 @@
 /**
- * Whole numbers as people and spreadsheets write them. `1.234` is 1234 in Berlin and no whole number in Boston, so a column is read
- * as a whole: what one of its numbers proves holds for all.
+ * Parses whole numbers as people and spreadsheets write them. `1.234` is 1234 in Berlin and a fraction in Boston, so a
+ * column is read as a whole: if one of its numbers settles the decimal mark, that mark applies to all of them.
  */
 
 /** What separates the whole part from the fraction. */
 export type DecimalMark = "." | ",";
 
-/** A number that can be read in one way only; in one way for each decimal mark; or in none. */
+/** A parsed number: unambiguous, dependent on the decimal mark, or invalid. */
 export type Written =
   | { readonly kind: "whole"; readonly value: bigint; readonly proves?: DecimalMark }
   | { readonly kind: "ambiguous"; readonly point: bigint | undefined; readonly comma: bigint | undefined }
   | { readonly kind: "wrong"; readonly why: string };
 
 const PLAIN = /^[0-9]+$/;
-/** Spaces, also those that do not break, and apostrophes only ever stand between thousands. */
+/** Spaces, including non-breaking ones, and apostrophes can only be thousands separators. */
 const SPACED = /^[1-9][0-9]{0,2}(?:([ \u00a0\u202f\u2009'\u2019_])[0-9]{3})(?:\1[0-9]{3})*(?=[.,]|$)/;
 const ROUNDED = /^[0-9]+(?:[.,][0-9]+)?e[+-]?[0-9]+$/i;
 
@@ -44,10 +44,13 @@ function signed(sign: bigint, value: bigint | string): bigint | undefined {
 const NO_NUMBER = "is no number";
 const FRACTION = "is no whole number";
 
-/** The number if `mark` is the decimal mark and the other one stands between thousands, or why it is none then. */
+/**
+ * Reads the number with `mark` as the decimal mark and the other mark as the thousands separator. Returns the reason
+ * instead if that gives no whole number.
+ */
 function wholeWith(mark: DecimalMark, text: string): bigint | string {
   const other = mark === "." ? "," : "\\.";
-  // In India commas stand between hundreds above the thousands.
+  // The Indian system groups digits in pairs above the thousands, as in 1,23,456.
   const indian = mark === "." ? "|[1-9][0-9]?(?:,[0-9]{2})+,[0-9]{3}" : "";
   const form = new RegExp(`^([0-9]+|[1-9][0-9]{0,2}(?:${other}[0-9]{3})+${indian})(?:\\${mark}([0-9]+))?$`);
   const [, whole, fraction = ""] = form.exec(text) ?? [];
@@ -55,13 +58,16 @@ function wholeWith(mark: DecimalMark, text: string): bigint | string {
   return /^0*$/.test(fraction) ? BigInt(whole.replace(/[^0-9]/g, "")) : FRACTION;
 }
 
-/** What a column has shown so far. */
+/** What is known so far about the number format of a column. */
 export interface Style {
-  /** Proved by a number, or said by the user. */
+  /** The decimal mark, if a number has settled it or the user has specified it. */
   readonly mark: DecimalMark | undefined;
 }
 
-/** The value under a style; a clause why it is none; or `undecided`. */
+/**
+ * The number's value in this format, the reason why it has none, or `undecided` if that depends on an unknown decimal
+ * mark.
+ */
 export function valueIn(written: Written, { mark }: Style): bigint | string | undefined {
   if (written.kind === "wrong") return written.why;
   if (written.kind === "whole") {

@@ -1,4 +1,7 @@
-/** `raftally import redis://…`: the integers of a Redis. Run again and again, it writes only what differs by then. */
+/**
+ * `raftally import redis://…`: copies the integer keys of a Redis server. A repeated run writes only the counters that
+ * differ.
+ */
 
 import { Redis } from "ioredis";
 import { visible } from "../../base/index.ts";
@@ -7,29 +10,32 @@ import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
 import { commandFailure } from "../backup.ts";
 import { knownCounters } from "./known.ts";
 
-/** Keys that are asked for together. */
+/** The number of keys to read in one batch. */
 const PAGE = 1_000;
-/** Redis before version 7 tells only how long a key lives on, so the end moves a little with every look. */
+/**
+ * Expiries this close together count as equal. Before version 7, Redis reports only the remaining TTL, so the computed
+ * timestamp differs slightly on every read.
+ */
 const EXPIRY_TOLERANCE_MS = 2_000;
 
 interface Found {
   readonly key: string;
   readonly value: bigint;
-  /** Unix ms. */
+  /** The expiry, ms since 1970. */
   readonly ends: number | undefined;
 }
 
 export interface Copied {
-  /** Integers in Redis. */
+  /** The number of integer keys in Redis. */
   readonly found: number;
-  /** Counters that were different. */
+  /** The number of counters that differed and were written. */
   readonly written: number;
-  /** What is no integer, with the reason. */
+  /** The keys that are not integers, each with the reason. */
   readonly skipped: readonly string[];
 }
 
 export interface Copying {
-  /** Only keys that match. */
+  /** A pattern that limits the import to matching keys. */
   readonly match: string | undefined;
   readonly timeoutMs: number;
 }
@@ -43,7 +49,7 @@ function parseRedisUrl(text: string): { readonly host: string; readonly password
     // `redis:6379` names a host called redis.
     const url = new URL(/^rediss?:\/\//.test(text) ? text : `redis://${text}`);
     const query = url.search.replace(/[?&](?:username|password)=[^&]*/g, "");
-    // An @ after the host means that a sign in the password has ended the host too early.
+    // An @ after the host means that a special character in the password made the host end too early.
     if (!`${url.pathname}${query}${url.hash}`.includes("@")) {
       const [, password] = [url.username, url.password].map(decodeURIComponent);
       return { host: url.host, password: password || (url.searchParams.get("password") ?? "") };
@@ -58,7 +64,10 @@ function parseRedisUrl(text: string): { readonly host: string; readonly password
   );
 }
 
-/** A connection to one Redis, for as long as `use` takes. @throws {GaveUp} if there is none. */
+/**
+ * Connects to Redis, runs `use`, and disconnects.
+ * @throws {GaveUp} if it cannot connect.
+ */
 export async function withRedis<T>(
   url: string,
   timeoutMs: number,
@@ -83,7 +92,7 @@ export async function withRedis<T>(
     const { message } = why ?? error;
     throw commandFailure(
       `Redis at ${host} cannot be read.`,
-      // A server that does not know AUTH or HELLO quotes their arguments.
+      // A server that does not know AUTH or HELLO quotes their arguments, so hide the password.
       password === ""
         ? message
         : message.replaceAll(`'${password}'`, "'***'").replaceAll(`\`${password}\``, "`***`"),
@@ -94,7 +103,10 @@ export async function withRedis<T>(
   }
 }
 
-/** Errors of the connection and replies that are errors; others are faults of this program, or of the cluster. */
+/**
+ * Whether this is a connection error or an error reply from Redis. Other errors come from this program or from the
+ * cluster.
+ */
 function isOfRedis(error: Error): boolean {
   return (
     error.name === "ReplyError" ||
@@ -113,7 +125,7 @@ export async function copyIntegers(
   let [found, written] = [0, 0];
   const pages = redis.scanStream({ count: PAGE, ...(match === undefined ? {} : { match }) });
   for await (const keys of pages as AsyncIterable<readonly string[]>) {
-    // A page may name a key twice, and be longer than it was asked for.
+    // A page of SCAN may list a key twice, and may be longer than requested.
     const unique = [...new Set(keys)];
     for (let at = 0; at < unique.length; at += PAGE) {
       const integers = await integersOf(redis, unique.slice(at, at + PAGE), skipped);
@@ -142,7 +154,7 @@ async function integersOf(
       continue;
     }
     const ends = times[at];
-    // It has ended since its value was read. Without its end it would stay for good.
+    // The key has expired since its value was read. Imported without its expiry, it would stay forever.
     if (ends === "ended") continue;
     const problem = key.includes("\ufffd") ? "is not valid UTF-8" : keyProblem(key);
     const value = INTEGER.test(text) ? BigInt(text) : undefined;
@@ -152,24 +164,24 @@ async function integersOf(
     else found.push({ key, value, ends });
   }
   const types = await Promise.all(others.map((key) => redis.type(key)));
-  // Those that are none have ended meanwhile.
+  // Keys of type "none" have expired in the meantime.
   for (const [at, key] of others.entries())
     if (types[at] !== "none") skipped.push(`${visible(key)}: a ${types[at]}`);
   return found;
 }
 
-/** For each key its end, Unix ms; undefined if it has none. */
+/** The expiry of each key, ms since 1970; undefined if it has none. */
 async function readExpiries(
   redis: Redis,
   keys: readonly string[],
 ): Promise<readonly (number | undefined | "ended")[]> {
   const lives = await Promise.all(keys.map((key) => redis.pttl(key)));
   const now = Date.now();
-  // -1: it has no end; -2: there is no such key (redis.io, PTTL).
+  // PTTL returns -1 for a key without an expiry, and -2 for a missing key.
   return lives.map((ms) => (ms >= 0 ? now + ms : ms === -2 ? "ended" : undefined));
 }
 
-/** @returns how many were different. */
+/** Writes the counters that differ from those in the cluster, and returns their number. */
 async function writeDifferent(integers: readonly Found[], client: RaftallyClient): Promise<number> {
   const counters = await knownCounters(
     integers.map(({ key }) => key),

@@ -1,6 +1,6 @@
 /**
- * Writes entries in batches. Each batch also counts itself, in a counter of the import: both happen or neither does. So whoever begins
- * again, after a day even, goes on behind the last batches, and nothing counts twice.
+ * Writes entries in batches. Each batch also increments a marker counter of the import, atomically with its entries. So
+ * a rerun, even a day later, resumes after the last batch that was written, and nothing counts twice.
  */
 
 import { type Operation, type RaftallyClient, Refused } from "../../client/index.ts";
@@ -8,29 +8,29 @@ import type { Entry } from "./check.ts";
 import { knownCounters } from "./known.ts";
 import { ImportError } from "./table.ts";
 
-/** `add` counts on; `set` replaces; `absent` leaves counters that exist as they are. */
+/** `add` increments; `set` replaces the value; `absent` leaves existing counters unchanged. */
 export type Manner = "add" | "set" | "absent";
 
-/** One place in a batch is for the counter of the import. */
+/** A batch holds 1,000 operations, and one of them increments the marker. */
 const ENTRIES_MAX = 999;
-/** While the nodes work on one batch, the next one is read and sent. */
+/** Two batches are in flight, so that the next one is read and sent while the nodes apply the current one. */
 const LANES = 2;
-/** The counter of an import that was given up goes by itself. */
+/** The TTL of a marker, which removes it if the import is abandoned. */
 const MARKER_TTL = "720h";
 /**
- * Entries that are put in order of key before they are sent. For every batch a node writes each page of its database that has one of
- * the keys, and neighbours share pages.
+ * This many entries are sorted by key before they are sent. A node rewrites every database page that a batch touches,
+ * and neighbouring keys share pages.
  */
 const ORDERED = 200 * ENTRIES_MAX;
 
 export interface Sending {
   readonly client: RaftallyClient;
   readonly manner: Manner;
-  /** How the keys of the counters of the import begin. */
+  /** The key prefix of the import's marker counters. */
   readonly marker: string;
-  /** Hears how many entries are done. */
+  /** Called with the number of entries that are done. */
   readonly onDone: (entries: number) => void;
-  /** Hears how many entries of a batch were not written, because their counters existed. */
+  /** Called with the number of entries in a batch that were skipped because their counters exist. */
   readonly onLeftOut: (entries: number) => void;
 }
 
@@ -49,12 +49,12 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
   const flush = async (batch: readonly Entry[]): Promise<void> => {
     const [lane, first, last] = [lanes[batches % LANES], batch[0], batch.at(-1)];
     if (lane === undefined || first === undefined || last === undefined) return;
-    // Of two entries with one key the later one has to arrive later.
+    // If two entries have the same key, the later one must be applied later.
     await (first.key <= latest ? arrived() : lane.sent);
     latest = last.key;
     const number = Math.floor(batches / LANES);
     if (number >= lane.before) lane.sent = write(batch, { ...sending, marker: lane.marker, number });
-    // Whoever awaits it hears of its failure.
+    // Avoid an unhandled rejection. The failure surfaces where the promise is awaited.
     lane.sent.catch(() => undefined);
     batches += 1;
     done += batch.length;
@@ -68,22 +68,23 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
   } finally {
     await Promise.allSettled(lanes.map(({ sent }) => sent));
   }
-  // Everything is written. Whoever heard of a failure here would import it again.
+  // All entries are written, so ignore a failure to delete the markers. Reporting it would make the user import the
+  // file again.
   await client.batch(lanes.map(({ marker: key }) => ({ op: "delete", key }))).catch(() => undefined);
   const before = lanes.reduce((sum, lane) => sum + lane.before, 0);
   return Math.min(done, before * ENTRIES_MAX);
 }
 
-/** Batches that follow one another. Those of two lanes are on their way at the same time. */
+/** A sequence of batches that are sent one after the other. Different lanes are in flight at the same time. */
 interface Lane {
-  /** The counter of its batches. */
+  /** The key of the counter that counts this lane's batches. */
   readonly marker: string;
-  /** How many an earlier attempt had written. */
+  /** The number of batches that an earlier attempt had written. */
   readonly before: number;
   sent: Promise<void>;
 }
 
-/** {@link ORDERED} at a time, and the rest at the end. Equal keys stay in the order of the file. */
+/** Sorts the entries by key in chunks of {@link ORDERED}. Entries with equal keys keep the order of the file. */
 async function* ordered(
   entries: AsyncIterable<readonly Entry[]>,
 ): AsyncGenerator<readonly Entry[], void, void> {
@@ -113,9 +114,9 @@ async function write(
       return;
     } catch (error) {
       if (!(error instanceof Refused) || error.position === undefined) throw error;
-      // This batch has counted itself before: its answer was lost.
+      // The marker shows that this batch was already written, and only its response was lost.
       if (error.position === 0 && error.code === "LIMIT_REACHED") return;
-      // Somebody has made one of them meanwhile.
+      // Another client has created one of the counters in the meantime, so try again.
       if (manner === "absent" && error.code === "REVISION_MISMATCH") continue;
       const entry = entries[error.position - 1];
       if (entry === undefined) throw error;
@@ -133,7 +134,7 @@ function operationOf({ key, value, expires }: Entry, manner: Manner): Operation 
   return { op: "set", key, value, ...end, ...(manner === "absent" ? { ifRevision: 0 } : {}) };
 }
 
-/** Those that do not exist yet; of several with one key, the first. */
+/** The entries whose counters do not exist yet. If several have the same key, only the first is kept. */
 async function missing(batch: readonly Entry[], client: RaftallyClient): Promise<readonly Entry[]> {
   const entries = [...new Map(batch.toReversed().map((entry) => [entry.key, entry])).values()].toReversed();
   const keys = entries.map(({ key }) => key);

@@ -10,9 +10,9 @@ import { encodingOf } from "../../base/index.ts";
 export interface Source {
   readonly path: string;
   readonly bytes: number;
-  /** Of all bytes. */
+  /** The hash of the whole file. */
   readonly sha256: string;
-  /** For `TextDecoder`. */
+  /** The encoding's label for `TextDecoder`. */
   readonly encoding: string;
   readonly hasQuotes: boolean;
   close(): void;
@@ -33,7 +33,7 @@ export async function openSource(file: string): Promise<Source> {
   }
 }
 
-/** Programs on Windows still write this where a text is not UTF-8. */
+/** The fallback for text that is not UTF-8. Many Windows programs still write it. */
 const OLD_ENCODING = "windows-1252";
 
 async function examine(path: string): Promise<Omit<Source, "close">> {
@@ -62,15 +62,15 @@ async function examine(path: string): Promise<Omit<Source, "close">> {
 }
 
 /**
- * Without a byte order mark, and with one kind of line breaks: files that were put together have several, and a parser that goes by the
- * first would join lines.
+ * Yields the text without a byte order mark and with uniform line breaks. Concatenated files mix several kinds, and a
+ * parser that goes by the first kind would join lines.
  */
 export async function* textOf({ path, encoding }: Source): AsyncGenerator<string, void, void> {
   const decoder = new TextDecoder(encoding);
   let held = "";
   const unbroken = (text: string, isLast: boolean): string => {
     const whole = held + text;
-    // What belongs to the last character comes with the next part.
+    // Hold back a trailing CR, because its LF may come in the next chunk.
     held = !isLast && whole.endsWith("\r") ? "\r" : "";
     return whole.slice(0, whole.length - held.length).replace(/\r\n?/g, "\n");
   };

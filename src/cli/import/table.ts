@@ -4,9 +4,9 @@ import { parse } from "csv-parse";
 import { type Json, parseExact } from "../../client/index.ts";
 import { type Source, textOf } from "./source.ts";
 
-/** A cell that is missing or empty is undefined. */
+/** One row of the file. A missing or empty cell is undefined. */
 export interface Row {
-  /** In the file, from 1; of JSON that is one text, its place in the list. */
+  /** The line number, from 1. In a single JSON document, the position in its array. */
   readonly line: number;
   readonly key: string | undefined;
   readonly value: string | undefined;
@@ -14,18 +14,18 @@ export interface Row {
 }
 
 export interface Layout {
-  /** For people, such as `CSV with semicolons`. */
+  /** The name of the format for messages, such as `CSV with semicolons`. */
   readonly name: string;
-  /** The names of the columns, or their places if they have none. */
+  /** The names of the columns, or their positions if the file has no header. */
   readonly columns: Readonly<Record<"key" | "value", string>> & { readonly expires?: string };
-  /** Some at a time: a step for each row would take longer than to read it. */
+  /** Yields the rows in chunks, because an async step for each row would take longer than parsing it. */
   readonly rows: () => AsyncGenerator<readonly Row[], void, void>;
 }
 
 /** The file cannot be imported as it is; the message says why, and where. */
 export class ImportError extends Error {
   override readonly name: string = "ImportError";
-  /** What to do. */
+  /** How the user can fix the problem. */
   readonly advice: string;
 
   constructor(message: string, advice: string) {
@@ -34,22 +34,22 @@ export class ImportError extends Error {
   }
 }
 
-/** Columns that the user has named. */
+/** The columns that the user has specified. */
 export interface ColumnChoice {
   readonly key: string | undefined;
   readonly value: string | undefined;
 }
 
-/** The first that there is counts: of `id,name,count` the name is the key. */
+/** The usual column names, in order of preference: in `id,name,count`, the key is `name`. */
 const NAMES = {
   key: ["key", "name", "counter", "id"],
   value: ["value", "count", "counts", "total", "amount", "number"],
   expires: ["expires", "expiresat", "expires_at", "expiry", "ends"],
 } as const;
 
-/** Enough to see the header below a title, and some rows. */
+/** How much of the file is used to detect its layout: enough for a title, the header and some rows. */
 const SAMPLE_LENGTH = 65_536;
-/** JSON that is one text has to fit into memory. */
+/** The size limit for a single JSON document, which must fit into memory. */
 const JSON_BYTES_MAX = 67_108_864;
 
 /** @throws {ImportError} */
@@ -74,7 +74,9 @@ async function beginningOf(source: Source): Promise<string> {
 
 /* Tables. */
 
-/** Where two fit equally, the first counts: the comma in `visits;1,000` belongs to the number. */
+/**
+ * If two separators fit equally well, the first in this table wins: the comma in `visits;1,000` belongs to the number.
+ */
 const SEPARATORS = { ";": "semicolons", "\t": "tabs", "|": "bars", ",": "commas" } as const;
 type Separator = keyof typeof SEPARATORS;
 
@@ -83,9 +85,9 @@ interface Found {
   readonly line: number;
 }
 
-/** Lines between the cells, as `psql` and `sqlite3` draw them on a terminal. */
+/** Matches the borders that `psql` and `sqlite3` draw around cells on a terminal. */
 const DRAWN = /^(?:[ |+]*-{3,}(?:[ |+]+-{3,})+[ |+]*\r?$|[┌╭╔])/m;
-/** `psql` ends what it prints unaligned with the number of rows. */
+/** The unaligned output of `psql` ends with the number of rows. */
 const FOOTER = /^\([0-9]+ rows?\)$/;
 
 async function tableLayout(source: Source, beginning: string, choice: ColumnChoice): Promise<Layout> {
@@ -113,16 +115,19 @@ async function tableLayout(source: Source, beginning: string, choice: ColumnChoi
   return { name: `a table with ${SEPARATORS[separator]}`, columns, rows };
 }
 
-/** @param isTrimmed if the spaces that are left around a key belong to it, because they were quoted. */
+/**
+ * @param isTrimmed whether the parser has already trimmed the cells, so that any remaining spaces were quoted and
+ * belong to the key.
+ */
 function rowIn({ cells, line }: Found, { indexes, width }: Header, isTrimmed: boolean): Row | undefined {
   const cell = (index: number | undefined): string | undefined =>
     index === undefined ? undefined : (cells[index] ?? "").trim() || undefined;
   const key = isTrimmed ? cells[indexes.key] || undefined : cell(indexes.key);
   const value = cell(indexes.value);
-  // Spreadsheets save rows that were used once as separators alone.
+  // Spreadsheets save an emptied row as separators only.
   if (key === undefined && value === undefined) return undefined;
   if (cells.length === 1 && FOOTER.test(key ?? "")) return undefined;
-  // The thousands of `apples,1,234` would be lost.
+  // Refuse extra cells, or `apples,1,234` would be imported as 1.
   if (cells.length > width && cells.slice(width).some((more) => more.trim() !== ""))
     throw new ImportError(
       `Line ${line} has more cells than there are columns.`,
@@ -131,17 +136,20 @@ function rowIn({ cells, line }: Found, { indexes, width }: Header, isTrimmed: bo
   return { line, key: withoutGuard(key), value, expires: cell(indexes.expires) };
 }
 
-/** `raftally export` writes an apostrophe before what a spreadsheet would take for a formula. */
+/** Removes the apostrophe that `raftally export` puts before a key which a spreadsheet would take for a formula. */
 function withoutGuard(key: string | undefined): string | undefined {
   return key !== undefined && /^'+[=+\-@\uff1d\uff0b\uff0d\uff20]/.test(key) ? key.slice(1) : key;
 }
 
 const LIKE_A_NUMBER = /^\s*[-+\u2212]?[0-9][0-9.,'\u2019\s]*$/;
 
-/** `visits;1` of `visits;1,000`: the comma belongs to the number. */
+/** Matches the first cell, `visits;1`, if `visits;1,000` is wrongly split at the comma inside its number. */
 const HALF_A_NUMBER = /[;\t|] *[-+\u2212]?[0-9]+$/;
 
-/** The one by which most rows have the same number of cells, and more than one. If several do, one that leaves numbers. */
+/**
+ * Picks the separator that splits most rows into the same number of cells, at least two. On a tie, prefers one that
+ * leaves numbers intact.
+ */
 async function separatorOf(beginning: string): Promise<Separator> {
   let best:
     | { readonly separator: Separator; readonly rows: number; readonly hasNumbers: boolean }
@@ -171,10 +179,10 @@ async function firstRowsOf(beginning: string, separator: Separator): Promise<rea
   try {
     for await (const some of recordsOf(text(), separator)) found.push(...some);
   } catch (error) {
-    // It ends within a quoted cell, or this is not its separator.
+    // The sample ends inside a quoted cell, or this is the wrong separator.
     if (!(error instanceof ImportError)) throw error;
   }
-  // The last row may be cut off.
+  // Drop the last row, which the end of the sample may have cut off.
   return beginning.length < SAMPLE_LENGTH ? found : found.slice(0, -1);
 }
 
@@ -195,16 +203,16 @@ async function* recordsOf(
     relax_column_count: true,
     relax_quotes: true,
     skip_empty_lines: true,
-    // Not within quotes.
+    // Spaces inside quotes are kept.
     trim: true,
     on_record: (cells: string[], { lines }) => {
       found.push({ cells, line: lines });
       lastLine = lines;
-      // So that the stream has none, and need not be read.
+      // Return nothing, so that the parser's stream stays empty and need not be read.
       return null;
     },
   });
-  // The calls below hear of it too.
+  // The calls below receive the error too, so ignore the event.
   parser.on("error", () => undefined);
   const taken = async (step: (done: (error?: Error | null) => void) => void): Promise<readonly Found[]> => {
     await new Promise<void>((resolve, reject) => step((error) => (error ? reject(error) : resolve())));
@@ -215,9 +223,9 @@ async function* recordsOf(
     yield await taken((done) => parser.end(done));
   } catch (error) {
     if (!(error instanceof Error && "code" in error && String(error.code).startsWith("CSV_"))) throw error;
-    // They show how the file is laid out.
+    // Yield the rows before the error, because they are needed to detect the layout.
     yield found.splice(0);
-    // Of a quote that is never closed, the message itself names the last line of the file.
+    // For an unclosed quote, the parser's own message would name the last line of the file.
     const why = QUOTES[String(error.code)] ?? error.message;
     throw new ImportError(
       `The table cannot be read after line ${lastLine}: ${why}.`,
@@ -226,7 +234,7 @@ async function* recordsOf(
   }
 }
 
-/** The same for a table without quotes, in a fifth of the time. */
+/** A fast path for tables without quotes, five times as fast as the CSV parser. */
 async function* plainRecordsOf(
   text: AsyncIterable<string>,
   separator: Separator,
@@ -240,7 +248,7 @@ async function* plainRecordsOf(
   }
 }
 
-/** Each line once, also one that is as long as the file. */
+/** Splits text into lines in linear time, even if one line is as long as the file. */
 async function* linesOf(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void, void> {
   let begun: string[] = [];
   for await (const part of text) {
@@ -262,16 +270,19 @@ interface ColumnIndexes {
 }
 
 interface Header {
-  /** Undefined if there is none. */
+  /** The cells of the header; undefined if the file has no header. */
   readonly cells: readonly string[] | undefined;
   readonly indexes: ColumnIndexes;
-  /** Counters begin after this line. */
+  /** The data starts after this line. */
   readonly lastLine: number;
-  /** How many columns there are. */
+  /** The number of columns. */
   readonly width: number;
 }
 
-/** Titles may stand above the header. Without one, the first two columns are the key and the value. */
+/**
+ * Finds the header, which may come after title lines. Without a header, the first two columns are the key and the
+ * value.
+ */
 function headerIn(rows: readonly Found[], choice: ColumnChoice): Header {
   for (const { cells, line } of rows) {
     const names = cells.map((cell) => cell.trim().toLowerCase());
@@ -280,11 +291,11 @@ function headerIn(rows: readonly Found[], choice: ColumnChoice): Header {
   }
   const isNumber = (cell: string | undefined): boolean => /^[-+]?[0-9]/.test((cell ?? "").trim());
   const filled = ({ cells }: Found): number => cells.filter((cell) => cell.trim() !== "").length;
-  // Spreadsheets save a title with as many separators as the rows below.
+  // Spreadsheets pad a title with as many separators as the rows below, so count the cells that are filled.
   const first = rows.find((row) => filled(row) > 1);
   const isWished = choice.key !== undefined || choice.value !== undefined;
   if (first !== undefined && !isWished && Math.max(...rows.map(filled)) === 2) {
-    // A header of other words, as in `page,views`, or none.
+    // The first row is a header with unknown names, such as `page,views`, unless its second cell is a number.
     const hasHeader = !isNumber(first.cells[1]);
     const indexes = { key: 0, value: 1, expires: undefined };
     const width = first.cells.length;
@@ -313,7 +324,10 @@ function findColumns(names: readonly string[], choice: ColumnChoice): ColumnInde
   return { key, value, expires: expires < 0 ? undefined : expires };
 }
 
-/** @param names in small letters. @returns -1 if there is none. */
+/**
+ * The index of the column that the user specified, or else of one with a usual name; -1 if there is none.
+ * @param names the header's cells in lower case.
+ */
 function findColumn(names: readonly string[], chosen: string | undefined, usual: readonly string[]): number {
   if (chosen !== undefined) return names.indexOf(chosen.trim().toLowerCase());
   const name = usual.find((one) => names.includes(one));
@@ -324,10 +338,13 @@ function findColumn(names: readonly string[], chosen: string | undefined, usual:
 
 type Fields = Readonly<Record<string, Json | undefined>>;
 
-/** The first key of a table may have a bracket too, as in `{user1}:visits,5`. */
+/**
+ * Detects JSON by more than its first bracket, because a table's first key may start with one too, as in
+ * `{user1}:visits,5`.
+ */
 const JSON_BEGINS = /^(?:\{\s*["}]|\[\s*["[{\]0-9])/;
 
-/** An object in each line, and not one object of keys and values, which may also be in one line. */
+/** Whether the file is JSON Lines. A single object of keys and values is not, even if it is on one line. */
 async function isLines(source: Source, choice: ColumnChoice): Promise<boolean> {
   let first: Json | undefined;
   for await (const lines of linesOf(upTo(JSON_BYTES_MAX, textOf(source)))) {
@@ -385,7 +402,7 @@ function jsonLayout(source: Source, choice: ColumnChoice): Layout {
     let text = "";
     for await (const part of textOf(source)) text += part;
     const all = parsed(text, "the file");
-    // An object of keys and values, or a list of objects.
+    // The document is an array of objects, or one object of keys and values.
     yield Array.isArray(all)
       ? all.map((item: Json, at) => counterIn(item, at + 1, choice))
       : Object.entries(all as Fields).map(([key, value], at) => ({
@@ -433,7 +450,8 @@ function rowOf(item: Json, line: number, choice: ColumnChoice): Row {
 }
 
 function textIn(value: Json | undefined): string | undefined {
-  // Long integers are bigint. This one was written as a fraction, and a double has rounded it.
+  // Long integers are parsed as bigints. A number this large was written with a fraction or an exponent, and has been
+  // rounded.
   if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
   return value === undefined || value === null || typeof value === "object" ? undefined : String(value);
 }

@@ -9,7 +9,7 @@ import type { Direction, LinkProxies } from "./link-proxies.ts";
 import type { LocalNode, LocalNodes } from "./nodes.ts";
 import { freshId, replaceNode, wipeProblem } from "./replace.ts";
 
-/** How long a killed node stays down, so that there is something to see. */
+/** How long a killed node stays down: long enough for the user to watch the effect. */
 const DOWN_MS = 10_000;
 const POLL_TIMEOUT_MS = 1_000;
 
@@ -17,11 +17,11 @@ interface ChaosOptions {
   readonly nodes: LocalNodes;
   readonly links: LinkProxies;
   readonly data: string;
-  /** The command line of `raftally local WORDS` for this cluster. */
+  /** Builds the command line `raftally local WORDS` for this cluster. */
   readonly lineOf: (words: string) => string;
-  /** A line for the terminal. */
+  /** Prints a line on the launcher's terminal. */
   readonly print: (line: string) => void;
-  /** The launcher stops. */
+  /** Aborted when the launcher stops. */
   readonly signal: AbortSignal;
 }
 
@@ -37,13 +37,13 @@ export class Chaos {
     options.nodes.onChange(() => this.#changed());
   }
 
-  /** The cluster has come up: actions are taken from now on. */
+  /** Call when the cluster has started. Actions are refused until then. */
   ready(): void {
     this.#ready = true;
     this.#changed();
   }
 
-  /** Calls `listener` at each change of the view; gives what ends that. */
+  /** Calls `listener` whenever the view changes. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -145,7 +145,7 @@ export class Chaos {
       if (problem !== undefined) return no(problem);
       const by = await freshId(nodes, data);
       if (signal.aborted) return no(STOPPING);
-      // Saved first: if the launcher ends now, the next one continues.
+      // Save the plan first, so that the next launcher can finish the replacement if this one exits now.
       nodes.planReplacement(old, by);
       await child.retire();
       const directory = join(data, old);
@@ -231,34 +231,34 @@ function viewOf({ member, child, replaces, progress }: LocalNode): LocalNodeView
   };
 }
 
-/* What the control server is asked and answers. */
+/* The requests and responses of the control server. */
 
 export const ACTIONS = ["kill", "pause", "resume", "restart", "start", "wipe"] as const;
 export type Action = (typeof ACTIONS)[number];
 
 interface LocalNodeView {
   readonly id: string;
-  /** The URL at which it answers clients. */
+  /** The node's URL for clients. */
   readonly api: string;
   readonly state: ChildState;
   readonly pid?: number;
-  /** It is down, and started again after this time, ms. */
+  /** Set while the node is down: the time until it is started again, ms. */
   readonly backInMs?: number;
-  /** Whose place it is taking; absent once it has. */
+  /** The id of the node that this one is replacing; absent once the replacement is complete. */
   readonly replaces?: string;
-  /** How far it is with that. */
+  /** The progress of that replacement, as text. */
   readonly progress?: string;
 }
 
 export interface LocalView {
-  /** In the order of their places. */
+  /** The nodes, in the order of the member list. */
   readonly nodes: readonly LocalNodeView[];
   readonly links: {
-    /** Pairs that cannot talk at all, each once. */
+    /** Pairs of nodes whose link is cut in both directions. Each pair is listed once. */
     readonly cut: readonly (readonly [string, string])[];
-    /** Messages from the first do not reach the second. The other direction works. */
+    /** Pairs in which messages from the first node do not reach the second. The other direction works. */
     readonly oneWay: readonly (readonly [string, string])[];
-    /** Bytes since the start, by sender and receiver. */
+    /** The bytes that have passed over each link since the launcher started. */
     readonly passed: readonly { readonly from: string; readonly to: string; readonly bytes: number }[];
   };
   /** True if actions are accepted: the cluster has come up and is not being stopped. */
@@ -266,20 +266,20 @@ export interface LocalView {
   readonly command: string;
 }
 
-/** An action that is done or under way. */
+/** The response to an action that is complete or under way. */
 export interface LocalDone {
   readonly command: string;
-  /** What was done, and what happens now: a sentence or two. */
+  /** A sentence or two on what was done and what happens next. */
   readonly detail: string;
   /** The part of `detail` that says what happens next, or what undoes the action. */
   readonly next?: string;
-  /** The node concerned; a newcomer's own id after a wipe. */
+  /** The node that the action applied to. After a wipe, the id of the new node. */
   readonly node?: string;
-  /** The node that it replaces. */
+  /** After a wipe, the id of the node that is being replaced. */
   readonly replaces?: string;
 }
 
-/** Why nothing was done. */
+/** The response to an action that was refused. */
 interface LocalRefusal {
   readonly status: 400 | 404 | 409;
   readonly detail: string;
@@ -288,13 +288,13 @@ interface LocalRefusal {
 
 export type LocalResult = LocalDone | LocalRefusal;
 
-/* Which links lie between groups of nodes. */
+/* Finding the links between groups of nodes. */
 
 /**
- * The links between nodes of different groups; nodes in no group keep all of theirs. One group alone is cut off from
- * everybody else.
- * @param oneWay only the direction from earlier groups to later ones.
- * @returns a sentence if the groups are not right.
+ * The links between nodes of different groups. Nodes that are in no group keep all their links. A single group is cut
+ * off from all other nodes.
+ * @param oneWay include only the direction from earlier groups to later ones.
+ * @returns an error message instead if the groups are invalid.
  */
 export function waysBetween(
   groups: readonly (readonly string[])[],

@@ -12,50 +12,53 @@ interface ChildOptions {
   readonly id: string;
   /** Arguments of `raftally serve`. */
   readonly args: readonly string[];
-  /** More of them, as long as it has never answered. */
+  /** Extra arguments, passed only until the node has responded for the first time. */
   readonly firstArgs?: readonly string[];
-  /** What must not be visible in the list of processes. */
+  /** The cluster's secret. It is passed in the environment, so that it does not show in the process list. */
   readonly secret: string;
-  /** More of that kind: variables of its environment. */
+  /** More environment variables for the process. */
   readonly env?: Readonly<Record<string, string>>;
   readonly logPath: string;
-  /** A line for the terminal. */
+  /** Prints a line on the launcher's terminal. */
   readonly print: (line: string) => void;
-  /** Its state or its process has changed. */
+  /** Called when the node's state or process changes. */
   readonly onChange?: () => void;
 }
 
-/** `gone`: refuses to start, or was put out of service, and does not come back. */
+/** `gone` means that the node refuses to start or was retired, and will not be restarted. */
 export type ChildState = "starting" | "running" | "paused" | "stopped" | "gone";
 
-/** How the first start of a node ended. */
+/** The result of a node's first start. */
 type Started =
   | { readonly kind: "listening" }
   | { readonly kind: "failed"; readonly id: string; readonly why: string; readonly exitCode: number };
 
 export type Failed = Extract<Started, { kind: "failed" }>;
 
-/** How an asked restart ended. */
+/** The result of a requested restart. */
 export type Restarted =
-  /** It answers again. `stopMs`: until its process was gone; `startMs`: from then until it answered. */
+  /**
+   * The node responds again. `stopMs` is the time until the old process exited, and `startMs` the time from then until
+   * it responded.
+   */
   | { readonly kind: "listening"; readonly stopMs: number; readonly startMs: number; readonly stop: Death }
   | { readonly kind: "failed"; readonly sentence: string };
 
 const PROGRAM: string = fileURLToPath(new URL("../../../bin/raftally.js", import.meta.url));
-/** A log beyond this is put aside when its node starts. */
+/** A log file larger than this is rotated when its node starts. */
 const LOG_BYTES_MAX = 16_777_216;
-/** For a node that does not even end after its own stop timeout. */
+/** A restart kills a node that has not exited after this time, which is longer than the node's own stop timeout. */
 const RESTART_KILL_AFTER_MS = 10_000;
 const RESTART_MS_MIN = 250;
 const RESTART_MS_MAX = 1_000;
-/** Signals for errors of the process itself. Any other signal comes from outside. */
+/** The signals that mean that the process crashed. Any other signal was sent from outside. */
 const CRASHES: ReadonlySet<string> = new Set(["SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP"]);
-/** After this uptime, the next death counts as the first. */
+/** A process that has run for this long resets the count of consecutive exits. */
 const HEALTHY_MS = 10_000;
-/** A node that dies so often before it ever answers is given up. */
+/** The launcher gives up on a node that exits this many times before it has ever responded. */
 const FIRST_DEATHS_MAX = 4;
 
-/** How a process ended. Neither code nor signal: it could not be started at all. */
+/** How a process exited. With neither a code nor a signal, it could not be spawned at all. */
 interface Death {
   readonly code?: number | undefined;
   readonly signal?: string | undefined;
@@ -67,28 +70,28 @@ export function failedByItself({ code, signal }: Death): boolean {
 }
 
 /**
- * How long to wait before a node is started again, ms. Only a node that fails by itself is likely to fail again;
- * one that was killed from outside is well, and its cluster wants it back.
- * @param failures how often it failed by itself in a row, this time included.
+ * How long to wait before restarting a node, ms. Only a node that failed by itself is likely to fail again. A node that
+ * was killed from outside is healthy, and its cluster needs it back soon.
+ * @param failures the number of consecutive failures, including this one.
  */
 export function restartPause(death: Death, failures: number): number {
   if (!failedByItself(death)) return RESTART_MS_MIN;
   return Math.min(RESTART_MS_MIN * 2 ** Math.max(0, failures - 1), RESTART_MS_MAX);
 }
 
-/** A restart that was asked for and is under way. */
+/** A requested restart that is in progress. */
 interface PendingRestart {
   readonly requestedAt: number;
-  /** How the old process ended, and when; undefined while it lives. */
+  /** How and when the old process exited; undefined while it is still running. */
   stop: { readonly at: number; readonly death: Death } | undefined;
   readonly settle: (restarted: Restarted) => void;
 }
 
 export class ChildNode {
   readonly id: string;
-  /** Settles when the node answers for the first time, or never will. */
+  /** Resolves when the node responds for the first time, or when it is clear that it never will. */
   readonly started: Promise<Started>;
-  /** Settles when it cannot start, or refuses to start again: it will not come back by itself. */
+  /** Resolves when the node cannot start or refuses to restart, so that it will not come back by itself. */
   readonly givenUp: Promise<void>;
   readonly #options: ChildOptions;
   #settle: (started: Started) => void = () => {};
@@ -98,21 +101,21 @@ export class ChildNode {
   #stopping = false;
   #listened = false;
   #gaveUp = false;
-  /** Deaths in a row without a good life in between. */
+  /** The number of consecutive exits without a healthy run in between. */
   #deaths = 0;
-  /** Those that were the node's own failures. */
+  /** How many of those exits were the node's own failures. */
   #failures = 0;
   #bornAt = 0;
   #startMs: number | undefined;
   #lastSentence: string | undefined;
   #pendingRestart: PendingRestart | undefined;
-  /** True if the present process has answered. */
+  /** Whether the current process has responded yet. */
   #hasResponded = false;
-  /** Wakes it if this process dies, while it is paused. */
+  /** Set while the node is paused. Resumes the node if the launcher dies. */
   #paused: PauseGuard | undefined;
-  /** How long it is to stay down once it is dead, ms, if it was killed here. */
+  /** Set if the launcher killed the node: how long it stays down after it exits, ms. */
   #holdMs: number | undefined;
-  /** When it is started again, by `performance.now()`; undefined unless it waits for that. */
+  /** While the node waits for a restart, the `performance.now()` at which that is due. */
   #backAt: number | undefined;
 
   constructor(options: ChildOptions) {
@@ -130,7 +133,7 @@ export class ChildNode {
     });
   }
 
-  /** True if it refuses to start: because it was removed from its cluster, for example. */
+  /** Whether the node refuses to start, for example because it was removed from its cluster. */
   get hasGivenUp(): boolean {
     return this.#gaveUp;
   }
@@ -142,27 +145,27 @@ export class ChildNode {
     return this.#hasResponded ? "running" : "starting";
   }
 
-  /** How long its latest start took until it answered, ms; undefined if it never has. */
+  /** The time from the node's latest start until it responded, ms; undefined if it has never responded. */
   get startMs(): number | undefined {
     return this.#startMs;
   }
 
-  /** In how many ms it is started again; undefined unless it waits for that. */
+  /** The time until the node is restarted, ms; undefined unless it is waiting for a restart. */
   get backInMs(): number | undefined {
     return this.#backAt === undefined ? undefined : Math.max(0, Math.round(this.#backAt - performance.now()));
   }
 
-  /** Why it ended last, as it said itself. */
+  /** The reason that the node printed when it last exited. */
   get lastSentence(): string | undefined {
     return this.#lastSentence;
   }
 
-  /** Its process id; undefined while it is down. */
+  /** The process id; undefined while the node is down. */
   get pid(): number | undefined {
     return this.#process?.pid;
   }
 
-  /** @throws {StartRefusal} if its log cannot be written. */
+  /** @throws {StartRefusal} if the node's log file cannot be written. */
   start(): void {
     const { args, firstArgs = [], secret, env, logPath } = this.#options;
     const log = openLog(logPath);
@@ -181,7 +184,7 @@ export class ChildNode {
     closeSync(log);
     this.#process = child;
     child.on("message", (message) => this.#readOutput(message));
-    // Without this listener a failed spawn would be thrown; "exit" does not come then.
+    // A failed spawn emits "error" instead of "exit", and would throw without this listener.
     child.on("error", (error) => {
       if (child.pid === undefined) this.#died({}, systemReason(error));
     });
@@ -191,7 +194,7 @@ export class ChildNode {
     this.#changed();
   }
 
-  /** Starts it now if it waits to be started again. Returns true if it was down. */
+  /** Starts the node now if it is waiting for a restart. Returns whether it was down. */
   startNow(): boolean {
     if (this.#process !== undefined || this.#stopping || this.#gaveUp) return false;
     clearTimeout(this.#restart);
@@ -199,7 +202,7 @@ export class ChildNode {
     return true;
   }
 
-  /** Pauses it with SIGSTOP. Returns true if it ran. */
+  /** Pauses the node with SIGSTOP. Returns whether it was running. */
   pause(): boolean {
     const pid = this.#process?.pid;
     if (pid === undefined || this.#paused !== undefined || this.#stopping) return false;
@@ -209,7 +212,7 @@ export class ChildNode {
     return true;
   }
 
-  /** Resumes it. Returns true if it was paused here. */
+  /** Resumes the node. Returns whether the launcher had paused it. */
   resume(): boolean {
     if (this.#paused === undefined) return false;
     this.#process?.kill("SIGCONT");
@@ -219,8 +222,8 @@ export class ChildNode {
   }
 
   /**
-   * Kills it, as a power failure would, and keeps it down for `holdMs`, ms. Resolves when it is gone, with true if it
-   * ran.
+   * Kills the node abruptly and keeps it down for `holdMs`. Resolves when the process has exited, with whether it was
+   * running.
    */
   async killFor(holdMs: number): Promise<boolean> {
     const child = this.#process;
@@ -232,7 +235,7 @@ export class ChildNode {
     return true;
   }
 
-  /** Kills it for good. Resolves when it is gone. */
+  /** Kills the node permanently. Resolves when the process has exited. */
   async retire(): Promise<void> {
     const ended = this.stop(0);
     this.kill();
@@ -240,7 +243,10 @@ export class ChildNode {
     this.#giveUp();
   }
 
-  /** Asks it to stop, and kills it if it has not after `killAfterMs`. Resolves when it is gone. */
+  /**
+   * Stops the node gracefully, and kills it if it is still running after `killAfterMs`. Resolves when the process has
+   * exited.
+   */
   async stop(killAfterMs: number): Promise<void> {
     this.#stopping = true;
     clearTimeout(this.#restart);
@@ -260,7 +266,10 @@ export class ChildNode {
     return this.#process?.kill("SIGKILL") === true;
   }
 
-  /** Stops it gracefully, and starts it again at once. Resolves when it answers again, or will not. */
+  /**
+   * Stops the node gracefully and starts it again at once. Resolves when it responds again, or when it is clear that it
+   * will not.
+   */
   async restart(): Promise<Restarted> {
     const child = this.#process;
     if (child === undefined || this.#stopping) return { kind: "failed", sentence: "it does not run." };
@@ -276,7 +285,7 @@ export class ChildNode {
     return await restarted;
   }
 
-  /** A signal waits for as long as a process is paused. */
+  /** Resumes a paused process, which would otherwise not handle the signal that is meant to stop it. */
   #wake(child: ChildProcess): void {
     if (this.#paused === undefined) return;
     child.kill("SIGCONT");
@@ -380,7 +389,7 @@ export class ChildNode {
   }
 }
 
-/** The launcher's own settings are not meant for its nodes: they get theirs as flags. */
+/** Removes the launcher's own variables from the environment. Its nodes get their settings as flags. */
 function withoutOurs(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith("RAFTALLY_")));
 }
@@ -396,18 +405,18 @@ function openLog(path: string): number {
 }
 
 /*
- * Wakes a paused node when its launcher dies: a stopped process would notice nothing, and lie there with its port and
- * its lock for ever. The guard is a shell that waits for the end of a pipe whose other end the launcher holds.
+ * Resumes a paused node if its launcher dies. Otherwise the node would keep its port and its lock forever. The guard is
+ * a shell that reads from a pipe, which closes when the launcher exits.
  */
 
 interface PauseGuard {
-  /** Ends the guard: the node was resumed, or is gone. */
+  /** Stops the guard, once the node has been resumed or has exited. */
   dismiss(): void;
 }
 
-/** @param pid of a process that is paused. Without a shell on this machine the guard does nothing. */
+/** @param pid the paused process. On a machine without a shell, the guard does nothing. */
 function guardPaused(pid: number): PauseGuard {
-  // Of a session of its own, so that a Ctrl-C in the terminal does not end it before the launcher.
+  // The guard runs in its own session, so that Ctrl-C in the terminal does not kill it before the launcher.
   const guard = spawn("/bin/sh", ["-c", `read -r line || kill -CONT ${pid}`], {
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,

@@ -1,4 +1,7 @@
-/** `cluster.json`: what a local cluster was when it was first started, and so has to stay. */
+/**
+ * Reads and writes `cluster.json`, which records the settings of a local cluster that must not change after its first
+ * start.
+ */
 
 import { randomBytes } from "node:crypto";
 import {
@@ -23,33 +26,33 @@ import { formatMembers, id, members } from "../values.ts";
 
 export interface ClusterPlan {
   readonly clusterId: string;
-  /** Drawn at the first start: other users of the machine cannot speak for a node. */
+  /** Generated at the first start, so that other users of the machine cannot impersonate a node. */
   readonly secret: string;
   readonly members: readonly MemberAddress[];
-  /** Nodes that took the place of another one, or are about to; in that order. */
+  /** The nodes that have replaced another node or are about to, oldest first. */
   readonly newcomers: readonly JoiningNode[];
   /** True if the file exists. */
   readonly existed: boolean;
-  /** True until all nodes have answered once: until then they may begin on empty directories. */
+  /** True until all nodes have responded once. Only during this bootstrap may they start with empty directories. */
   readonly founding: boolean;
 }
 
-/** A node that joined the cluster instead of making it, at the addresses of the one that it replaces. */
+/** A node that joined the cluster later, at the addresses of the node that it replaces. */
 export interface JoiningNode {
   readonly id: string;
   readonly replaces: string;
-  /** True once the cluster has replaced the node. */
+  /** True once the cluster has completed the replacement. */
   readonly done: boolean;
 }
 
 const FORMAT = 1;
 const FILE = "cluster.json";
-/** Nodes talk to each other this far above the port at which they answer clients. */
+/** A node's peer port is its client port plus this offset. */
 const PEER_PORT_OFFSET = 100;
 
 /**
- * The cluster that lies in the data directory, or the one to make there; nothing is written.
- * @throws {StartRefusal} if the directory cannot be used, or holds another cluster than the one asked for.
+ * The plan of the cluster in the data directory, or of a new one to create there. Writes nothing.
+ * @throws {StartRefusal} if the directory cannot be used, or holds a different cluster than the one requested.
  */
 export function planCluster(parsed: ParsedBy<typeof clusterCommand>): ClusterPlan {
   const { data, nodes, port } = parsed.values;
@@ -73,14 +76,14 @@ export function planCluster(parsed: ParsedBy<typeof clusterCommand>): ClusterPla
 }
 
 /**
- * The cluster that lies in the data directory, if there is one.
+ * The plan of the cluster in the data directory, if there is one.
  * @throws {StartRefusal} if the file cannot be used.
  */
 export function storedPlan(data: string): ClusterPlan | undefined {
   return readPlan(join(data, FILE));
 }
 
-/** Otherwise each node would fail and be restarted. */
+/** Checks the directories up front. Otherwise each node would fail and be restarted over and over. */
 function refuseUnwritable(directories: readonly string[]): void {
   for (const directory of directories.filter((each) => existsSync(each))) {
     try {
@@ -92,8 +95,8 @@ function refuseUnwritable(directories: readonly string[]): void {
 }
 
 /**
- * Makes the data directory and the file, durably.
- * @throws {StartRefusal} if they cannot be written.
+ * Creates the data directory and writes the file durably.
+ * @throws {StartRefusal} if either cannot be written.
  */
 export function savePlan(data: string, plan: ClusterPlan): void {
   const { clusterId, secret, members: list, newcomers, founding } = plan;
@@ -113,7 +116,7 @@ export function savePlan(data: string, plan: ClusterPlan): void {
   }
 }
 
-/** The port at which a member answers clients. */
+/** The port on which a member serves clients. */
 export function portOf(member: MemberAddress | undefined): number {
   return member === undefined ? 0 : Number(new URL(member.api).port);
 }
@@ -128,7 +131,7 @@ function newPlan(nodes: number, port: number): Omit<ClusterPlan, "existed" | "fo
   return { clusterId, secret: randomBytes(24).toString("hex"), members: list, newcomers: [] };
 }
 
-/** A directory of something else must not be filled with nodes. */
+/** Refuses a directory that holds unrelated files, so that it is not filled with node data. */
 function refuseForeign(data: string): void {
   for (const name of ["identity.json", "n1"]) {
     if (!existsSync(join(data, name))) continue;
@@ -142,7 +145,7 @@ function readPlan(path: string): ClusterPlan | undefined {
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    // If a part of the path is missing or is a file, making the directory reports it.
+    // If part of the path is missing or is a file, the error is reported later, when the directory is created.
     const code = error instanceof Error && "code" in error ? error.code : undefined;
     if (code === "ENOENT" || code === "ENOTDIR") return undefined;
     throw new StartRefusal(`${path} cannot be read: ${systemReason(error)}.`);
@@ -191,14 +194,14 @@ function checkNewcomers(list: readonly unknown[]): readonly JoiningNode[] | unde
   return rows;
 }
 
-/** Members as {@link newPlan} makes them; undefined for anything else. */
+/** Returns the members if they have the form that {@link newPlan} writes, and otherwise undefined. */
 function checkMembers(list: readonly unknown[]): readonly MemberAddress[] | undefined {
   const rows: MemberAddress[] = [];
   for (const item of list) {
     const row: Partial<Record<keyof MemberAddress, unknown>> =
       typeof item === "object" && item !== null ? item : {};
     const { id: name, peer, api } = row;
-    // Anything else must not be put into words: lists nested deeply would exhaust the stack.
+    // Only strings may appear in the message: printing a deeply nested array would exhaust the stack.
     if (typeof name !== "string" || typeof peer !== "string" || typeof api !== "string") return undefined;
     rows.push({ id: name, peer, api });
   }

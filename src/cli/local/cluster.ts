@@ -17,16 +17,16 @@ import { type ClusterPlan, planCluster, portOf, savePlan } from "./cluster-file.
 import { type Launcher, type Local, prepareLocal } from "./launch.ts";
 import type { LocalNodes } from "./nodes.ts";
 
-/** Ctrl-C has to end everything within 3 s. */
+/** Nodes are killed after this time, because Ctrl-C must stop everything within 3 s. */
 const KILL_AFTER_MS = 2_200;
 /** Maximum wait for a leader before the cluster is announced. */
 const LEADER_WAIT_MS = 15_000;
 const POLL_MS = 100;
-/** Timeout for the answers of the other nodes when one cannot start. */
+/** The timeout for polling the other nodes when one node cannot start. */
 const POLL_TIMEOUT_MS = 2_000;
-/** Nodes that cannot elect a leader are given up if they all answer and nothing changes for this long. */
+/** The launcher gives up if all remaining nodes respond but cannot elect a leader for this long. */
 const GIVE_UP_MS = 5_000;
-/** Time between explanations of a wait. */
+/** While the launcher waits, it prints the reason at this interval. */
 const EXPLAIN_MS = 10_000;
 
 /** Runs until a signal stops it. Throws StartRefusal if it cannot start. */
@@ -77,7 +77,7 @@ export async function cluster(parsed: ParsedBy<typeof clusterCommand>, terminal:
   return exitCode;
 }
 
-/** The first node that cannot start; undefined once all answer. */
+/** Resolves with the first node that cannot start, or with undefined once all nodes respond. */
 async function firstFailure(
   nodes: readonly ChildNode[],
   stopped: Promise<void>,
@@ -90,14 +90,17 @@ async function firstFailure(
   return Promise.race([first, failedOfAll, stopped.then(() => "stopped" as const)]);
 }
 
-/** @throws {StartRefusal} with the first thing that keeps the cluster from being started. */
+/** @throws {StartRefusal} with the first problem that prevents the cluster from starting. */
 async function refuseUnstartable(plan: ClusterPlan, data: string): Promise<void> {
   refuseRunning(plan, data);
   await refuseLost(plan, data);
   await refuseBusyPorts(plan);
 }
 
-/** The launcher has no lock of its own: each node that runs locks its directory. */
+/**
+ * Refuses to start if a node is already running. The launcher has no lock of its own, but each running node locks its
+ * directory.
+ */
 function refuseRunning(plan: ClusterPlan, data: string): void {
   if (!plan.existed || !plan.members.some(({ id }) => isInUse(join(data, id)))) return;
   const status = `raftally status --url ${plan.members[0]?.api ?? ""}`;
@@ -107,7 +110,7 @@ function refuseRunning(plan: ClusterPlan, data: string): void {
   );
 }
 
-/** If all nodes have lost their data, the counts are gone. The launcher does not silently begin with none. */
+/** Refuses to start if all nodes have lost their data, instead of silently starting an empty cluster. */
 async function refuseLost({ existed, founding, members }: ClusterPlan, data: string): Promise<void> {
   if (!existed || founding) return;
   const directories = members.map(({ id }) => join(data, id));
@@ -120,7 +123,7 @@ async function refuseLost({ existed, founding, members }: ClusterPlan, data: str
   );
 }
 
-/** The refusal would otherwise stand in the logs of the nodes. */
+/** Checks the ports up front. Otherwise the error would appear only in the nodes' logs. */
 async function refuseBusyPorts(plan: ClusterPlan): Promise<void> {
   const ports = plan.members.flatMap((member) => [portOf(member), Number(member.peer.split(":").at(-1))]);
   const checks = await Promise.all(ports.map(async (port) => ({ port, problem: await listenProblem(port) })));
@@ -136,7 +139,7 @@ async function refuseBusyPorts(plan: ClusterPlan): Promise<void> {
   );
 }
 
-/** Why a port cannot be listened on: the system's error code, or undefined if it can. */
+/** The system's error code if the port cannot be listened on; undefined if it can. */
 function listenProblem(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -182,7 +185,7 @@ async function announce(
   for (const line of lines) terminal.out(line);
 }
 
-/** How to count with a Redis client, unless its port was switched off. */
+/** The lines that show how to count with a Redis client; empty if the Redis port is off. */
 function redisHint([first = ""]: readonly string[]): readonly string[] {
   if (process.env["RAFTALLY_LISTEN_REDIS"] !== undefined) return [];
   return [`       redis-cli -p ${Number(new URL(first).port) + REDIS_PORT_OFFSET} INCR visits`];
@@ -207,8 +210,8 @@ async function settled(
 }
 
 /**
- * Returns true if an existing cluster runs although one node cannot start, because its disk is lost or it was removed. Waits
- * for the other nodes while they can still elect a leader.
+ * Returns true if an existing cluster can run without a node that cannot start, because it lost its disk or was
+ * removed. Waits for the other nodes as long as they may still elect a leader.
  */
 async function continueWithout(failed: Failed, nodes: LocalNodes, launcher: Launcher): Promise<boolean> {
   if (!nodes.plan.existed || nodes.all.length === 1) return false;
@@ -237,13 +240,13 @@ async function othersLead(
     const urls = left.map(({ member }) => member.api);
     const all = await survey(urls, POLL_TIMEOUT_MS, nodes.token);
     if (all.some(({ view }) => view?.leader !== undefined)) return true;
-    // The survey also contains nodes that have given up.
+    // The survey also lists nodes that have given up, so filter those out.
     const seen = all.filter(({ url }) => urls.includes(url));
     const now = performance.now();
     const picture = JSON.stringify(seen.map(({ view }) => [view?.state, view?.term, view?.commit]));
     if (picture !== before) changedAt = now;
     before = picture;
-    // Nodes of a cluster that was made before say "forming" only until they have read their data.
+    // In an existing cluster, nodes report "forming" only until they have read their data.
     const isHopeless = left.length <= nodes.all.length / 2 || (nodes.plan.founding && isForming(seen));
     if (isHopeless && seen.every(({ view }) => view !== undefined) && now - changedAt > GIVE_UP_MS)
       return false;
@@ -257,12 +260,12 @@ async function othersLead(
   return false;
 }
 
-/** Returns true if they wait for each other to form the cluster, which needs every node. */
+/** Whether the nodes are waiting for each other to form the cluster, which needs every node. */
 function isForming(seen: readonly SurveyedNode[]): boolean {
   return seen.every(({ view }) => view?.state === "forming");
 }
 
-/** Why the cluster does not start, and what to do if too few nodes are left. */
+/** The message that explains why the cluster does not start, with advice if too few nodes are left. */
 function hopelessSentence({ why }: Failed, nodes: LocalNodes, data: string): string {
   const left = nodes.all.filter(({ child }) => !child.hasGivenUp).map(({ member }) => member.id);
   return why.replace(LOST_ADVICE, () => {

@@ -11,13 +11,13 @@ import { StartRefusal, systemReason } from "../output.ts";
 
 const FORMAT = 1;
 
-/** Where a launcher answers, and the token that it requires. */
+/** The URL of a launcher's control server, and the token that it requires. */
 export interface Endpoint {
   readonly url: string;
   readonly token: string;
 }
 
-/** A launcher of an earlier version has a server of its own for each of the two. */
+/** The launcher's two endpoints. A launcher of an earlier version runs a separate server for each. */
 interface Endpoints {
   /** For `raftally rolling-restart`. */
   readonly restart: Endpoint;
@@ -31,7 +31,7 @@ export function writeControlFile(data: string, { url, token }: Endpoint, chaos: 
   const local = chaos ? { local: { url, token } } : {};
   const content = { format: FORMAT, pid: process.pid, port: Number(new URL(url).port), token, ...local };
   try {
-    // A new file has the right mode from its first byte on, and nobody reads half of it.
+    // Write a new file and rename it, so that it has the right mode from the start and is never read half written.
     rmSync(`${path}.new`, { force: true });
     writeFileSync(`${path}.new`, `${JSON.stringify(content)}\n`, { mode: 0o600, flag: "wx" });
     renameSync(`${path}.new`, path);
@@ -44,7 +44,7 @@ export function removeControlFile(data: string): void {
   rmSync(pathIn(data), { force: true });
 }
 
-/** @throws {StartRefusal} if there is no file, or none that can be used. */
+/** @throws {StartRefusal} if the file is missing or unusable. */
 export function readControlFile(data: string): Endpoints {
   const path = pathIn(data);
   let text: string;
@@ -61,18 +61,18 @@ export function readControlFile(data: string): Endpoints {
       return { restart: { url: `http://127.0.0.1:${port}`, token }, chaos: parseEndpoint(local) };
     }
   } catch {
-    // The sentence below says it.
+    // The error below reports this.
   }
   throw new StartRefusal(`${path} is damaged: start the cluster again, which writes it anew.`);
 }
 
-/** Returns true if the launcher is alive. If it is not, its ports may belong to another cluster. */
+/** Whether the launcher is still running. If it is not, its ports may now belong to another cluster. */
 export function isLaunched(data: string): boolean {
   try {
     const { pid } = JSON.parse(readFileSync(pathIn(data), "utf8")) as { readonly pid?: unknown };
     return typeof pid === "number" && pid > 0 && process.kill(pid, 0);
   } catch (error) {
-    // It is alive, and belongs to another user.
+    // EPERM means that the process exists but belongs to another user.
     return error instanceof Error && "code" in error && error.code === "EPERM";
   }
 }

@@ -42,17 +42,17 @@ const PORT_MAX = 65_535;
 const REQUEST_MS = 15_000;
 const BODY_BYTES_MAX = 16_384;
 const HEARTBEAT_MS = 15_000;
-/** One event reports all changes within this time, ms. */
+/** Changes within this time are reported in a single event, ms. */
 const BATCH_MS = 20;
 /** A reader with a longer backlog is cut off, and reconnects. */
 const STREAM_BYTES_MAX = 1_048_576;
-/** Time for the last line about a rolling restart when the server closes, ms. */
+/** When the server closes, a rolling restart gets this long to send its last line, ms. */
 const CLOSE_MS = 200;
 
-/** Restarts all nodes. Resolves with a sentence if it did not restart all. */
+/** Restarts all nodes. Resolves with an error message if it could not restart them all. */
 export type Restart = (print: (line: string) => void, signal: AbortSignal) => Promise<string | undefined>;
 
-/** A line of the answer to a rolling restart. */
+/** One line of the streamed response to a rolling restart. */
 export type RestartLine =
   | { readonly kind: "line"; readonly line: string }
   | { readonly kind: "end"; readonly refusal?: string | undefined };
@@ -65,7 +65,7 @@ export interface Controlled {
 }
 
 interface ControlOptions {
-  /** The URL of each node. Their pages may control the cluster, also under the name localhost. */
+  /** The URL of each node. Pages from these origins may control the cluster, even if they were opened as localhost. */
   readonly apis: readonly string[];
   /** The first port to try; 0 for any. */
   readonly port: number;
@@ -104,7 +104,10 @@ export class ControlServer {
     return `http://${HOST}:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Until this is called, every request is refused: the nodes get this server's URL before they start. */
+  /**
+   * Connects the server to the cluster. The server starts first, because the nodes need its URL, and refuses every
+   * request until this is called.
+   */
   control(controlled: Controlled): void {
     this.#controlled = controlled;
   }
@@ -112,7 +115,7 @@ export class ControlServer {
   close(): Promise<void> {
     for (const end of [...this.#streams]) end();
     return new Promise((resolve) => {
-      // Only the answer to a rolling restart may be under way.
+      // The only response that can still be in progress is that of a rolling restart.
       const cut = setTimeout(() => this.#server.closeAllConnections(), this.#isRestarting ? CLOSE_MS : 0);
       this.#server.close(() => {
         clearTimeout(cut);
@@ -194,7 +197,7 @@ export class ControlServer {
     } else {
       const gone = new AbortController();
       response.once("close", () => gone.abort());
-      // The headers tell the client that the launcher is alive, long before the first line.
+      // Send the headers now, so that the client knows that the launcher is alive long before the first line.
       response.flushHeaders();
       this.#isRestarting = true;
       try {
@@ -240,7 +243,7 @@ function originsOf(api: string): readonly string[] {
   return [origin, `${protocol}//localhost:${port}`, `${protocol}//${HOST}:${port}`];
 }
 
-/** Listens on the first free port from `wanted` on, or on any if there is none. */
+/** Listens on the first free port from `wanted` upwards, or on any port if none of those is free. */
 async function listenNear(server: Server, wanted: number): Promise<void> {
   const last = wanted === 0 ? 0 : Math.min(wanted + PORT_TRIES, PORT_MAX);
   for (let port = wanted; port <= last; port++) if (await listensAt(server, port)) return;
@@ -277,13 +280,13 @@ function allow(response: ServerResponse, origin: string): void {
   response.setHeader("Access-Control-Max-Age", "600");
 }
 
-/** The text of a body; undefined if it is too long. */
+/** Reads a request body as text; undefined if it is too long. */
 async function readBody(incoming: IncomingMessage): Promise<string | undefined> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of incoming) {
     bytes += (chunk as Buffer).length;
-    // A long body is read to its end too: the answer would not arrive otherwise.
+    // Read a body that is too long to its end anyway, or the client would not receive the response.
     if (bytes <= BODY_BYTES_MAX) chunks.push(chunk as Buffer);
   }
   return bytes > BODY_BYTES_MAX ? undefined : Buffer.concat(chunks).toString("utf8");
@@ -310,7 +313,10 @@ interface Links {
 
 const FORM = 'the body must be {"groups":[["n1"],["n2","n3"]]}, with "oneWay":true or without';
 
-/** @param body undefined if it was too long. @returns a sentence if it is not right. */
+/**
+ * @param body undefined if it was too long.
+ * @returns an error message instead if the body is invalid.
+ */
 export function readLinks(body: string | undefined): Links | string {
   if (body === undefined) return `The body is too long: ${FORM}.`;
   let content: unknown;

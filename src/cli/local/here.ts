@@ -23,7 +23,7 @@ function planHere(urls: readonly string[], data: string): ClusterPlan | undefine
     const plan = storedPlan(data);
     return plan?.members.some(({ api }) => urls.includes(api)) && isLaunched(data) ? plan : undefined;
   } catch (error) {
-    // `raftally cluster` reports a damaged file.
+    // Ignore a damaged file here. `raftally cluster` reports it.
     if (error instanceof StartRefusal) return undefined;
     throw error;
   }

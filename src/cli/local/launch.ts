@@ -1,4 +1,4 @@
-/** Puts a local cluster together: its nodes, the control server, and with `--chaos` the links that can be cut. */
+/** Assembles a local cluster: its nodes, the control server, and with `--chaos` the proxies that can cut links. */
 
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -14,15 +14,16 @@ import { LocalNodes } from "./nodes.ts";
 import { replaceNode } from "./replace.ts";
 import { restartAll } from "./rolling-restart.ts";
 
-/** Above the port of the first node. */
+/** The control server's port is the first node's port plus this offset. */
 const CONTROL_PORT_OFFSET = 200;
 
 export interface Local {
   readonly nodes: LocalNodes;
-  /** Lines for the terminal on what else can be done. */
+  /** Lines to print on the terminal, with further commands to try. */
   readonly hints: readonly string[];
   /**
-   * The cluster has come up: takes requests, and continues to replace nodes that an earlier launcher began to replace.
+   * Call when the cluster has started. Accepts control requests, and resumes replacements that an earlier launcher
+   * began.
    * @throws {StartRefusal} if control.json cannot be written.
    */
   ready(): void;
@@ -31,13 +32,13 @@ export interface Local {
 
 export interface Launcher {
   readonly terminal: Terminal;
-  /** The launcher stops. */
+  /** Aborted when the launcher stops. */
   readonly signal: AbortSignal;
 }
 
 /**
- * Prepares the nodes, and starts none.
- * @throws {StartRefusal} if a port is missing.
+ * Prepares the nodes without starting them.
+ * @throws {StartRefusal} if no port is free.
  */
 export async function prepareLocal(
   plan: ClusterPlan,
@@ -51,7 +52,7 @@ export async function prepareLocal(
   const links = values.chaos ? await LinkProxies.open(plan.members.map(({ peer }) => peer)) : undefined;
   const control = await ControlServer.open({
     apis: plan.members.map(({ api }) => api),
-    // With --chaos at a port that stays the same, where the page finds it again after a restart.
+    // With --chaos the port is fixed, so that an open dashboard finds the server again after a restart.
     port: values.chaos ? portOf(plan.members[0]) + CONTROL_PORT_OFFSET : 0,
   }).catch((error: unknown) => {
     links?.close();
@@ -83,14 +84,14 @@ export async function prepareLocal(
   };
 }
 
-/** Commands as they are typed for this cluster. */
+/** Builds the command lines that a user would type for this cluster. */
 function linesFor(parsed: ParsedBy<typeof clusterCommand>): {
   readonly local: (words: string) => string;
   readonly lostAdvice: (id: string) => string;
 } {
   const { chaos, data } = parsed.values;
   const suffix = parsed.source("data") === "default" ? "" : ` --data ${quoted(data)}`;
-  // Started by npm, in a clone: there the program is not on the PATH, and npx finds it.
+  // If npm started the launcher, it runs in a clone, where the program is not on the PATH but npx finds it.
   const program = process.env["npm_command"] === undefined ? "raftally" : "npx raftally";
   const local = (words: string): string => `${program} local ${words}${suffix}`;
   const first = chaos
@@ -101,17 +102,17 @@ function linesFor(parsed: ParsedBy<typeof clusterCommand>): {
   return { local, lostAdvice };
 }
 
-/** As a shell takes it. */
+/** Quotes a word for a shell. */
 function quoted(text: string): string {
   return /^[A-Za-z0-9_./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** What a node passes on to the page that it serves. */
+/** The environment variables with which a node gives its dashboard access to the control server. */
 function pageAccess({ url, token }: ControlServer): Readonly<Record<string, string>> {
   return { RAFTALLY_CONTROL_URL: url, RAFTALLY_CONTROL_TOKEN: token };
 }
 
-/** A rolling restart reports to the command that asked for it and to the terminal of the launcher. */
+/** A rolling restart reports its progress both to the command that requested it and on the launcher's terminal. */
 function restartOf(nodes: LocalNodes, printHere: (line: string) => void, stopping: AbortSignal): Restart {
   return async (reportProgress, gone) => {
     const print = (line: string): void => {
@@ -134,11 +135,11 @@ interface Resuming {
   readonly print: (line: string) => void;
 }
 
-/** Continues to replace nodes. */
+/** Resumes the replacements of nodes that an earlier launcher began. */
 function resumeReplacements({ nodes, data, signal, print }: Resuming): void {
   for (const { member, replaces } of nodes.all) {
     if (replaces === undefined) continue;
-    // The earlier launcher may have ended before it deleted all of this.
+    // The earlier launcher may have exited before it had deleted the old node's directory.
     const left = join(data, replaces);
     void rm(left, { recursive: true, force: true }).catch((error: unknown) => {
       print(`${left}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);

@@ -1,9 +1,8 @@
 /**
- * The links between the nodes of a local cluster, each through a small TCP proxy, so that one can be cut.
- *
- * A node dials its peers, and says on the connections that it made (`src/transport`): so there is a proxy for each
- * ordered pair, and the nodes are told by `--dial` to connect to it. Snapshots and requests to join take the same way.
- * A link belongs to the places of the cluster, not to the ids of nodes: one that replaces another inherits its links.
+ * Routes each link between the nodes of a local cluster through a small TCP proxy, so that it can be cut.
+ * ¶ A node sends only on the connections that it has dialled (`src/transport`). So there is one proxy for each ordered
+ * pair, and `--dial` makes the nodes connect to it. Snapshots and join requests use the same route. A link belongs to
+ * positions in the member list, not to node ids, so a replacement node inherits the links of the old one.
  */
 
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -12,7 +11,9 @@ import { type Address, address } from "../values.ts";
 
 const HOST = "127.0.0.1";
 
-/** From the place of who dials to the place of who is dialled: positions in the list of members. */
+/**
+ * One direction of a link: the positions, in the member list, of the node that dials and of the node that is dialled.
+ */
 export interface Direction {
   readonly from: number;
   readonly to: number;
@@ -23,13 +24,13 @@ interface Connection {
   readonly far: Socket;
 }
 
-/** The connections that `from` opens to `to`. */
+/** Proxies the connections that node `from` opens to node `to`. */
 class LinkProxy {
   readonly way: Direction;
   readonly #target: Address;
   readonly #server: Server;
   readonly #connections: Set<Connection> = new Set();
-  /** Of connections that are over. */
+  /** The bytes of the connections that have closed. */
   #passed = 0;
   #cut = false;
 
@@ -39,7 +40,7 @@ class LinkProxy {
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (near) => this.#accept(near));
   }
 
-  /** Rejects if there is no port. Resolves with host:port. */
+  /** Resolves with the proxy's host:port. Rejects if no port is free. */
   async listen(): Promise<string> {
     await new Promise<void>((resolve, reject) => {
       this.#server.once("error", reject);
@@ -53,7 +54,7 @@ class LinkProxy {
     return this.#cut;
   }
 
-  /** Breaks what stands, and lets nothing through; or lets everything through again. */
+  /** Cutting closes the open connections and blocks new ones. Setting this to false allows connections again. */
   set isCut(cut: boolean) {
     this.#cut = cut;
     if (cut) this.#breakAll();
@@ -78,7 +79,7 @@ class LinkProxy {
     const far = connect({ ...this.#target, allowHalfOpen: true, noDelay: true });
     const connection = { near, far };
     this.#connections.add(connection);
-    // Nothing listens at the target, so the dialling node must not get a connection either.
+    // If the target refuses the connection, the dialling node must see a failure too.
     far.on("error", () => near.resetAndDestroy());
     let open = 2;
     const closed = (): void => {
@@ -113,9 +114,9 @@ export class LinkProxies {
   }
 
   /**
-   * A proxy for each ordered pair of places, all of them open.
-   * @param peers the peer address of each place.
-   * @throws {StartRefusal} if nothing can be listened on.
+   * Opens a proxy for each ordered pair of members. No link is cut at first.
+   * @param peers the peer address of each member.
+   * @throws {StartRefusal} if a proxy cannot listen.
    */
   static async open(peers: readonly string[]): Promise<LinkProxies> {
     const links = new LinkProxies(peers);
@@ -130,7 +131,7 @@ export class LinkProxies {
     return links;
   }
 
-  /** The value of `--dial` for the node at `place`; undefined if it has no peers. */
+  /** The value of `--dial` for the node at this position in the member list; undefined if it has no peers. */
   detours(position: number): string | undefined {
     const pairs = [...this.#addresses].flatMap(([{ way }, at]) =>
       way.from === position ? [`${this.#peers[way.to]}=${at}`] : [],
@@ -138,7 +139,7 @@ export class LinkProxies {
     return pairs.length === 0 ? undefined : pairs.join(",");
   }
 
-  /** Cuts exactly these; all others are whole from now on. */
+  /** Cuts exactly the given links, and heals all others. */
   cut(ways: readonly Direction[]): void {
     const names = new Set(ways.map(nameOf));
     for (const proxy of this.#proxies.values()) {
@@ -151,7 +152,7 @@ export class LinkProxies {
     return this.#proxies.get(nameOf(way))?.isCut === true;
   }
 
-  /** Bytes that have passed since the start; answers of the other side not counted. */
+  /** The bytes sent in this direction since the start, not counting the replies. */
   passed(way: Direction): number {
     return this.#proxies.get(nameOf(way))?.passed ?? 0;
   }

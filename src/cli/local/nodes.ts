@@ -1,4 +1,7 @@
-/** The nodes that a launcher runs, each in its place: the addresses stay, and the node there may be replaced. */
+/**
+ * The nodes that a launcher runs. Each has a position in the member list with fixed addresses, which a replacement node
+ * inherits.
+ */
 
 import { join } from "node:path";
 import { operatorToken } from "../../access/index.ts";
@@ -11,20 +14,20 @@ import { type ClusterPlan, type JoiningNode, savePlan } from "./cluster-file.ts"
 export interface LocalNode {
   readonly member: MemberAddress;
   readonly child: ChildNode;
-  /** Whose place it is about to take. */
+  /** The id of the node that this one is replacing. */
   readonly replaces: string | undefined;
-  /** How far it is with that: a clause for people. */
+  /** The progress of that replacement, as text. */
   readonly progress: string | undefined;
 }
 
 interface LocalNodesOptions {
   readonly plan: ClusterPlan;
   readonly values: Pick<ServeValues, "data" | "writes" | "badges" | "allowOrigin" | "rateLimit">;
-  /** A line for the terminal. */
+  /** Prints a line on the launcher's terminal. */
   readonly print: (line: string) => void;
-  /** What to do about the node `id` when its memory is lost, as a clause. */
+  /** Builds the advice for a node that has lost its data, as a clause. */
   readonly lostAdvice: (id: string) => string;
-  /** Where the node at a place dials its peers, for `--dial`. */
+  /** The value of `--dial` for the node at a position in the member list. */
   readonly detours?: (position: number) => string | undefined;
   /** More variables for the environment of the nodes. */
   readonly env?: Readonly<Record<string, string>>;
@@ -36,7 +39,7 @@ export class LocalNodes {
   #plan: ClusterPlan;
   #nodes: readonly LocalNode[];
   #letGo: () => void = () => {};
-  /** Resolves when none of them will ever come back. */
+  /** Resolves when every node has given up permanently. */
   readonly allGone: Promise<void>;
 
   constructor(options: LocalNodesOptions) {
@@ -48,27 +51,27 @@ export class LocalNodes {
     this.#nodes = options.plan.members.map((member, position) => this.#make(member, position));
   }
 
-  /** As it is in the file, or is to be. */
+  /** The cluster's plan, as it is in `cluster.json` or will be saved there. */
   get plan(): ClusterPlan {
     return this.#plan;
   }
 
-  /** Allows the launcher everything, also where access is required. */
+  /** The operator token, which lets the launcher do everything even if access is required. */
   get token(): string {
     return operatorToken(this.#plan.secret);
   }
 
-  /** In the order of their places. */
+  /** The nodes, in the order of the member list. */
   get all(): readonly LocalNode[] {
     return this.#nodes;
   }
 
-  /** URLs at which they answer clients. */
+  /** The nodes' URLs for clients. */
   get urls(): readonly string[] {
     return this.#nodes.map(({ member }) => member.api);
   }
 
-  /** What the node `id` said of itself, with advice that works for a node of this launcher. */
+  /** Takes an error message of node `id`, and gives it advice that fits a node of a local cluster. */
   explain(id: string, sentence: string): string {
     return sentence.replace(LOST_ADVICE, () => this.#options.lostAdvice(id));
   }
@@ -79,18 +82,24 @@ export class LocalNodes {
     return node === undefined ? undefined : { position, node };
   }
 
-  /** Calls `listener` when anything about any of them changes; gives what ends that. */
+  /** Calls `listener` when any node changes. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Every one has answered: from now on an empty directory is a lost one. @throws {StartRefusal} */
+  /**
+   * Records that every node has responded. From now on, an empty directory means lost data.
+   * @throws {StartRefusal}
+   */
   markBootstrapped(): void {
     if (this.#plan.founding) this.#save({ ...this.#plan, founding: false });
   }
 
-  /** Writes down that a node `by` is to take the place of `old`. @throws {StartRefusal} */
+  /**
+   * Records in the plan that node `by` will replace node `old`.
+   * @throws {StartRefusal}
+   */
   planReplacement(old: string, by: string): void {
     const { members, newcomers } = this.#plan;
     this.#save({
@@ -100,7 +109,10 @@ export class LocalNodes {
     });
   }
 
-  /** Puts the planned newcomer into its place, and starts it. @throws {StartRefusal} if its log cannot be written. */
+  /**
+   * Starts the planned replacement node at this position.
+   * @throws {StartRefusal} if its log cannot be written.
+   */
   admit(position: number): LocalNode {
     const member = this.#plan.members[position];
     if (member === undefined) throw new RangeError(`there is no place ${position}`);
@@ -110,12 +122,15 @@ export class LocalNodes {
     return node;
   }
 
-  /** Sets the progress of the newcomer `id`. */
+  /** Sets the progress text of the joining node `id`. */
   reportProgress(id: string, progress: string): void {
     this.#update(id, { progress });
   }
 
-  /** The newcomer `id` has taken its place. @throws {StartRefusal} */
+  /**
+   * Records that node `id` has completed its replacement.
+   * @throws {StartRefusal}
+   */
   settled(id: string): void {
     const newcomers = this.#plan.newcomers.map((each): JoiningNode => {
       return each.id === id ? { ...each, done: true } : each;
@@ -151,7 +166,7 @@ export class LocalNodes {
       secret,
       logPath: join(data, `${id}.log`),
       print: (line) => print(this.explain(id, line)),
-      // A node that has answered once was there, and its directory is lost if it is empty.
+      // Bootstrap only until the node has responded once. After that, an empty directory means lost data.
       firstArgs: founding ? bootstrapArgs(members.length) : [],
       args: [
         ...["--id", id, "--cluster-id", clusterId],
@@ -162,7 +177,7 @@ export class LocalNodes {
         ...(badges ? ["--badges"] : []),
         ...(allowOrigin === undefined ? [] : ["--allow-origin", allowOrigin.join(",")]),
         ...(rateLimit === undefined ? [] : ["--rate-limit", formatRate(rateLimit)]),
-        // Ctrl-C gives them 2.2 s in all.
+        // Ctrl-C kills the nodes after 2.2 s, so they must stop before that.
         ...["--stop-timeout", "2s", "--log-format", "text"],
       ],
       ...(env === undefined ? {} : { env }),
@@ -173,12 +188,12 @@ export class LocalNodes {
   }
 }
 
-/** The cluster's id was drawn for it: there is no older one to look for. */
+/** The cluster id is newly generated, so the nodes need not look for an older cluster with that id. */
 function bootstrapArgs(size: number): readonly string[] {
   return ["--founding-wait", "0s", ...(size === 1 ? ["--new-cluster"] : [])];
 }
 
-/** A newcomer must never make a cluster. */
+/** A replacement node may only join: it must never bootstrap a cluster. */
 function joiningArgs({ id }: MemberAddress, members: readonly MemberAddress[]): readonly string[] {
   const others = members.filter((member) => member.id !== id).map(({ peer }) => peer);
   return ["--join", others.join(","), "--join-as", "learner"];

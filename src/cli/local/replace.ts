@@ -1,4 +1,4 @@
-/** Puts a fresh node in the place of one that was wiped: joins it to the cluster, and hands the vote over. */
+/** Replaces a wiped node with a fresh one: joins the new node to the cluster, and gives it the old node's vote. */
 
 import { readdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,19 +15,19 @@ import { StartRefusal } from "../output.ts";
 import type { LocalNodes } from "./nodes.ts";
 
 const QUERY_MS = 2_000;
-/** A change may have to wait for a leader. */
+/** The timeout for a membership change, which may have to wait for a leader. */
 const CHANGE_MS = 4_000;
 const POLL_MS = 250;
 
 interface Replacing {
   readonly nodes: LocalNodes;
-  /** The launcher stops. */
+  /** Aborted when the launcher stops. */
   readonly signal: AbortSignal;
-  /** A line for the terminal. */
+  /** Prints a line on the launcher's terminal. */
   readonly print: (line: string) => void;
 }
 
-/** Gives the vote of `old` to `by`, however long that takes. Rejects only because of a defect. */
+/** Gives the vote of `old` to `by`, retrying for as long as it takes. Rejects only because of a bug. */
 export async function replaceNode(
   { nodes, signal, print }: Replacing,
   old: string,
@@ -47,7 +47,7 @@ export async function replaceNode(
     nodes.settled(by);
     print(`${by} has taken the place of ${old}.`);
   } catch (error) {
-    // The next start finds that it is done.
+    // If the plan cannot be saved, the next launcher will find that the replacement is complete.
     if (!(error instanceof StartRefusal)) throw error;
     print(`${by} has taken the place of ${old}, but that could not be written down: ${error.message}`);
   }
@@ -56,18 +56,18 @@ export async function replaceNode(
 interface Replacement {
   readonly old: string;
   readonly by: string;
-  /** Nodes of the cluster. */
+  /** The URLs of the cluster's nodes. */
   readonly urls: readonly string[];
   readonly token: string;
   readonly signal: AbortSignal;
-  /** How far it is: a clause for people. */
+  /** Reports the progress as text. */
   readonly reportProgress: (progress: string) => void;
 }
 
 /** Resolves with true once `old` is replaced, or with false when `signal` aborts. */
 async function completeReplacement(replacement: Replacement): Promise<boolean> {
   const { urls, token, signal, reportProgress } = replacement;
-  // Without discovery, whose requests the signal could not abort.
+  // Discovery is off, because the signal could not abort its requests.
   const client = new RaftallyClient({ urls, token, discoverMs: 0 });
   while (!signal.aborted) {
     try {
@@ -80,7 +80,7 @@ async function completeReplacement(replacement: Replacement): Promise<boolean> {
       if (typeof step !== "string") await client.change(step, { timeoutMs: CHANGE_MS, signal });
     } catch (error) {
       if (signal.aborted) return false;
-      // An answer that was lost, another change under way, no leader: the next look shows what came of it.
+      // The response was lost, another change is in progress, or there is no leader. The next poll shows the result.
       if (!(error instanceof RaftallyError)) throw error;
       reportProgress(`waiting: ${error.message}`);
     }
@@ -89,7 +89,7 @@ async function completeReplacement(replacement: Replacement): Promise<boolean> {
   return false;
 }
 
-/** The change to request next, or a clause on what to wait for. */
+/** The next membership change to request, or a description of what to wait for. */
 function nextStep(
   { old, by }: Replacement,
   members: readonly MemberView[],
@@ -106,8 +106,8 @@ function nextStep(
 }
 
 /**
- * Why `old` must not lose its data now, in a sentence; undefined if it may. What a majority of the others holds is not
- * lost, and only they can let a newcomer in.
+ * Returns why node `old` must not be wiped now, or undefined if it may be. The other nodes must form a majority, both
+ * to keep all data and to admit the new node.
  */
 export async function wipeProblem(nodes: LocalNodes, old: string): Promise<string | undefined> {
   const members = await fetchMembers(nodes);
@@ -125,13 +125,13 @@ export async function wipeProblem(nodes: LocalNodes, old: string): Promise<strin
   );
 }
 
-/** The launcher knows sooner than the leader that one of its own is paused or down. */
+/** The launcher knows sooner than the leader that one of its nodes is paused or down. */
 function isUp(nodes: LocalNodes, { id, reachable }: MemberView): boolean {
   const own = nodes.find(id)?.node.child;
   return reachable && (own === undefined || own.state === "running");
 }
 
-/** As a leader sees them; undefined without one. */
+/** The members as the leader sees them; undefined if there is no leader. */
 async function fetchMembers(nodes: LocalNodes): Promise<readonly MemberView[] | undefined> {
   const urls = nodes.all.flatMap(({ member, child }) => (child.state === "running" ? member.api : []));
   if (urls.length === 0) return undefined;
@@ -145,7 +145,7 @@ async function fetchMembers(nodes: LocalNodes): Promise<readonly MemberView[] | 
   }
 }
 
-/** The next of n1, n2, …: an id is never used twice in the life of a cluster. */
+/** The next unused id of n1, n2, …. An id is never used twice in the life of a cluster. */
 export async function freshId(nodes: Pick<LocalNodes, "plan" | "urls">, data: string): Promise<string> {
   const { plan, urls } = nodes;
   const token = operatorToken(plan.secret);
@@ -159,7 +159,7 @@ export async function freshId(nodes: Pick<LocalNodes, "plan" | "urls">, data: st
   return `n${Math.max(0, ...numbers) + 1}`;
 }
 
-/** Every member, and everyone who was one, as the node at `url` knows it; none if it does not answer. */
+/** The ids of all current and former members that the node at `url` knows; empty if it does not respond. */
 async function idsKnownAt(url: string, token: string): Promise<readonly string[]> {
   try {
     const { status } = await new NodeClient(url, { token }).status({ timeoutMs: QUERY_MS });

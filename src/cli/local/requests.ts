@@ -1,4 +1,6 @@
-/** Commands that ask the launcher of a local cluster: `raftally local`, and `raftally rolling-restart`. */
+/**
+ * The commands that send requests to the launcher of a local cluster: `raftally local` and `raftally rolling-restart`.
+ */
 
 import { type IncomingMessage, request } from "node:http";
 import { createInterface } from "node:readline";
@@ -12,12 +14,15 @@ import { storedPlan } from "./cluster-file.ts";
 import { type Endpoint, notRunning, readControlFile } from "./control-file.ts";
 import type { RestartLine } from "./control-server.ts";
 
-/** A wipe kills a process and deletes its data before it is answered, and the machine may be busy. */
+/**
+ * The timeout for a response. A wipe kills a process and deletes its data before it responds, and the machine may be
+ * busy.
+ */
 const RESPONSE_MS = 60_000;
 
 type LocalArguments = Parsed<{ readonly data: string; readonly json: boolean }>;
 
-/** Runs until the launcher has restarted every node, or says why it will not. */
+/** Runs until the launcher has restarted every node, or has reported why it cannot. */
 export async function rollingRestart(
   { values }: Parsed<{ readonly data: string }>,
   { out, error }: Terminal,
@@ -58,7 +63,7 @@ function report(done: LocalDone | undefined, { values }: LocalArguments, { out }
   return EXIT.done;
 }
 
-/** What a request to a launcher is. */
+/** A request to the launcher's control server. */
 interface LauncherRequest {
   readonly method: string;
   readonly path: string;
@@ -66,8 +71,8 @@ interface LauncherRequest {
 }
 
 /**
- * Returns the launcher's answer. Prints a refusal, and then returns undefined.
- * @throws {StartRefusal} if no launcher runs there, or one without `--chaos`.
+ * Returns the launcher's response. If the launcher refuses the request, prints the reason and returns undefined.
+ * @throws {StartRefusal} if no launcher is running for the directory, or it runs without `--chaos`.
  */
 async function callLauncher<T>(
   parsed: LocalArguments,
@@ -94,8 +99,8 @@ async function callLauncher<T>(
 
 /**
  * Asks the launcher of the cluster in `data` to restart its nodes.
- * @returns undefined when it has, or a sentence that says why it has not.
- * @throws {StartRefusal} if no launcher runs there.
+ * @returns undefined on success, or a sentence that explains the failure.
+ * @throws {StartRefusal} if no launcher is running for the directory.
  */
 export async function requestRestart(
   data: string,
@@ -111,7 +116,7 @@ export async function requestRestart(
       print(line.line);
     }
   } catch {
-    // The connection broke: the sentence below says all that is known.
+    // The connection broke. The message below reports that.
   }
   return "the launcher ended before it had restarted every node.";
 }
@@ -122,8 +127,8 @@ function refuseWithoutCluster(data: string): void {
 }
 
 /**
- * Resolves when the headers of the answer are here; a rolling restart goes on for long after that.
- * @throws {StartRefusal} if nobody answers, or a program that does not know the token.
+ * Resolves when the response headers arrive. The body of a rolling restart continues long after that.
+ * @throws {StartRefusal} if nothing responds, or the program at that port rejects the token.
  */
 async function send(
   data: string,

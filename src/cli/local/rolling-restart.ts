@@ -6,7 +6,7 @@ import type { MemberAddress } from "../../node/index.ts";
 import { askNodes, bestInformed, failingChecks, observe, type StatusLook } from "../doctor/look.ts";
 import { type ChildNode, failedByItself } from "./child-node.ts";
 
-/** What a restart needs of a node. */
+/** The parts of a node that a rolling restart uses. */
 export interface Restartable {
   readonly member: Pick<MemberAddress, "id" | "api">;
   readonly child: Pick<ChildNode, "state" | "startMs" | "restart">;
@@ -14,21 +14,24 @@ export interface Restartable {
 
 interface RollingRestart {
   readonly nodes: readonly Restartable[];
-  /** The operator's. */
+  /** The operator token. */
   readonly token?: string;
-  /** A line of progress, for people. */
+  /** Reports a line of progress to the user. */
   readonly print: (line: string) => void;
-  /** Ends the rolling restart after the node that is being restarted. */
+  /** Aborting stops the rolling restart once the current node is back. */
   readonly signal: AbortSignal;
 }
 
-/** First timeout for a node's answer, ms. It doubles while nodes are silent, as every process of the machine may be busy. */
+/**
+ * The initial timeout for polling a node, ms. It doubles while nodes do not respond, because the whole machine may be
+ * busy.
+ */
 const POLL_TIMEOUT_MS = 2_000;
 const POLL_MS = 50;
-/** How long a node whose process runs may take to get ready: this long, or this many times the slowest start. */
+/** How long a running node may take to become ready: this time, or a multiple of the slowest start so far. */
 const PATIENCE_MS = 15_000;
 const PATIENCE_STARTS = 10;
-/** Time between explanations of a wait. */
+/** While the restart waits, it prints the reason at this interval. */
 const EXPLAIN_MS = 5_000;
 
 /**
@@ -45,7 +48,7 @@ export async function restartAll(options: RollingRestart): Promise<string | unde
   const rolling = { ...options, nodes: members(options.nodes, before.statuses, print) };
   let left = rolling.nodes;
   const count = left.length;
-  // Members that were started elsewhere count too.
+  // Count the members that this launcher did not start too.
   const size = memberIds(before.statuses).size;
   if (size < 3) print(`A cluster of ${size} cannot spare a node: requests wait while each restarts.`);
   while (left.length > 0) {
@@ -53,7 +56,7 @@ export async function restartAll(options: RollingRestart): Promise<string | unde
     const done = `${count - left.length} of ${count} nodes were restarted.`;
     if (signal.aborted) return `stopped as asked: ${done}`;
     if (seen.problem !== undefined) return `${seen.problem} It ends here: ${done}`;
-    // The leader last: each restart of a leader costs a change of leader.
+    // Restart the leader last, because restarting a leader causes an election.
     const next = left.find(({ member }) => member.id !== seen.leader?.id) ?? left[0];
     if (next === undefined) break;
     left = left.filter((node) => node !== next);
@@ -65,7 +68,7 @@ export async function restartAll(options: RollingRestart): Promise<string | unde
   return undefined;
 }
 
-/** Returns a sentence if the node does not come back. */
+/** Returns an error message if the node does not come back. */
 async function restartOne(
   node: Restartable,
   seen: Survey,
@@ -90,7 +93,10 @@ async function restartOne(
   return undefined;
 }
 
-/** Leaves out nodes that were removed from the cluster, and names members that this launcher does not run. */
+/**
+ * The nodes to restart. Skips nodes that were removed from the cluster, and reports members that this launcher does not
+ * run.
+ */
 function members(
   nodes: readonly Restartable[],
   statuses: readonly StatusLook[],
@@ -108,8 +114,8 @@ function memberIds(statuses: readonly StatusLook[]): ReadonlySet<string> {
 }
 
 /**
- * Waits until the cluster is well, and explains long waits. Gives up only on a node that does not come back.
- * @param lack what else is missing, in a sentence. While the sentence changes, it gets less.
+ * Waits until the cluster is healthy, and explains long waits. Gives up only if a node does not come back.
+ * @param lack describes any further condition that is not met yet. A changing text counts as progress.
  */
 async function settled(
   rolling: RollingRestart,
@@ -128,7 +134,7 @@ async function settled(
     if (problem === undefined || signal.aborted) return seen;
     const states = seen.silent.map(({ child }) => child.state);
     if (states.includes("gone") || states.includes("paused")) return seen;
-    // The launcher starts these nodes again, or gives them up, which makes them "gone".
+    // The launcher will restart these nodes, or give up on them and mark them as "gone".
     const isStarting = states.includes("starting") || states.includes("stopped");
     if (isStarting || lacking !== before) since = performance.now();
     before = lacking;
@@ -138,7 +144,7 @@ async function settled(
   }
 }
 
-/** Whether node `id` has applied all that was committed when it came back. */
+/** Builds the condition that node `id` has applied everything that was committed when it came back. */
 function behind(id: string): (seen: Survey) => string | undefined {
   let target: number | undefined;
   return ({ leader, statuses }) => {
@@ -149,7 +155,7 @@ function behind(id: string): (seen: Survey) => string | undefined {
   };
 }
 
-/** Surveys of one wait. */
+/** Polls the cluster repeatedly during one wait. */
 class Poller {
   readonly #rolling: RollingRestart;
   #pollMs = POLL_TIMEOUT_MS;
@@ -159,7 +165,7 @@ class Poller {
     this.#rolling = rolling;
   }
 
-  /** @param leftMs until the caller gives up. */
+  /** @param leftMs the time until the caller gives up. */
   async next(leftMs: number): Promise<Survey> {
     const pollMs = Math.min(this.#pollMs, Math.max(POLL_TIMEOUT_MS, Math.ceil(leftMs)));
     const seen = await poll(this.#rolling, pollMs);
@@ -174,11 +180,11 @@ class Poller {
   }
 }
 
-/** What the members of the cluster say at one moment. */
+/** The result of polling all members of the cluster once. */
 interface Survey {
-  /** Why no node may be stopped, in a sentence; undefined if all is well. */
+  /** Why no node may be stopped now; undefined if the cluster is healthy. */
   readonly problem: string | undefined;
-  /** Nodes of this launcher that are members and did not answer. */
+  /** The launcher's nodes that are members and did not respond. */
   readonly silent: readonly Restartable[];
   readonly statuses: readonly StatusLook[];
   readonly leader: StatusLook | undefined;
@@ -206,7 +212,7 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
   const guide = bestInformed(statuses);
   const health = judgeHealth(observe(answers, guide?.members ?? []), guide);
   const leaderless = health.state === "led" ? undefined : "No node leads a majority.";
-  // A voter that has just been added is known to its cluster before anybody knows where to ask it.
+  // A newly added voter appears in the configuration before its URL is known.
   const unseen = guide?.voters.find((id) => !statuses.some((status) => status.id === id));
   const unknown = unseen === undefined ? undefined : `${unseen} has a vote and does not answer.`;
   const problem = [...silence, ...unready, leaderless, unknown].find((sentence) => sentence !== undefined);
@@ -214,7 +220,7 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
   return { problem, silent: missing.flatMap(({ node }) => node ?? []), statuses, leader };
 }
 
-/** Why a node is not ready, in a sentence; undefined if it is. */
+/** Why a node is not ready; undefined if it is. */
 async function unreadiness(
   { url, status: { id } }: { readonly url: string; readonly status: StatusLook },
   pollMs: number,
