@@ -163,7 +163,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     await expect(store.receiveSnapshot(nobody)).rejects.toThrow(/what is received names a configuration/);
     await store.close();
     const again = await (await member()).openStore({ onFailure: () => undefined });
-    await expect(again.takeSnapshot()).rejects.toThrow(/knows no configuration/);
+    await expect(again.takeSnapshot()).rejects.toThrow(/must have a configuration/);
     await again.close();
     await (await (await member()).openStore({ onFailure: () => undefined })).close();
     expect(readdirSync(join(data, "snapshots"))).toEqual([]);
