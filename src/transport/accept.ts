@@ -7,15 +7,15 @@ import { addressFault, type HostPort, parseAddress } from "./address.ts";
 import { HandshakeChannel, HandshakeFailure } from "./channel.ts";
 import type { Context } from "./context.ts";
 import {
+  checkHello,
   commonVersion,
+  conflictingIncarnation,
   decodeHello,
+  deriveKey,
   encodeJson,
   type HandshakeReply,
   type Hello,
   isEncrypted,
-  judgeHello,
-  keyOf,
-  otherLife,
   type RefusedHandshake,
   seal,
   unsealAny,
@@ -63,29 +63,29 @@ export async function acceptLink(
       context.handlers.onNotice({ event: "strangerRefused", remote, detail });
       return undefined;
     }
-    const answerWith = (answer: HandshakeReply): Buffer =>
+    const sealReply = (answer: HandshakeReply): Buffer =>
       seal(secret, "answer", [challenge, payload, encodeJson(answer)]);
     const hello = decodeHello(json);
-    const refusal = hello === undefined ? MALFORMED : await refusalOf(hello, context);
+    const refusal = hello === undefined ? MALFORMED : await findRefusal(hello, context);
     if (hello === undefined || refusal !== undefined) {
-      channel.end(answerWith({ kind: "refused", ...(refusal ?? MALFORMED) }));
+      channel.end(sealReply({ kind: "refused", ...(refusal ?? MALFORMED) }));
       const { refusal: reason, detail } = refusal ?? MALFORMED;
       // A removed node that does not stop must not fill the log of those that stay.
-      if (reason === "removed" && hello !== undefined && !context.roster.turnAway(hello.from))
+      if (reason === "removed" && hello !== undefined && !context.roster.recordRefusal(hello.from))
         return undefined;
       context.handlers.onNotice({ event: "handshakeRefused", remote, detail: `${reason}: ${detail}` });
       return undefined;
     }
     const version = commonVersion(hello, context.versions) ?? context.versions.max;
     const { id, incarnation } = context.self;
-    const welcome = answerWith({ kind: "welcome", version, from: id, incarnation });
+    const welcome = sealReply({ kind: "welcome", version, from: id, incarnation });
     channel.send(welcome);
-    const key = keyOf(secret, [challenge, payload, welcome]);
+    const key = deriveKey(secret, [challenge, payload, welcome]);
     const open = isEncrypted(version) ? await channel.encrypt("acceptor", key) : channel.release();
     return {
       peer: hello.from,
       incarnation: hello.fromIncarnation,
-      address: addressOf(hello, context),
+      address: advertisedAddress(hello, context),
       version,
       newer: hello.max > context.versions.max,
       keepaliveMs: hello.keepaliveMs,
@@ -104,20 +104,21 @@ const MALFORMED: RefusedHandshake = {
   detail: "The handshake could not be understood.",
 };
 
-function addressOf({ address }: Hello, { secret }: Context): HostPort | undefined {
+function advertisedAddress({ address }: Hello, { secret }: Context): HostPort | undefined {
   if (address === undefined || addressFault(address, secret) !== undefined) return undefined;
   return parseAddress(address);
 }
 
 /** Checks the pin last: nothing is learnt from a hello that is refused for another reason. */
-async function refusalOf(hello: Hello, context: Context): Promise<RefusedHandshake | undefined> {
+async function findRefusal(hello: Hello, context: Context): Promise<RefusedHandshake | undefined> {
   const { clusterId, self, versions, roster, handlers } = context;
-  const standingOf = (id: NodeId, incarnation: string): RosterStatus => roster.standingOf(id, incarnation);
-  const acceptor = { clusterId, ...self, versions, standingOf };
-  const refusal = judgeHello(hello, acceptor);
-  const other = otherLife(hello, acceptor);
+  const rosterStatus = (id: NodeId, incarnation: string): RosterStatus =>
+    roster.rosterStatus(id, incarnation);
+  const acceptor = { clusterId, ...self, versions, rosterStatus };
+  const refusal = checkHello(hello, acceptor);
+  const other = conflictingIncarnation(hello, acceptor);
   if (other !== undefined) handlers.onDisowned?.(hello.from, other);
   if (refusal !== undefined) return refusal;
-  const detail = await roster.settle(hello.from, hello.fromIncarnation);
+  const detail = await roster.verify(hello.from, hello.fromIncarnation);
   return detail === undefined ? undefined : { refusal: "incarnation", detail };
 }

@@ -28,7 +28,7 @@ export function parseAddress(address: string): HostPort | undefined {
 export type Detours = ReadonlyMap<string, string>;
 
 /** Where to connect for `address`: there, or where a detour begins. What it leads to is never looked up again. */
-export function wayTo(address: HostPort, detours: Detours | undefined): HostPort {
+export function resolveDetour(address: HostPort, detours: Detours | undefined): HostPort {
   const detour = detours?.get(formatAddress(address));
   return (detour === undefined ? undefined : parseAddress(detour)) ?? address;
 }

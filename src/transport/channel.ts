@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import { encrypt, type Side } from "./encryption.ts";
-import { FrameReader, frameOf } from "./frame.ts";
+import { FrameReader, toFrame } from "./frame.ts";
 import { HANDSHAKE_BYTES_MAX } from "./handshake.ts";
 
 /** A handshake that did not come to an end; the message says why. Never leaves this folder. */
@@ -14,7 +14,7 @@ export class HandshakeFailure extends Error {
  * Why a connection failed, in the same words at each attempt: without the address, and whether it was reading or
  * writing.
  */
-export function reasonOf(error: Error): string {
+export function describeError(error: Error): string {
   const code = "code" in error ? String(error.code) : undefined;
   if (code === "ECONNREFUSED") return `nothing listens there (${code})`;
   return code === undefined ? error.message : `the connection broke (${code})`;
@@ -24,7 +24,7 @@ export class HandshakeChannel {
   #socket: Socket;
   readonly #reader: FrameReader;
   #deadline: NodeJS.Timeout;
-  #arrived: Buffer | undefined;
+  #unread: Buffer | undefined;
   #failure: HandshakeFailure | undefined;
   #waiting: { resolve(payload: Buffer): void; reject(failure: HandshakeFailure): void } | undefined;
 
@@ -36,14 +36,14 @@ export class HandshakeChannel {
     this.#socket = socket;
     this.#reader = new FrameReader(bytesMax);
     this.#attach();
-    this.#deadline = this.#within(millisecondsMax);
+    this.#deadline = this.#startDeadline(millisecondsMax);
     if (head.length > 0) this.#onData(head);
   }
 
   /** Gives the rest of the conversation this long from now. */
   extend(millisecondsMax: number): void {
     clearTimeout(this.#deadline);
-    if (this.#failure === undefined) this.#deadline = this.#within(millisecondsMax);
+    if (this.#failure === undefined) this.#deadline = this.#startDeadline(millisecondsMax);
   }
 
   /**
@@ -51,8 +51,8 @@ export class HandshakeChannel {
    * @throws {HandshakeFailure} when none comes.
    */
   next(): Promise<Buffer> {
-    const payload = this.#arrived;
-    this.#arrived = undefined;
+    const payload = this.#unread;
+    this.#unread = undefined;
     if (payload !== undefined) return Promise.resolve(payload);
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     return new Promise((resolve, reject) => {
@@ -61,7 +61,7 @@ export class HandshakeChannel {
   }
 
   send(payload: Uint8Array): void {
-    if (this.#failure === undefined) this.#socket.write(frameOf(payload));
+    if (this.#failure === undefined) this.#socket.write(toFrame(payload));
   }
 
   /** Ends the connection; everything that waits, or will, fails with this reason. */
@@ -81,7 +81,7 @@ export class HandshakeChannel {
     this.#failure = new HandshakeFailure("the handshake was refused");
     this.#detach();
     this.#socket.on("error", () => undefined);
-    this.#socket.end(frameOf(payload), () => this.#socket.destroy());
+    this.#socket.end(toFrame(payload), () => this.#socket.destroy());
   }
 
   /**
@@ -89,7 +89,7 @@ export class HandshakeChannel {
    * @throws {HandshakeFailure} when the connection is gone, or the peer spoke out of turn.
    */
   release(): Socket {
-    this.#expectSilence();
+    this.#expectNoData();
     this.#detach();
     return this.#socket;
   }
@@ -99,7 +99,7 @@ export class HandshakeChannel {
    * @throws {HandshakeFailure} (rejects) also when the other side has another key.
    */
   async encrypt(side: Side, key: Buffer): Promise<Socket> {
-    this.#expectSilence();
+    this.#expectNoData();
     // TLS reads from here on.
     this.#socket.off("data", this.#onData);
     // It does not report a peer that has only ended its side, so this closes the connection.
@@ -124,13 +124,12 @@ export class HandshakeChannel {
   async encryptRest(side: Side, key: Buffer, millisecondsMax: number): Promise<void> {
     this.#socket = await this.encrypt(side, key);
     this.#attach();
-    this.#deadline = this.#within(millisecondsMax);
+    this.#deadline = this.#startDeadline(millisecondsMax);
   }
 
   /** Bytes that came too early were not sent by a peer that keeps to the handshake, and must not count as its first. */
-  #expectSilence(): void {
-    if (this.#arrived !== undefined || this.#reader.heldBytes > 0)
-      this.fail("the peer spoke before its turn");
+  #expectNoData(): void {
+    if (this.#unread !== undefined || this.#reader.heldBytes > 0) this.fail("the peer spoke before its turn");
     if (this.#failure !== undefined) throw this.#failure;
   }
 
@@ -141,19 +140,19 @@ export class HandshakeChannel {
 
   readonly #onClose = (): void => this.fail("the connection closed during the handshake");
 
-  readonly #onError = (error: Error): void => this.fail(reasonOf(error));
+  readonly #onError = (error: Error): void => this.fail(describeError(error));
 
   /** Takes one frame; a second one before the first was asked for breaks the order of the handshake. */
   #take(payload: Buffer): boolean {
     const waiting = this.#waiting;
     this.#waiting = undefined;
     if (waiting !== undefined) waiting.resolve(payload);
-    else if (this.#arrived === undefined) this.#arrived = payload;
+    else if (this.#unread === undefined) this.#unread = payload;
     else this.fail("the peer spoke before its turn");
     return this.#failure === undefined;
   }
 
-  #within(millisecondsMax: number): NodeJS.Timeout {
+  #startDeadline(millisecondsMax: number): NodeJS.Timeout {
     const late = (): void => this.fail(`the handshake took longer than ${millisecondsMax} ms`);
     return setTimeout(late, millisecondsMax);
   }

@@ -90,12 +90,12 @@ const unpackr = new Unpackr({ useRecords: false, copyBuffers: true });
 
 /** A whole frame around `content`, ready to be written. */
 export function encodeFrame(content: FrameContent): Buffer {
-  return sealFrame(packr.pack(listOf(content), RESERVE_START_SPACE + FRAME_HEADER_BYTES));
+  return sealFrame(packr.pack(encodeContent(content), RESERVE_START_SPACE + FRAME_HEADER_BYTES));
 }
 
 /** The payload of a frame around `content`, without the frame's header. */
 export function encodePacket(content: FrameContent): Uint8Array {
-  return packr.pack(listOf(content));
+  return packr.pack(encodeContent(content));
 }
 
 /** What `payload` says, with every field checked. Shares no memory with `payload`. Never throws on any bytes. */
@@ -105,7 +105,7 @@ export function decodePacket(payload: Uint8Array): FrameContent | Undecodable {
   try {
     // As a plain view: copied out of a Buffer, the data of an entry would be Buffers too.
     const plain = new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength);
-    return contentOf(unpackr.unpack(plain));
+    return decodeContent(unpackr.unpack(plain));
   } catch (error) {
     // Anything else comes from msgpackr, for example about bad UTF-8.
     const why = error instanceof MalformedPacket ? error.message : `msgpackr: ${String(error)}`;
@@ -113,7 +113,7 @@ export function decodePacket(payload: Uint8Array): FrameContent | Undecodable {
   }
 }
 
-function listOf(content: FrameContent): unknown[] {
+function encodeContent(content: FrameContent): unknown[] {
   switch (content.kind) {
     case "ping":
       return [PING, content.sequence];
@@ -140,24 +140,24 @@ function listOf(content: FrameContent): unknown[] {
   }
 }
 
-function contentOf(value: unknown): FrameContent {
+function decodeContent(value: unknown): FrameContent {
   const fields = new WireFields(value, "packet");
-  const code = fields.whole("kind");
+  const code = fields.integer("kind");
   switch (code) {
     case PING:
-      return { kind: "ping", sequence: fields.whole("sequence") };
+      return { kind: "ping", sequence: fields.integer("sequence") };
     case PONG:
-      return { kind: "pong", sequence: fields.whole("sequence") };
+      return { kind: "pong", sequence: fields.integer("sequence") };
     case RAFT:
       return { kind: "raft", message: decodeMessage(fields) };
     case DIGEST:
-      return { kind: "digest", index: fields.whole("index"), digest: fields.hash("digest") };
+      return { kind: "digest", index: fields.integer("index"), digest: fields.hash("digest") };
     case CLOCK:
-      return { kind: "clock", clockMs: fields.whole("clock") };
+      return { kind: "clock", clockMs: fields.integer("clock") };
     case SNAPSHOT_OFFER: {
       const offer = {
         meta: decodeMeta(fields.raw()),
-        bytes: fields.whole("bytes"),
+        bytes: fields.integer("bytes"),
         sha256: fields.sha256("sha256"),
         digest: fields.hash("digest"),
         token: fields.token("token"),
@@ -198,10 +198,10 @@ for (const [kind, code] of Object.entries(MESSAGE_CODES)) KINDS.set(code, kind a
 /** A message as the elements that follow the packet's kind. */
 function encodeMessage(message: Message): unknown[] {
   const { from, to, term } = message;
-  return [MESSAGE_CODES[message.kind], from, to, term, ...bodyOf(message)];
+  return [MESSAGE_CODES[message.kind], from, to, term, ...encodeBody(message)];
 }
 
-function bodyOf(message: Message): unknown[] {
+function encodeBody(message: Message): unknown[] {
   switch (message.kind) {
     case "requestPreVote":
       return [encodeId(message.last)];
@@ -238,7 +238,7 @@ function bodyOf(message: Message): unknown[] {
  * @throws {MalformedPacket} when any field is not what it should be.
  */
 function decodeMessage(fields: WireFields): Message {
-  const code = fields.whole("kind");
+  const code = fields.integer("kind");
   const kind = KINDS.get(code);
   if (kind === undefined) throw new UnknownKind(`message: no kind has the number ${code}`);
   const envelope = { from: fields.node("from"), to: fields.node("to"), term: fields.term("term") };
@@ -262,19 +262,19 @@ function decodeMessage(fields: WireFields): Message {
         kind,
         commit: fields.index("commit"),
         leaderCommit: fields.index("leaderCommit"),
-        round: fields.whole("round"),
+        round: fields.integer("round"),
       };
     case "heartbeatResponse":
-      return { ...envelope, kind, round: fields.whole("round") };
+      return { ...envelope, kind, round: fields.integer("round") };
     case "timeoutNow":
       return { ...envelope, kind };
     case "readIndex":
-      return { ...envelope, kind, id: fields.whole("id") };
+      return { ...envelope, kind, id: fields.integer("id") };
     case "readIndexResponse": {
-      const id = fields.whole("id");
+      const id = fields.integer("id");
       if (!fields.flag("ok")) return { ...envelope, kind, id, ok: false };
       const answer = { ...envelope, kind, id, ok: true, index: fields.index("index") } as const;
-      return fields.isOver ? answer : { ...answer, time: fields.whole("time") };
+      return fields.isAtEnd ? answer : { ...answer, time: fields.integer("time") };
     }
     default:
       return assertNever(kind);
@@ -326,7 +326,7 @@ function encodeEntry(entry: Entry): unknown[] {
 function decodeEntry(value: unknown): Entry {
   const fields = new WireFields(value, "entry");
   const base = { index: fields.index("index"), term: fields.term("term"), chain: fields.hash("chain") };
-  const code = fields.whole("kind");
+  const code = fields.integer("kind");
   switch (code) {
     case NOOP:
       return { ...base, kind: "noop" };
@@ -378,7 +378,7 @@ function decodeConfiguration(value: unknown): Configuration {
     learners: fields.list("learners", decodeNode),
     members: fields.list("members", decodeMember),
     removed: fields.list("removed", decodeRemoved),
-    ...(fields.isOver ? {} : { version: fields.whole("version") }),
+    ...(fields.isAtEnd ? {} : { version: fields.integer("version") }),
   };
 }
 
@@ -453,7 +453,7 @@ class WireFields {
   }
 
   /** Whether no element is left. */
-  get isOver(): boolean {
+  get isAtEnd(): boolean {
     return this.#at >= this.#values.length;
   }
 
@@ -463,7 +463,7 @@ class WireFields {
   }
 
   /** A whole number in [0, limit). */
-  whole(name: string, limit: number = Number.MAX_SAFE_INTEGER + 1): number {
+  integer(name: string, limit: number = Number.MAX_SAFE_INTEGER + 1): number {
     const value = this.raw();
     // Object.is keeps -0 out: it is the one number that would not come back as it was sent.
     demand(
@@ -478,19 +478,19 @@ class WireFields {
   }
 
   index(name: string): Index {
-    return index(this.whole(name));
+    return index(this.integer(name));
   }
 
   term(name: string): Term {
-    return term(this.whole(name));
+    return term(this.integer(name));
   }
 
   hash(name: string): Hash52 {
-    return this.whole(name, HASH_MODULUS);
+    return this.integer(name, HASH_MODULUS);
   }
 
   crc(name: string): number {
-    return this.whole(name, 4_294_967_296);
+    return this.integer(name, 4_294_967_296);
   }
 
   flag(name: string): boolean {

@@ -3,16 +3,16 @@
 import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
 import type { NodeId } from "../raft/index.ts";
-import { type HostPort, wayTo } from "./address.ts";
+import { type HostPort, resolveDetour } from "./address.ts";
 import { HandshakeChannel, HandshakeFailure } from "./channel.ts";
 import type { Context } from "./context.ts";
 import {
   commonVersion,
   decodeChallenge,
   decodeHandshakeReply,
+  deriveKey,
   encodeJson,
   isEncrypted,
-  keyOf,
   type RefusedHandshake,
   seal,
   unseal,
@@ -67,14 +67,14 @@ async function dialWith(
   const began = performance.now();
   const { handshakeMsMax } = context.settings;
   try {
-    const way = wayTo(target, context.detours);
-    const { socket, head } = await upgrade({ ...way, path: target.path }, handshakeMsMax, signal);
+    const route = resolveDetour(target, context.detours);
+    const { socket, head } = await upgrade({ ...route, path: target.path }, handshakeMsMax, signal);
     const left = Math.max(1, handshakeMsMax - (performance.now() - began));
     const channel = new HandshakeChannel(socket, head, left);
     const stop = (): void => channel.fail(STOPPED);
     signal.addEventListener("abort", stop, { once: true });
     try {
-      const outcome = await introduce(channel, secret, target, context);
+      const outcome = await runHandshake(channel, secret, target, context);
       if ("kind" in outcome) return outcome;
       const { key, ...peer } = outcome;
       const open = isEncrypted(peer.version) ? await channel.encrypt("dialler", key) : channel.release();
@@ -89,15 +89,15 @@ async function dialWith(
 }
 
 /** What the handshake found out, and the key for what follows. */
-type Introduced = Pick<Welcomed, "incarnation" | "version" | "newer"> & { readonly key: Buffer };
+type HandshakeResult = Pick<Welcomed, "incarnation" | "version" | "newer"> & { readonly key: Buffer };
 
 /** The three messages of the handshake. */
-async function introduce(
+async function runHandshake(
   channel: HandshakeChannel,
   secret: string,
   target: Target,
   context: Context,
-): Promise<Introduced | Exclude<Dialled, Welcomed>> {
+): Promise<HandshakeResult | Exclude<Dialled, Welcomed>> {
   const { clusterId, self, settings, versions, roster } = context;
   const challengeJson = await channel.next();
   const challenge = decodeChallenge(challengeJson);
@@ -130,9 +130,9 @@ async function introduce(
     return failed(channel, `it wants to speak version ${version} of the protocol`);
   }
   if (from !== target.id) return failed(channel, `it says that it is ${from}`);
-  const detail = await roster.pins.settle(target.id, incarnation);
+  const detail = await roster.pins.verify(target.id, incarnation);
   if (detail !== undefined) return failed(channel, detail);
-  const key = keyOf(secret, [challengeJson, hello, payload]);
+  const key = deriveKey(secret, [challengeJson, hello, payload]);
   return { incarnation, version, newer: challenge.max > versions.max, key };
 }
 

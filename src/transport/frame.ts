@@ -19,7 +19,7 @@ import { crc32c } from "../base/index.ts";
 export const FRAME_HEADER_BYTES = 8;
 
 /** A frame around `payload`. */
-export function frameOf(payload: Uint8Array): Buffer {
+export function toFrame(payload: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + payload.length);
   frame.set(payload, FRAME_HEADER_BYTES);
   return sealFrame(frame);
@@ -62,7 +62,7 @@ export class FrameReader {
     while (!this.#stopped) {
       if (this.#held === 0) {
         // The usual case: whole frames inside one chunk are read where they lie, without a copy.
-        const size = this.#sizeOf(chunk.subarray(at));
+        const size = this.#frameSize(chunk.subarray(at));
         if (typeof size === "string") return this.#stop(size);
         if (size !== undefined && chunk.length - at >= size) {
           const fault = this.#take(chunk.subarray(at, at + size), onPayload);
@@ -74,7 +74,7 @@ export class FrameReader {
       if (at === chunk.length) return undefined;
       at += this.#hold(chunk.subarray(at));
       const held = this.#partial.subarray(0, this.#held);
-      const size = this.#sizeOf(held);
+      const size = this.#frameSize(held);
       if (typeof size === "string") return this.#stop(size);
       if (size === undefined || held.length < size) continue;
       const fault = this.#take(held, onPayload);
@@ -86,7 +86,7 @@ export class FrameReader {
   }
 
   /** The whole size of the frame that begins here, undefined while that is unknown, or what is wrong with it. */
-  #sizeOf(bytes: Buffer): number | string | undefined {
+  #frameSize(bytes: Buffer): number | string | undefined {
     if (bytes.length < 4) return undefined;
     const length = bytes.readUInt32BE(0);
     if (length === 0) return "a frame without a payload";
@@ -103,7 +103,7 @@ export class FrameReader {
 
   /** Keeps what belongs to the frame in progress and says how many bytes that were. */
   #hold(bytes: Buffer): number {
-    const known = this.#sizeOf(this.#partial.subarray(0, this.#held));
+    const known = this.#frameSize(this.#partial.subarray(0, this.#held));
     // Until the length is known only its four bytes are taken, so that nothing of the next frame is kept.
     const goal = typeof known === "number" ? known : 4;
     const taken = Math.min(bytes.length, goal - this.#held);

@@ -87,7 +87,7 @@ export function encodeJson(value: object): Buffer {
 /** `json` with the proof in front that its author knows `secret` and saw `transcript`. */
 export function seal(secret: string, purpose: SealPurpose, parts: readonly Uint8Array[]): Buffer {
   const json = parts.at(-1) ?? NO_MAC;
-  return Buffer.concat([macOf(secret, purpose, parts), json]);
+  return Buffer.concat([computeMac(secret, purpose, parts), json]);
 }
 
 /** An answer without proof, for a dialler that has proved nothing. */
@@ -104,7 +104,7 @@ export function unseal(
 ): { readonly json: Uint8Array; readonly proved: boolean } {
   const json = payload.subarray(MAC_BYTES);
   if (payload.length < MAC_BYTES) return { json, proved: false };
-  const mac = macOf(secret, purpose, [...transcript, json]);
+  const mac = computeMac(secret, purpose, [...transcript, json]);
   return { json, proved: timingSafeEqual(mac, payload.subarray(0, MAC_BYTES)) };
 }
 
@@ -123,12 +123,16 @@ export function unsealAny(
  * The key that encrypts a connection, from everything that both sides said in its handshake. So nobody who changed a word of
  * it, such as the versions, has the same key.
  */
-export function keyOf(secret: string, transcript: readonly Uint8Array[]): Buffer {
-  return macOf(secret, "encryption", transcript);
+export function deriveKey(secret: string, transcript: readonly Uint8Array[]): Buffer {
+  return computeMac(secret, "encryption", transcript);
 }
 
 /** Each part is preceded by its length, so that no two lists of parts have the same bytes. */
-function macOf(secret: string, purpose: SealPurpose | "encryption", parts: readonly Uint8Array[]): Buffer {
+function computeMac(
+  secret: string,
+  purpose: SealPurpose | "encryption",
+  parts: readonly Uint8Array[],
+): Buffer {
   const hmac = createHmac("sha256", secret).update(`raftally handshake ${purpose}\n`);
   for (const part of parts) hmac.update(`${part.length}\n`).update(part);
   return hmac.digest();
@@ -136,7 +140,7 @@ function macOf(secret: string, purpose: SealPurpose | "encryption", parts: reado
 
 export function decodeChallenge(json: Uint8Array): Challenge | undefined {
   const value = parse(json);
-  const versions = versionsOf(value);
+  const versions = parseVersions(value);
   const { nonce } = value;
   if (versions === undefined || !isNonce(nonce)) return undefined;
   return { ...versions, nonce };
@@ -144,17 +148,17 @@ export function decodeChallenge(json: Uint8Array): Challenge | undefined {
 
 export function decodeHello(json: Uint8Array): Hello | undefined {
   const value = parse(json);
-  const versions = versionsOf(value);
+  const versions = parseVersions(value);
   if (versions === undefined) return undefined;
   const { clusterId, from, fromIncarnation, to, toIncarnation, nonce, keepaliveMs, address } = value;
   if (typeof clusterId !== "string" || !isNodeName(from) || !isNodeName(to)) return undefined;
   if (!isIncarnation(fromIncarnation) || !isNonce(nonce)) return undefined;
   if (toIncarnation !== null && !isIncarnation(toIncarnation)) return undefined;
   if (typeof keepaliveMs !== "number" || !(keepaliveMs >= 1 && keepaliveMs <= 600_000)) return undefined;
-  const said = { clusterId, from: nodeId(from), fromIncarnation, to: nodeId(to), toIncarnation, nonce };
+  const fields = { clusterId, from: nodeId(from), fromIncarnation, to: nodeId(to), toIncarnation, nonce };
   // An address that cannot be used is as good as none.
   const usable = typeof address === "string" && parseAddress(address) !== undefined;
-  return { ...versions, ...said, keepaliveMs, ...(usable ? { address } : {}) };
+  return { ...versions, ...fields, keepaliveMs, ...(usable ? { address } : {}) };
 }
 
 const REFUSALS: Readonly<Record<HandshakeRefusal, true>> = {
@@ -198,14 +202,14 @@ export interface Acceptor {
   readonly incarnation: string;
   readonly versions: Versions;
   /** What this node knows of the dialler. */
-  standingOf(id: NodeId, incarnation: string): RosterStatus;
+  rosterStatus(id: NodeId, incarnation: string): RosterStatus;
 }
 
 /**
  * Why a proved hello is refused; undefined if it is not. The dialler's own incarnation is checked afterwards, against
  * the pins. `wrongNode`: the dialler looks for another node, or for this one with another data directory.
  */
-export function judgeHello(hello: Hello, self: Acceptor): RefusedHandshake | undefined {
+export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | undefined {
   if (commonVersion(hello, self.versions) === undefined) {
     return {
       refusal: "version",
@@ -223,18 +227,21 @@ export function judgeHello(hello: Hello, self: Acceptor): RefusedHandshake | und
     const detail = `This is node ${self.id} with incarnation ${self.incarnation}, not ${hello.toIncarnation}: its data directory is not the one that ${hello.from} knows.`;
     return { refusal: "wrongNode", detail };
   }
-  const standing = self.standingOf(hello.from, hello.fromIncarnation);
-  if (standing === "removed") {
+  const status = self.rosterStatus(hello.from, hello.fromIncarnation);
+  if (status === "removed") {
     return { refusal: "removed", detail: `${hello.from} was removed from cluster ${self.clusterId}.` };
   }
-  if (standing === "unknown" || (standing === "mayVisit" && !mayBeGuest(hello))) {
+  if (status === "unknown" || (status === "admissible" && !mayBeUnknownPeer(hello))) {
     return { refusal: "unknownNode", detail: `${self.id} knows no node ${hello.from}.` };
   }
   return undefined;
 }
 
 /** The other incarnation with which a proved dialler of this cluster knows this node's id; undefined if it does not. */
-export function otherLife({ clusterId, to, toIncarnation }: Hello, self: Acceptor): string | undefined {
+export function conflictingIncarnation(
+  { clusterId, to, toIncarnation }: Hello,
+  self: Acceptor,
+): string | undefined {
   const meansThis = clusterId === self.clusterId && to === self.id;
   return meansThis && toIncarnation !== self.incarnation ? (toIncarnation ?? undefined) : undefined;
 }
@@ -243,7 +250,7 @@ export function otherLife({ clusterId, to, toIncarnation }: Hello, self: Accepto
  * A guest must say its address, because no configuration has it. It must also know this node's incarnation: a node that
  * does not is about to form a cluster, and must not count a member of another one.
  */
-function mayBeGuest({ address, toIncarnation }: Hello): boolean {
+function mayBeUnknownPeer({ address, toIncarnation }: Hello): boolean {
   return address !== undefined && toIncarnation !== null;
 }
 
@@ -273,6 +280,6 @@ function isRefusal(value: string): value is HandshakeRefusal {
   return Object.hasOwn(REFUSALS, value);
 }
 
-export function versionsOf({ min, max }: Record<string, unknown>): Versions | undefined {
+export function parseVersions({ min, max }: Record<string, unknown>): Versions | undefined {
   return isVersion(min) && isVersion(max) && min <= max ? { min, max } : undefined;
 }

@@ -16,25 +16,25 @@ import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
 import { FIRST_VERSION, readMember } from "../base/index.ts";
 import { isNodeId, type Member, nodeId } from "../raft/index.ts";
-import { addressFault, parseAddress, wayTo } from "./address.ts";
+import { addressFault, parseAddress, resolveDetour } from "./address.ts";
 import { HandshakeChannel, HandshakeFailure } from "./channel.ts";
 import { isIncarnation, isNodeName } from "./codec.ts";
 import type { Context } from "./context.ts";
 import {
   commonVersion,
   decodeChallenge,
+  deriveKey,
   encodeJson,
   HANDSHAKE_BYTES_MAX,
   isEncrypted,
   isNonce,
-  keyOf,
   parse,
+  parseVersions,
   seal,
   unseal,
   unsealAny,
   unsealed,
   VERSIONS,
-  versionsOf,
 } from "./handshake.ts";
 import { checkAddress, checkDetours, checkSecret, checkSettings, expect } from "./options.ts";
 import { type Secret, secretsIn } from "./secret.ts";
@@ -135,14 +135,14 @@ async function askWith(
   if (target === undefined) return failed("it is not host:port");
   const { handshakeMsMax } = settings;
   try {
-    const way = wayTo(target, detours);
-    const { socket, head } = await upgrade({ ...way, path: JOIN_PATH }, handshakeMsMax, signal);
-    const channel = new HandshakeChannel(socket, head, handshakeMsMax, JOIN_ANSWER_BYTES_MAX);
+    const route = resolveDetour(target, detours);
+    const { socket, head } = await upgrade({ ...route, path: JOIN_PATH }, handshakeMsMax, signal);
+    const channel = new HandshakeChannel(socket, head, handshakeMsMax, JOIN_REPLY_BYTES_MAX);
     const stop = (): void => channel.fail(STOPPED);
     signal.addEventListener("abort", stop, { once: true });
     if (signal.aborted) stop();
     try {
-      const answer = await converse(channel, secret, request, settings);
+      const answer = await exchange(channel, secret, request, settings);
       channel.fail("the conversation is over");
       return answer;
     } finally {
@@ -154,7 +154,7 @@ async function askWith(
   }
 }
 
-async function converse(
+async function exchange(
   channel: HandshakeChannel,
   secret: string,
   request: AskToJoinOptions["request"],
@@ -169,10 +169,10 @@ async function converse(
     const answer = await channel.next();
     const { json, proved } = unseal(secret, "joinAnswer", [challenge, payload], answer);
     if (!proved) return unproved(json);
-    await channel.encryptRest("dialler", keyOf(secret, [challenge, payload, answer]), handshakeMsMax);
+    await channel.encryptRest("dialler", deriveKey(secret, [challenge, payload, answer]), handshakeMsMax);
   }
-  const said: JoinRequest = { ...request, versions: VERSIONS };
-  const { versions, ...fields } = said;
+  const fullRequest: JoinRequest = { ...request, versions: VERSIONS };
+  const { versions, ...fields } = fullRequest;
   const json = encodeJson({ ...versions, ...fields, nonce: randomBytes(16).toString("hex") });
   const payload = seal(secret, "join", [challenge, json]);
   channel.send(payload);
@@ -210,7 +210,7 @@ const ENCRYPTION = "encryption";
 /** Requests that wait for `onJoin` at one time. A cluster grows by a few nodes. */
 const JOINS_MAX = 16;
 /** Time for sending the answer, ms. */
-const ANSWER_MS = 1000;
+const REPLY_MS = 1000;
 const RETRY_MS = 1000;
 
 /** The member's side: proves itself, checks the request, asks the node through `onJoin`, answers, and closes. */
@@ -235,7 +235,7 @@ export class JoinAcceptor {
       if (secret !== undefined && parse(json)["ask"] === ENCRYPTION) {
         const answer = seal(secret, "joinAnswer", [challenge, payload, encodeJson({ kind: ENCRYPTION })]);
         channel.send(answer);
-        const key = keyOf(secret, [challenge, payload, answer]);
+        const key = deriveKey(secret, [challenge, payload, answer]);
         await channel.encryptRest("acceptor", key, settings.handshakeMsMax);
         payload = await channel.next();
         ({ json, secret } = unsealAny(secret, "join", [challenge], payload));
@@ -245,8 +245,8 @@ export class JoinAcceptor {
         this.#notice("strangerRefused", remote, "A request to join without the right secret was refused.");
         return;
       }
-      channel.extend(settings.joinMsMax + ANSWER_MS);
-      const answer = this.#fitting(await this.#answer(decodeRequest(json), remote), remote);
+      channel.extend(settings.joinMsMax + REPLY_MS);
+      const answer = this.#limitSize(await this.#decide(decodeRequest(json), remote), remote);
       channel.end(seal(secret, "joinAnswer", [challenge, payload, encodeJson(answer)]));
       if (answer.kind === "refused") this.#notice("joinRefused", remote, `${answer.code}: ${answer.detail}`);
     } catch (error) {
@@ -255,7 +255,7 @@ export class JoinAcceptor {
     }
   }
 
-  async #answer(request: JoinRequest | undefined, remote: string): Promise<JoinReply> {
+  async #decide(request: JoinRequest | undefined, remote: string): Promise<JoinReply> {
     if (request === undefined) return refused("malformed", "The request to join could not be understood.");
     const { clusterId, secret, versions } = this.#context;
     const { id } = request;
@@ -276,14 +276,14 @@ export class JoinAcceptor {
     if (this.#busy >= JOINS_MAX) return later("Too many nodes ask to join at this moment.");
     this.#busy++;
     try {
-      return await this.#withinLimit(request, remote);
+      return await this.#callOnJoin(request, remote);
     } finally {
       this.#busy--;
     }
   }
 
   /** The answer of `onJoin`, or `later` if that takes too long. */
-  async #withinLimit(request: JoinRequest, remote: string): Promise<JoinReply> {
+  async #callOnJoin(request: JoinRequest, remote: string): Promise<JoinReply> {
     const { handlers, settings } = this.#context;
     const answering = (handlers.onJoin?.(request) ?? Promise.resolve(NOT_YET)).catch((error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
@@ -305,9 +305,9 @@ export class JoinAcceptor {
   }
 
   /** Replaces an answer that is too long to be accepted. */
-  #fitting(answer: JoinReply, remote: string): JoinReply {
+  #limitSize(answer: JoinReply, remote: string): JoinReply {
     // Beside the answer its frame holds 32 bytes of proof.
-    if (encodeJson(answer).length + 32 <= JOIN_ANSWER_BYTES_MAX) return answer;
+    if (encodeJson(answer).length + 32 <= JOIN_REPLY_BYTES_MAX) return answer;
     const detail = "The list of the members is too long for an answer to a node that asks to join.";
     this.#notice("joinFailed", remote, detail);
     return later(detail);
@@ -327,7 +327,7 @@ function later(detail: string): JoinReply {
 }
 
 /** The longest payload of an answer, in bytes: hundreds of members. */
-const JOIN_ANSWER_BYTES_MAX = 262_144;
+const JOIN_REPLY_BYTES_MAX = 262_144;
 
 const API_LENGTH_MAX = 2048;
 const RETRY_MS_MAX = 60_000;
@@ -353,7 +353,7 @@ export function requestFault(request: Omit<JoinRequest, "versions">, secret: Sec
 /** The request in `json`; undefined if it is none. {@link requestFault} judges what it says. */
 export function decodeRequest(json: Uint8Array): JoinRequest | undefined {
   const value = parse(json);
-  const versions = versionsOf(value);
+  const versions = parseVersions(value);
   const { id, incarnation, peer, api, ask, clusterId = null, nonce } = value;
   if (versions === undefined || !isNonce(nonce) || !isNodeName(id) || !isIncarnation(incarnation))
     return undefined;

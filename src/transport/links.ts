@@ -27,18 +27,18 @@ export class OutboundLink {
   /** The address in the configuration; undefined if it has none that can be used. */
   #address: HostPort | undefined;
   /** The address that the peer itself gives, if it is another one: a peer may have moved before the log says so. */
-  #said: HostPort | undefined;
+  #advertised: HostPort | undefined;
   /** Whether {@link #said} is newer than {@link #address}. */
-  #saidLast = false;
+  #isAdvertisedNewer = false;
   #closed = false;
   #connection: OpenConnection | undefined;
   #attempt: AbortController | undefined;
   #retry: NodeJS.Timeout | undefined;
   /** Failed attempts since the link was last up for a keepalive interval. */
   #attempts = 0;
-  #unreachableSaid = false;
+  #unreachableReported = false;
   /** Reasons for failed attempts that have been reported since the link was last up. */
-  readonly #complaints: Set<string> = new Set();
+  readonly #reportedErrors: Set<string> = new Set();
   #version: number | undefined;
   #roundTripMs: number | undefined;
   #dropped = 0;
@@ -52,7 +52,7 @@ export class OutboundLink {
 
   /** host:port of the peer, if it is known. */
   get address(): string | undefined {
-    const known = this.#connection?.address ?? this.#address ?? this.#said;
+    const known = this.#connection?.address ?? this.#address ?? this.#advertised;
     return known === undefined ? undefined : formatAddress(known);
   }
 
@@ -80,8 +80,10 @@ export class OutboundLink {
   dial(): void {
     if (this.#connection !== undefined || this.#attempt !== undefined || this.#closed) return;
     // The two addresses take turns, the newer one first.
-    const saidFirst = (this.#attempts % 2 === 0) === this.#saidLast;
-    const address = saidFirst ? (this.#said ?? this.#address) : (this.#address ?? this.#said);
+    const advertisedFirst = (this.#attempts % 2 === 0) === this.#isAdvertisedNewer;
+    const address = advertisedFirst
+      ? (this.#advertised ?? this.#address)
+      : (this.#address ?? this.#advertised);
     if (address === undefined) return;
     clearTimeout(this.#retry);
     const attempt = new AbortController();
@@ -92,12 +94,13 @@ export class OutboundLink {
   /**
    * The peer has dialled this node, so it is alive. `address` is where it says that it can be dialled, if it says so.
    */
-  hear(address: HostPort | undefined): void {
-    const news = address !== undefined && !areEqual(address, this.#said) && !areEqual(address, this.#address);
-    if (news) {
-      this.#said = address;
-      this.#saidLast = true;
-      if (this.#connection === undefined) this.#startAfresh();
+  onPeerDialled(address: HostPort | undefined): void {
+    const isNew =
+      address !== undefined && !areEqual(address, this.#advertised) && !areEqual(address, this.#address);
+    if (isNew) {
+      this.#advertised = address;
+      this.#isAdvertisedNewer = true;
+      if (this.#connection === undefined) this.#resetBackoff();
     }
     this.dial();
   }
@@ -106,11 +109,11 @@ export class OutboundLink {
   pointTo(address: HostPort | undefined): void {
     if (address === undefined || areEqual(address, this.#address)) return;
     this.#address = address;
-    this.#saidLast = false;
+    this.#isAdvertisedNewer = false;
     const link = this.#connection;
     if (link !== undefined && areEqual(link.address, address)) return;
     if (link !== undefined) this.#drop(link);
-    this.#startAfresh();
+    this.#resetBackoff();
     this.dial();
   }
 
@@ -122,7 +125,7 @@ export class OutboundLink {
     const isCurrent = link.version >= versions.min && secretsIn(secret).includes(link.secret);
     if (roster.pins.of(this.peer) === link.incarnation && isCurrent) return;
     this.#drop(link);
-    this.#startAfresh();
+    this.#resetBackoff();
     this.dial();
   }
 
@@ -149,7 +152,7 @@ export class OutboundLink {
   /** Ends the link for good. */
   close(): void {
     this.#closed = true;
-    this.#startAfresh();
+    this.#resetBackoff();
     const link = this.#connection;
     if (link !== undefined) this.#drop(link);
   }
@@ -166,16 +169,16 @@ export class OutboundLink {
     }
     this.#attempt = undefined;
     if (outcome.kind === "up" && outcome.version >= this.#context.versions.min) {
-      this.#stand(outcome, address);
+      this.#establish(outcome, address);
       return;
     }
     // The cluster got a new version during the handshake: the next one says so to the peer.
     if (outcome.kind === "up") outcome.socket.destroy();
-    else this.#complain(outcome, address);
-    this.#lost();
+    else this.#reportDialError(outcome, address);
+    this.#scheduleRedial();
   }
 
-  #stand({ socket, incarnation, version, newer, secret }: Welcomed, address: HostPort): void {
+  #establish({ socket, incarnation, version, newer, secret }: Welcomed, address: HostPort): void {
     const { keepaliveMs, frameBytesMax } = this.#context.settings;
     const link: OpenConnection = {
       socket,
@@ -191,10 +194,10 @@ export class OutboundLink {
       queueBytes: 0,
       pingSequence: 0,
       pingedAt: 0,
-      heard: true,
+      received: true,
       silentIntervals: 0,
       takenBytes: 0,
-      unknownSaid: false,
+      unknownReported: false,
     };
     this.#connection = link;
     this.#version = version;
@@ -203,8 +206,8 @@ export class OutboundLink {
     socket.on("error", () => undefined);
     socket.on("end", () => socket.destroy());
     socket.on("close", () => this.#onClosed(link));
-    this.#unreachableSaid = false;
-    this.#complaints.clear();
+    this.#unreachableReported = false;
+    this.#reportedErrors.clear();
     this.#ping(link);
     this.#context.handlers.onReachable(this.peer, version);
   }
@@ -226,11 +229,14 @@ export class OutboundLink {
 
   #onData(link: OpenConnection, chunk: Buffer): void {
     if (this.#connection !== link) return;
-    link.heard = true;
+    link.received = true;
     const fault = link.reader.push(chunk, (payload) => {
       const content = decodePacket(payload);
       if (content.kind === "undecodable" && content.unknownKind === true && link.newer) {
-        this.#differ(link, `${this.peer} speaks a newer version; some of it is passed over: ${content.why}.`);
+        this.#reportNewerVersion(
+          link,
+          `${this.peer} speaks a newer version; some of it is passed over: ${content.why}.`,
+        );
       } else if (content.kind !== "pong") {
         const why = content.kind === "undecodable" ? content.why : `a ${content.kind} where only pongs come`;
         this.#abort(link, "badFrame", why);
@@ -252,8 +258,8 @@ export class OutboundLink {
     const taken = link.socket.bytesWritten - link.socket.writableLength;
     const draining = link.socket.writableLength > 0 && taken > link.takenBytes;
     link.takenBytes = taken;
-    link.silentIntervals = link.heard || draining ? 0 : link.silentIntervals + 1;
-    link.heard = false;
+    link.silentIntervals = link.received || draining ? 0 : link.silentIntervals + 1;
+    link.received = false;
     if (link.silentIntervals >= SILENT_INTERVALS_MAX) {
       this.#abort(link, "linkSilent", `no pong for ${SILENT_INTERVALS_MAX} keepalive intervals`);
     } else if (link.socket.writableLength === 0) {
@@ -279,7 +285,7 @@ export class OutboundLink {
     this.#takeDown(link);
     // A link that breaks at once (two nodes with one identity fight for it) must not reset the backoff.
     if (performance.now() - link.since >= this.#context.settings.keepaliveMs) this.#attempts = 0;
-    this.#lost();
+    this.#scheduleRedial();
   }
 
   #takeDown(link: OpenConnection): void {
@@ -292,35 +298,35 @@ export class OutboundLink {
   /** Ends the connection from this side. Handlers hear of it after the present turn. */
   #drop(link: OpenConnection): void {
     this.#takeDown(link);
-    if (this.#unreachableSaid) return;
-    this.#unreachableSaid = true;
+    if (this.#unreachableReported) return;
+    this.#unreachableReported = true;
     queueMicrotask(() => this.#context.handlers.onUnreachable(this.peer));
   }
 
   /** Cancels an attempt that is under way, and begins the backoff anew. */
-  #startAfresh(): void {
+  #resetBackoff(): void {
     clearTimeout(this.#retry);
     this.#attempt?.abort();
     this.#attempt = undefined;
     this.#attempts = 0;
-    this.#complaints.clear();
+    this.#reportedErrors.clear();
   }
 
   /** Plans the next attempt: exponential backoff, half of it random so that nodes do not dial in step. */
-  #lost(): void {
+  #scheduleRedial(): void {
     const { reconnectMsMin, reconnectMsMax } = this.#context.settings;
     const ceiling = Math.min(reconnectMsMax, reconnectMsMin * 2 ** Math.min(this.#attempts, 30));
     this.#attempts++;
     this.#retry = setTimeout(() => this.dial(), ceiling * (0.5 + Math.random() / 2));
-    if (this.#unreachableSaid) return;
-    this.#unreachableSaid = true;
+    if (this.#unreachableReported) return;
+    this.#unreachableReported = true;
     this.#context.handlers.onUnreachable(this.peer);
   }
 
-  #complain(outcome: Exclude<Dialled, Welcomed>, address: HostPort): void {
+  #reportDialError(outcome: Exclude<Dialled, Welcomed>, address: HostPort): void {
     const text = `${outcome.kind} ${outcome.kind === "refused" ? outcome.refusal : ""} ${outcome.detail}`;
-    if (this.#complaints.has(text)) return;
-    this.#complaints.add(text);
+    if (this.#reportedErrors.has(text)) return;
+    this.#reportedErrors.add(text);
     if (outcome.kind === "failed") {
       this.#notice("dialFailed", `No link to ${this.peer}: ${outcome.detail}.`, address);
     } else if (outcome.proved) {
@@ -332,9 +338,9 @@ export class OutboundLink {
   }
 
   /** Reported once for each connection. */
-  #differ(link: OpenConnection, detail: string): void {
-    if (link.unknownSaid) return;
-    link.unknownSaid = true;
+  #reportNewerVersion(link: OpenConnection, detail: string): void {
+    if (link.unknownReported) return;
+    link.unknownReported = true;
     this.#notice("versionsDiffer", detail, link.address);
   }
 
@@ -363,12 +369,12 @@ interface OpenConnection {
   queueBytes: number;
   pingSequence: number;
   pingedAt: number;
-  heard: boolean;
+  received: boolean;
   silentIntervals: number;
   /** Bytes that the kernel had taken at the last ping. */
   takenBytes: number;
   /** Whether packets of an unknown kind have been reported. */
-  unknownSaid: boolean;
+  unknownReported: boolean;
 }
 
 /** A link that a peer dialled. Only answers to the peer's pings go out on it. */
@@ -384,11 +390,11 @@ export class InboundLink {
   readonly #watch: NodeJS.Timeout;
   readonly #remote: string;
   #closed = false;
-  #heard = true;
+  #received = true;
   /** Whether the peer got a pong in this interval. */
-  #isPongSaid = false;
+  #isPongSent = false;
   #silentIntervals = 0;
-  #unknownSaid = false;
+  #unknownReported = false;
 
   /** @param onClosed called once, when the link has ended for any reason. */
   constructor(accepted: Accepted, context: Context, onClosed: (link: InboundLink) => void) {
@@ -410,7 +416,7 @@ export class InboundLink {
       this.close();
       onClosed(this);
     });
-    this.#watch = setInterval(() => this.#judgeSilence(), accepted.keepaliveMs);
+    this.#watch = setInterval(() => this.#checkLiveness(), accepted.keepaliveMs);
   }
 
   /** Ends the link. Nothing that came on it is handed out afterwards. */
@@ -422,7 +428,7 @@ export class InboundLink {
 
   #onData(chunk: Buffer): void {
     if (this.#closed) return;
-    this.#heard = true;
+    this.#received = true;
     const fault = this.#reader.push(chunk, (payload) => this.#onPayload(payload));
     if (fault !== undefined) this.#abort("badFrame", fault);
   }
@@ -432,7 +438,7 @@ export class InboundLink {
     const content = decodePacket(payload);
     switch (content.kind) {
       case "undecodable":
-        if (content.unknownKind === true && this.#newer) this.#passOver(content.why);
+        if (content.unknownKind === true && this.#newer) this.#ignoreUnknown(content.why);
         else this.#abort("badFrame", content.why);
         break;
       case "ping":
@@ -466,32 +472,32 @@ export class InboundLink {
   }
 
   /** As in {@link OutboundLink}: intervals, not time. */
-  #judgeSilence(): void {
+  #checkLiveness(): void {
     // The peer dials again with the secret that counts.
     if (!secretsIn(this.#context.secret).includes(this.#secret)) {
       this.close();
       return;
     }
     // Over a slow link a large frame may take longer than a peer waits for a pong, and its next ping comes behind that frame.
-    if (this.#heard && !this.#isPongSaid) this.#pong(0);
-    this.#isPongSaid = false;
-    this.#silentIntervals = this.#heard ? 0 : this.#silentIntervals + 1;
-    this.#heard = false;
+    if (this.#received && !this.#isPongSent) this.#pong(0);
+    this.#isPongSent = false;
+    this.#silentIntervals = this.#received ? 0 : this.#silentIntervals + 1;
+    this.#received = false;
     if (this.#silentIntervals < SILENT_INTERVALS_MAX) return;
     this.#abort("linkSilent", `nothing came for ${SILENT_INTERVALS_MAX} keepalive intervals`);
   }
 
   /** @param sequence of the ping; 0 if it answers none. */
   #pong(sequence: number): void {
-    this.#isPongSaid = true;
+    this.#isPongSent = true;
     if (this.#socket.writableLength < PONG_BYTES_MAX)
       this.#socket.write(encodeFrame({ kind: "pong", sequence }));
   }
 
   /** A newer node may send kinds of packets that this one does not know. */
-  #passOver(why: string): void {
-    if (this.#unknownSaid) return;
-    this.#unknownSaid = true;
+  #ignoreUnknown(why: string): void {
+    if (this.#unknownReported) return;
+    this.#unknownReported = true;
     this.#notice("unknownPacket", `${this.peer} speaks a newer version; some of it is passed over: ${why}.`);
   }
 

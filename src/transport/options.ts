@@ -45,7 +45,7 @@ export function checkOptions(options: TransportOptions): CheckedOptions {
   for (const peer of peers) {
     expect(!ids.has(peer.id), `Node ${peer.id} is named twice.`);
     ids.add(peer.id);
-    targets.set(peer.id, targetOf(peer));
+    targets.set(peer.id, checkPeer(peer));
   }
   const own = self.address === undefined ? [] : [checkAddress("this node", self.address).host];
   const detours = checkDetours(options.detours);
@@ -68,7 +68,7 @@ export function checkSettings(given: Partial<TransportSettings> | undefined): Tr
 }
 
 /** The peers of a configuration, and what is wrong with them. */
-interface JudgedPeers {
+interface CheckedPeers {
   readonly peers: readonly Peer[];
   /** Undefined if the peer cannot be dialled. */
   readonly targets: ReadonlyMap<NodeId, HostPort | undefined>;
@@ -77,22 +77,22 @@ interface JudgedPeers {
 }
 
 /** Never throws: a bad address in a configuration must not stop a node. */
-export function judgePeers(peers: readonly Peer[], self: NodeId, secret: Secret): JudgedPeers {
-  const judged = new Map<NodeId, Peer>();
+export function checkPeers(peers: readonly Peer[], self: NodeId, secret: Secret): CheckedPeers {
+  const checked = new Map<NodeId, Peer>();
   const targets = new Map<NodeId, HostPort | undefined>();
   const faults: string[] = [];
   for (const peer of peers) {
-    if (peer.id === self || judged.has(peer.id)) continue;
-    judged.set(peer.id, peer);
+    if (peer.id === self || checked.has(peer.id)) continue;
+    checked.set(peer.id, peer);
     const fault = addressFault(peer.address, secret);
     if (fault !== undefined)
       faults.push(`${peer.id} is not dialled: its address "${peer.address}" ${fault}.`);
     targets.set(peer.id, fault === undefined ? parseAddress(peer.address) : undefined);
   }
-  return { peers: [...judged.values()], targets, faults };
+  return { peers: [...checked.values()], targets, faults };
 }
 
-function targetOf(peer: Peer): HostPort {
+function checkPeer(peer: Peer): HostPort {
   expect(isNodeId(peer.id), `"${peer.id}" cannot be the id of a node.`);
   expect(
     peer.incarnation === undefined || isIncarnation(peer.incarnation),
@@ -113,9 +113,9 @@ export function checkAddress(whose: string, address: string): HostPort {
  * @throws {TransportError} unless both sides of each are addresses.
  */
 export function checkDetours(detours: Detours = new Map()): readonly string[] {
-  return [...detours].map(([address, way]) => {
+  return [...detours].map(([address, route]) => {
     checkAddress("a peer that is reached elsewhere", address);
-    return checkAddress(`the way to ${address}`, way).host;
+    return checkAddress(`the way to ${address}`, route).host;
   });
 }
 
@@ -133,6 +133,6 @@ export function checkSecret(secret: Secret, hosts: readonly string[]): void {
 }
 
 /** @throws {TransportError} with this sentence unless `condition` holds. */
-export function expect(condition: boolean, sentence: string): asserts condition {
-  if (!condition) throw new TransportError("invalidOptions", sentence);
+export function expect(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new TransportError("invalidOptions", message);
 }

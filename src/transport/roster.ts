@@ -4,16 +4,16 @@ import type { NodeId, RemovedMember } from "../raft/index.ts";
 import type { Peer } from "./types.ts";
 
 /** Guests at one time. A lagging node needs one: the leader. */
-const GUESTS_MAX = 16;
+const UNKNOWN_PEERS_MAX = 16;
 
-export type RosterStatus = "peer" | "removed" | "mayVisit" | "unknown";
+export type RosterStatus = "peer" | "removed" | "admissible" | "unknown";
 
 export class Roster {
   readonly pins: Pins;
   #peers: ReadonlySet<NodeId>;
   #removed: ReadonlyMap<NodeId, string> = new Map();
-  readonly #guests = new Set<NodeId>();
-  readonly #turnedAway = new Set<NodeId>();
+  readonly #unknownPeers = new Set<NodeId>();
+  readonly #refused = new Set<NodeId>();
   /** Whether the peers come from a log, which may lag, and not from the operator. */
   #mayLag: boolean;
 
@@ -40,7 +40,7 @@ export class Roster {
   }
 
   isUnknownPeer(node: NodeId): boolean {
-    return this.#guests.has(node);
+    return this.#unknownPeers.has(node);
   }
 
   /** Replaces peers and removed nodes. Returns a sentence for each incarnation that contradicts a known one. */
@@ -48,10 +48,11 @@ export class Roster {
     this.#mayLag = true;
     this.#peers = new Set(peers.map(({ id }) => id));
     this.#removed = new Map(removed.map(({ id, incarnation }) => [id, incarnation]));
-    for (const guest of this.#guests) {
-      if (this.#peers.has(guest) || this.#removed.has(guest)) this.#guests.delete(guest);
+    for (const unknownPeer of this.#unknownPeers) {
+      if (this.#peers.has(unknownPeer) || this.#removed.has(unknownPeer))
+        this.#unknownPeers.delete(unknownPeer);
     }
-    this.pins.forgetAdopted((node) => this.#peers.has(node) || this.#guests.has(node));
+    this.pins.forgetAdopted((node) => this.#peers.has(node) || this.#unknownPeers.has(node));
     const faults: string[] = [];
     for (const { id, incarnation } of peers) {
       const fault = incarnation === undefined ? undefined : this.pins.adopt(id, incarnation);
@@ -61,24 +62,26 @@ export class Roster {
   }
 
   /** What this node knows of a dialler. */
-  standingOf(node: NodeId, incarnation: string): RosterStatus {
+  rosterStatus(node: NodeId, incarnation: string): RosterStatus {
     if (this.#removed.get(node) === incarnation) return "removed";
     if (this.#peers.has(node)) return "peer";
     if (!this.#mayLag || this.#removed.has(node)) return "unknown";
-    return this.#guests.has(node) || this.#guests.size < GUESTS_MAX ? "mayVisit" : "unknown";
+    return this.#unknownPeers.has(node) || this.#unknownPeers.size < UNKNOWN_PEERS_MAX
+      ? "admissible"
+      : "unknown";
   }
 
   /** Whether `node` is turned away for the first time. A removed node may dial again and again. */
-  turnAway(node: NodeId): boolean {
-    const isNews = !this.#turnedAway.has(node);
-    this.#turnedAway.add(node);
-    return isNews;
+  recordRefusal(node: NodeId): boolean {
+    const isFirst = !this.#refused.has(node);
+    this.#refused.add(node);
+    return isFirst;
   }
 
-  /** Like {@link Pins.settle}, except that the incarnation of a guest is not remembered. */
-  async settle(node: NodeId, incarnation: string): Promise<string | undefined> {
+  /** Like {@link Pins.verify}, except that the incarnation of a guest is not remembered. */
+  async verify(node: NodeId, incarnation: string): Promise<string | undefined> {
     const isKnown = this.#peers.has(node) || this.pins.of(node) !== undefined;
-    return isKnown ? await this.pins.settle(node, incarnation) : undefined;
+    return isKnown ? await this.pins.verify(node, incarnation) : undefined;
   }
 
   /**
@@ -86,24 +89,24 @@ export class Roster {
    */
   admit(node: NodeId, incarnation: string): boolean {
     if (
-      this.standingOf(node, incarnation) === "mayVisit" &&
+      this.rosterStatus(node, incarnation) === "admissible" &&
       this.pins.adopt(node, incarnation) === undefined
     ) {
-      this.#guests.add(node);
+      this.#unknownPeers.add(node);
     }
-    return this.welcomes(node, incarnation);
+    return this.allows(node, incarnation);
   }
 
   /** Ends the visit of a guest; false if the node was none. */
   leave(node: NodeId): boolean {
-    if (!this.#guests.delete(node)) return false;
+    if (!this.#unknownPeers.delete(node)) return false;
     this.pins.forgetAdopted((other) => other !== node);
     return true;
   }
 
   /** Whether a link with this node, proved to be this incarnation, may stand. */
-  welcomes(node: NodeId, incarnation: string): boolean {
-    return (this.#peers.has(node) || this.#guests.has(node)) && this.pins.of(node) === incarnation;
+  allows(node: NodeId, incarnation: string): boolean {
+    return (this.#peers.has(node) || this.#unknownPeers.has(node)) && this.pins.of(node) === incarnation;
   }
 }
 
@@ -143,7 +146,7 @@ class Pins {
   adopt(node: NodeId, incarnation: string): string | undefined {
     const pin = this.#pins.get(node);
     if (pin?.met === true)
-      return pin.incarnation === incarnation ? undefined : this.#another(node, incarnation);
+      return pin.incarnation === incarnation ? undefined : this.#mismatch(node, incarnation);
     this.#pins.set(node, { incarnation, met: false });
     return undefined;
   }
@@ -157,11 +160,11 @@ class Pins {
    * Resolves to undefined once `incarnation` is the pinned one of `peer`, or to a sentence why it is not.
    * Several first contacts at the same time (both sides dial) lead to one question to `learn`.
    */
-  async settle(peer: NodeId, incarnation: string): Promise<string | undefined> {
+  async verify(peer: NodeId, incarnation: string): Promise<string | undefined> {
     for (;;) {
       const pinned = this.of(peer);
       if (pinned === incarnation) return undefined;
-      if (pinned !== undefined) return this.#another(peer, incarnation);
+      if (pinned !== undefined) return this.#mismatch(peer, incarnation);
       const waiting = this.#learning.get(peer);
       if (waiting !== undefined) {
         // The other call reports how it ended.
@@ -184,11 +187,11 @@ class Pins {
     await this.#learn(peer, incarnation);
     // A configuration may have come meanwhile.
     const adopted = this.of(peer) ?? incarnation;
-    if (adopted !== incarnation) throw new Error(this.#another(peer, incarnation));
+    if (adopted !== incarnation) throw new Error(this.#mismatch(peer, incarnation));
     this.#pins.set(peer, { incarnation, met: true });
   }
 
-  #another(node: NodeId, incarnation: string): string {
+  #mismatch(node: NodeId, incarnation: string): string {
     return `${node} is known with incarnation ${this.of(node)}, not ${incarnation}: its data directory is another one than before.`;
   }
 }

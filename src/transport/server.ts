@@ -26,7 +26,7 @@ interface ServerOptions {
   /** A peer, or a guest, has opened a link, so it is alive; perhaps it says where it can be dialled. */
   onAccepted(peer: NodeId, address: HostPort | undefined): void;
   /** The last link from a guest has ended. */
-  onGuestGone(guest: NodeId): void;
+  onUnknownPeerGone(peer: NodeId): void;
 }
 
 export class PeerServer {
@@ -102,7 +102,7 @@ export class PeerServer {
     const { roster, versions } = this.#context;
     this.#server.maxConnections = SPARE_CONNECTIONS + CONNECTIONS_PER_PEER * roster.size;
     for (const link of this.#links.values()) {
-      if (!roster.welcomes(link.peer, link.incarnation) || link.version < versions.min) link.close();
+      if (!roster.allows(link.peer, link.incarnation) || link.version < versions.min) link.close();
     }
   }
 
@@ -168,7 +168,7 @@ export class PeerServer {
     const link = new InboundLink(accepted, this.#context, (closed) => {
       if (this.#links.get(peer) !== closed) return;
       this.#links.delete(peer);
-      if (this.#context.roster.leave(peer)) this.#options.onGuestGone(peer);
+      if (this.#context.roster.leave(peer)) this.#options.onUnknownPeerGone(peer);
     });
     this.#links.set(peer, link);
     this.#options.onAccepted(peer, address);

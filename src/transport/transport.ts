@@ -9,7 +9,7 @@ import { dialPeer } from "./dial.ts";
 import { isEncrypted, VERSIONS, type Versions } from "./handshake.ts";
 import { NOT_YET } from "./join.ts";
 import { OutboundLink } from "./links.ts";
-import { checkOptions, judgePeers } from "./options.ts";
+import { checkOptions, checkPeers } from "./options.ts";
 import { Roster } from "./roster.ts";
 import { PeerServer } from "./server.ts";
 import { fetchSnapshot, SnapshotOffers } from "./snapshots.ts";
@@ -100,8 +100,9 @@ class PeerTransport implements ObservableTransport {
     this.#server = new PeerServer({
       context,
       offers: this.#offers,
-      onAccepted: (peer, address) => (this.#links.get(peer) ?? this.#link(peer, undefined)).hear(address),
-      onGuestGone: (guest) => this.#unlink(guest),
+      onAccepted: (peer, address) =>
+        (this.#links.get(peer) ?? this.#link(peer, undefined)).onPeerDialled(address),
+      onUnknownPeerGone: (peer) => this.#unlink(peer),
     });
   }
 
@@ -120,9 +121,9 @@ class PeerTransport implements ObservableTransport {
     const { self, secret, roster, handlers } = this.#context;
     const gone = new Set(removed.map(({ id }) => id));
     const staying = peers.filter(({ id }) => !gone.has(id));
-    const judged = judgePeers(staying, self.id, secret);
-    const faults = [...judged.faults, ...roster.replace(judged.peers, removed)];
-    this.#dialAll(judged.targets);
+    const checked = checkPeers(staying, self.id, secret);
+    const faults = [...checked.faults, ...roster.replace(checked.peers, removed)];
+    this.#dialAll(checked.targets);
     this.#server.review();
     for (const detail of faults.filter((fault) => !this.#faults.includes(fault))) {
       queueMicrotask(() => handlers.onNotice({ event: "badPeer", remote: self.id, detail }));

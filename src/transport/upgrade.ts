@@ -3,7 +3,7 @@
 import { request } from "node:http";
 import { Socket } from "node:net";
 import type { HostPort } from "./address.ts";
-import { HandshakeFailure, reasonOf } from "./channel.ts";
+import { describeError, HandshakeFailure } from "./channel.ts";
 
 /** What a connection to the peer port can become, and where that is asked for. */
 export const LINK_PATH = "/raft/link";
@@ -48,7 +48,7 @@ export function upgrade(
     const stop = (): void => fail(STOPPED);
     const deadline = setTimeout(() => fail(late), millisecondsMax);
     signal.addEventListener("abort", stop, { once: true });
-    dialling.on("error", (error) => fail(reasonOf(error)));
+    dialling.on("error", (error) => fail(describeError(error)));
     dialling.on("response", (response) => {
       response.on("error", () => undefined);
       fail(`the answer was not a link but HTTP status ${response.statusCode}`);

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { FRAME_HEADER_BYTES, FrameReader, frameOf } from "../../src/transport/frame.ts";
+import { FRAME_HEADER_BYTES, FrameReader, toFrame } from "../../src/transport/frame.ts";
 import { cases } from "../support/cases.ts";
 
 const payloads = fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 8 });
@@ -27,7 +27,7 @@ describe("the frame reader", () => {
   it("finds the same frames however the stream is cut into chunks", () => {
     fc.assert(
       fc.property(payloads, fc.array(fc.nat(), { maxLength: 30 }), (list, cuts) => {
-        const stream = Buffer.concat(list.map(frameOf));
+        const stream = Buffer.concat(list.map(toFrame));
         const { got, fault } = read(new FrameReader(300), pieces(stream, cuts));
         expect(fault).toBeUndefined();
         expect(got.map((payload) => Uint8Array.from(payload))).toEqual(list);
@@ -42,7 +42,7 @@ describe("the frame reader", () => {
         payloads.filter((list) => list.length > 0),
         fc.nat(),
         (list, at) => {
-          const stream = Buffer.concat(list.map(frameOf));
+          const stream = Buffer.concat(list.map(toFrame));
           const bit = at % (stream.length * 8);
           stream[bit >>> 3] = (stream[bit >>> 3] as number) ^ (1 << (bit & 7));
           const { got } = read(new FrameReader(300), [stream]);
@@ -61,7 +61,7 @@ describe("the frame reader", () => {
   it("refuses a frame that is too long after its first four bytes, and an empty one", () => {
     const reader = new FrameReader(1000);
     expect(read(reader, [Buffer.from([0, 0, 3, 0xe9])]).fault).toMatch(/1001 bytes where 1000 are allowed/);
-    expect(read(new FrameReader(1000), [frameOf(Buffer.alloc(1000))]).fault).toBeUndefined();
+    expect(read(new FrameReader(1000), [toFrame(Buffer.alloc(1000))]).fault).toBeUndefined();
     expect(read(new FrameReader(1000), [Buffer.alloc(8)]).fault).toMatch(/without a payload/);
   });
 
@@ -75,7 +75,7 @@ describe("the frame reader", () => {
 
   it("takes a frame that drips in byte by byte in time that grows with its length only", () => {
     const bytes = cases(200_000);
-    const frame = frameOf(Buffer.alloc(bytes, 7));
+    const frame = toFrame(Buffer.alloc(bytes, 7));
     const { got, fault } = read(
       new FrameReader(bytes),
       Array.from(frame, (byte) => Buffer.from([byte])),
@@ -87,10 +87,10 @@ describe("the frame reader", () => {
   it("reads nothing more after a fault or when told to stop", () => {
     const reader = new FrameReader(100);
     expect(read(reader, [Buffer.alloc(8)]).fault).toBeDefined();
-    expect(read(reader, [frameOf(Buffer.from("x"))]).got).toEqual([]);
+    expect(read(reader, [toFrame(Buffer.from("x"))]).got).toEqual([]);
     const stopped = new FrameReader(100);
     let calls = 0;
-    stopped.push(Buffer.concat([frameOf(Buffer.from("a")), frameOf(Buffer.from("b"))]), () => {
+    stopped.push(Buffer.concat([toFrame(Buffer.from("a")), toFrame(Buffer.from("b"))]), () => {
       calls++;
       return false;
     });

@@ -25,17 +25,17 @@ describe("the incarnation of a peer that a node begins with", () => {
     const roster = restarted(n2, peer("n4", first, false));
     expect(roster.replace([n2], [])).toEqual([]);
     expect(roster.replace([n2, peer("n4", second)], [])).toEqual([]);
-    expect(await roster.settle(n4, second)).toBeUndefined();
-    expect(roster.welcomes(n4, second)).toBe(true);
-    expect(roster.welcomes(n4, first)).toBe(false);
+    expect(await roster.verify(n4, second)).toBeUndefined();
+    expect(roster.allows(n4, second)).toBe(true);
+    expect(roster.allows(n4, first)).toBe(false);
   });
 
   it("refuses every other one while the configuration is in force", async () => {
     for (const met of [true, false]) {
       const roster = restarted(n2, peer("n4", first, met));
-      expect(await roster.settle(n4, second)).toMatch(/^n4 is known with incarnation/);
-      expect(roster.welcomes(n4, second)).toBe(false);
-      expect(await roster.settle(n4, first)).toBeUndefined();
+      expect(await roster.verify(n4, second)).toMatch(/^n4 is known with incarnation/);
+      expect(roster.allows(n4, second)).toBe(false);
+      expect(await roster.verify(n4, first)).toBeUndefined();
     }
   });
 
@@ -43,6 +43,6 @@ describe("the incarnation of a peer that a node begins with", () => {
     const roster = restarted(n2, peer("n4", first, true));
     roster.replace([n2], []);
     expect(roster.replace([n2, peer("n4", second)], [])).toHaveLength(1);
-    expect(await roster.settle(n4, second)).toMatch(/^n4 is known with incarnation/);
+    expect(await roster.verify(n4, second)).toMatch(/^n4 is known with incarnation/);
   });
 });

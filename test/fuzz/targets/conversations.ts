@@ -13,11 +13,11 @@ import { acceptLink } from "../../../src/transport/accept.ts";
 import { decodePacket, encodePacket } from "../../../src/transport/codec.ts";
 import type { Context } from "../../../src/transport/context.ts";
 import { encrypt } from "../../../src/transport/encryption.ts";
-import { FrameReader, frameOf } from "../../../src/transport/frame.ts";
+import { FrameReader, toFrame } from "../../../src/transport/frame.ts";
 import {
+  deriveKey,
   encodeJson,
   isEncrypted,
-  keyOf,
   parse,
   type SealPurpose,
   seal,
@@ -101,7 +101,7 @@ function draw(prng: Prng, { packets, others, hellos, requests }: Sources): Buffe
   const word = prng.chance(0.6) ? pool.pick(prng) : pool.draw(prng);
   const frames = Array.from({ length: prng.between(0, 4) }, () => {
     const packet = prng.pick(prng.chance(0.9) ? packets : others);
-    return frameOf(prng.chance(0.6) ? packet : msgpack(packet, prng, prng.pick(others)));
+    return toFrame(prng.chance(0.6) ? packet : msgpack(packet, prng, prng.pick(others)));
   });
   const stream = Buffer.concat(frames);
   const rest = prng.chance(0.6) ? stream : mutateBytes(stream, prng, prng.pick(packets));
@@ -153,17 +153,17 @@ function opening(way: number, role: SealPurpose, challenge: Buffer, word: Buffer
     case RAW:
       return word;
     case SEALED:
-      return frameOf(sealed);
+      return toFrame(sealed);
     case FORGED:
-      return frameOf(Buffer.concat([Buffer.alloc(32, 1), word]));
+      return toFrame(Buffer.concat([Buffer.alloc(32, 1), word]));
     case OTHER_ROLE:
-      return frameOf(seal(SECRET, other, [challenge, word]));
+      return toFrame(seal(SECRET, other, [challenge, word]));
     case TWICE:
-      return Buffer.concat([frameOf(sealed), frameOf(sealed)]);
+      return Buffer.concat([toFrame(sealed), toFrame(sealed)]);
     case HALF:
-      return frameOf(sealed).subarray(0, 20);
+      return toFrame(sealed).subarray(0, 20);
     default:
-      return frameOf(seal("another secret", role, [challenge, word]));
+      return toFrame(seal("another secret", role, [challenge, word]));
   }
 }
 
@@ -192,7 +192,7 @@ function attack(end: Duplex, { first, rest, isClear }: Attack): void {
           return true;
         }
         end.off("data", onData);
-        const key = keyOf(SECRET, [challenge, said.subarray(8), Buffer.from(payload)]);
+        const key = deriveKey(SECRET, [challenge, said.subarray(8), Buffer.from(payload)]);
         const onSecure = (secured: Socket): void => void secured.resume().end(rest(challenge));
         encrypt(end, "dialler", key, { onSecure, onFailure: () => end.destroy() });
       }

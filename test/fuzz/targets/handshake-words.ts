@@ -6,12 +6,12 @@ import type { Prng } from "../../../src/base/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
 import {
   type Acceptor,
+  checkHello,
+  conflictingIncarnation,
   decodeChallenge,
   decodeHandshakeReply,
   decodeHello,
   encodeJson,
-  judgeHello,
-  otherLife,
   seal,
   unseal,
   VERSIONS,
@@ -111,17 +111,17 @@ const SELF: Acceptor = {
   id: nodeId("n1"),
   incarnation: "b".repeat(32),
   versions: VERSIONS,
-  standingOf: () => "mayVisit",
+  rosterStatus: () => "admissible",
 };
 
 /** Whatever a hello contains, it must lead to a decision. */
 function judged(hello: ReturnType<typeof decodeHello>): object | undefined {
   if (hello === undefined) return undefined;
-  const refusal = judgeHello(hello, SELF);
+  const refusal = checkHello(hello, SELF);
   demand(refusal === undefined || refusal.detail.length > 0, "hello: refused without a sentence");
   demand(refusal !== undefined || hello.clusterId === "c1", "hello: one of another cluster is not refused");
   demand(refusal !== undefined || hello.to === "n1", "hello: one for another node is not refused");
-  otherLife(hello, SELF);
+  conflictingIncarnation(hello, SELF);
   return hello;
 }
 

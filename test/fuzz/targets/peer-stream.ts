@@ -5,7 +5,7 @@
 
 import { crc32c, Prng } from "../../../src/base/index.ts";
 import { decodePacket, encodePacket } from "../../../src/transport/codec.ts";
-import { FrameReader, frameOf } from "../../../src/transport/frame.ts";
+import { FrameReader, toFrame } from "../../../src/transport/frame.ts";
 import { mutateBytes } from "../bytes.ts";
 import { msgpack } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
@@ -29,8 +29,8 @@ export const peerStream: Target = {
 function draw(prng: Prng, payloads: readonly Buffer[]): Buffer {
   const frames = Array.from({ length: prng.between(1, 6) }, () => {
     const payload = prng.pick(payloads);
-    if (prng.chance(0.7)) return frameOf(payload);
-    return frameOf(msgpack(payload, prng, prng.pick(payloads)));
+    if (prng.chance(0.7)) return toFrame(payload);
+    return toFrame(msgpack(payload, prng, prng.pick(payloads)));
   });
   const stream = Buffer.concat(frames);
   return prng.chance(0.35) ? stream : mutateBytes(stream, prng, Buffer.concat([...frames].reverse()));

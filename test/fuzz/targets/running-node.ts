@@ -6,7 +6,7 @@
 import { connect, type Socket } from "node:net";
 import type { Prng } from "../../../src/base/index.ts";
 import { decodePacket, encodePacket } from "../../../src/transport/codec.ts";
-import { FrameReader, frameOf } from "../../../src/transport/frame.ts";
+import { FrameReader, toFrame } from "../../../src/transport/frame.ts";
 import { encodeJson, seal } from "../../../src/transport/handshake.ts";
 import { incarnationOf } from "../../transport/nodes.ts";
 import { mutateBytes, randomBytes } from "../bytes.ts";
@@ -135,7 +135,7 @@ class Attack implements Subject {
         return prng.chance(0.8) ? mutateBytes(request, prng, packet) : randomBytes(prng, 400);
       }
       case UPGRADED:
-        return prng.chance(0.5) ? randomBytes(prng, 300) : mutateBytes(frameOf(packet), prng, packet);
+        return prng.chance(0.5) ? randomBytes(prng, 300) : mutateBytes(toFrame(packet), prng, packet);
       case GUEST:
         return msgpack(packet, prng, prng.pick(this.#packets));
       case JOINING:
@@ -202,7 +202,7 @@ class Attack implements Subject {
       keepaliveMs: 1_000,
       address: "127.0.0.1:9",
     };
-    const rest = content.kind === "undecodable" ? frameOf(payload) : frameOf(payload).subarray(0, -1);
+    const rest = content.kind === "undecodable" ? toFrame(payload) : toFrame(payload).subarray(0, -1);
     const said = { path: "/raft/link", role: "hello", word: encodeJson(hello), rest } as const;
     return await introduce(this.#node.peerPort, said);
   }
@@ -241,7 +241,7 @@ class Attack implements Subject {
         await converse(peerPort, Buffer.concat([Buffer.from(upgradeTo("/raft/link")), claim, large]));
         break;
       default:
-        await converse(peerPort, Buffer.concat([Buffer.from(upgradeTo("/raft/join")), frameOf(large)]));
+        await converse(peerPort, Buffer.concat([Buffer.from(upgradeTo("/raft/join")), toFrame(large)]));
     }
     return refused(`large ${which % 6}`);
   }
@@ -341,7 +341,7 @@ function introduce(port: number, { path, role, word, rest }: Said): Promise<Verd
       reader.push(chunk, (payload) => {
         answers += 1;
         const challenge = Buffer.from(payload);
-        if (answers === 1) socket.write(frameOf(seal(NODE_SECRET, role, [challenge, word])));
+        if (answers === 1) socket.write(toFrame(seal(NODE_SECRET, role, [challenge, word])));
         // A link stays open until something invalid arrives, so these bytes close it.
         if (answers === 2) socket.end(rest);
         return true;
