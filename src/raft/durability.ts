@@ -168,11 +168,11 @@ export class DurabilityTracker {
     };
     if (withHardState) this.#written = hardState;
     if (voteChanged) this.#hardStateSeq = write.seq;
-    this.#left(write, voteChanged ? state.term : undefined, log.last.index);
+    this.#recordIssued(write, voteChanged ? state.term : undefined, log.last.index);
     return write;
   }
 
-  #left(write: LogWrite, term: Term | undefined, last: Index): void {
+  #recordIssued(write: LogWrite, term: Term | undefined, last: Index): void {
     const moved = write.append.length > 0 || write.install !== undefined;
     this.#outstanding.push({
       seq: write.seq,

@@ -9,11 +9,11 @@ import { becomeLeader } from "./leader.ts";
 import { isUpToDate } from "./log.ts";
 import {
   becomeFollower,
-  drawTimeout,
   hasLiveLeader,
   hasStalled,
   leaderOf,
   leaveRole,
+  randomTimeout,
   type State,
   send,
   sendInTerm,
@@ -61,16 +61,16 @@ export function preCampaign(state: State): void {
   assert(state.role.kind !== "leader", "election: a leader does not campaign");
   leaveRole(state);
   const votes = new Map<NodeId, boolean>();
-  state.role = { kind: "preCandidate", votes, gaveWay: false, ticks: 0, timeout: drawTimeout(state) };
+  state.role = { kind: "preCandidate", votes, hasYielded: false, ticks: 0, timeout: randomTimeout(state) };
   traceRole(state, "no word from a leader");
   state.trace.push({ kind: "leader", leader: undefined, term: state.term });
-  for (const id of otherVoters(state)) askPreVote(state, id);
+  for (const id of otherVoters(state)) requestPreVote(state, id);
   countPreVote(state, state.self, true);
 }
 
-function askPreVote(state: State, to: NodeId): void {
+function requestPreVote(state: State, to: NodeId): void {
   const asked = term(state.term + 1);
-  sendInTerm(state, to, { term: asked, body: { kind: "requestPreVote", last: lastOf(state) } });
+  sendInTerm(state, to, { term: asked, body: { kind: "requestPreVote", last: lastEntryId(state) } });
 }
 
 /**
@@ -81,15 +81,15 @@ export function handleRequestPreVote(state: State, message: MessageOf<"requestPr
   const leader = leaderOf(state);
   if (hasLiveLeader(state) && leader !== message.from && message.term >= state.term) return;
   const granted = message.term > state.term && isUpToDate(message.last, state.log.last);
-  if (granted && !isFreeFor(state, message)) return;
+  if (granted && !mayGrantPreVote(state, message)) return;
   // A refusal carries our own term, so that a sender with an older term learns of it (T08).
-  const answer = granted ? message.term : state.term;
-  sendInTerm(state, message.from, { term: answer, body: { kind: "preVoteResponse", granted } });
+  const responseTerm = granted ? message.term : state.term;
+  sendInTerm(state, message.from, { term: responseTerm, body: { kind: "preVoteResponse", granted } });
 }
 
 /** Whether a grant would not take votes from another candidate. */
-function isFreeFor(state: State, message: MessageOf<"requestPreVote">): boolean {
-  return !mayBeDecided(state, message) && !goesFirst(state, message) && supports(state, message);
+function mayGrantPreVote(state: State, message: MessageOf<"requestPreVote">): boolean {
+  return !mayBeDecided(state, message) && !takesPrecedence(state, message) && supports(state, message);
 }
 
 /**
@@ -105,16 +105,16 @@ function mayBeDecided(state: State, { from, term: asked }: MessageOf<"requestPre
  * each granted the other's pre-vote, both would campaign and split the votes. So the one with the shorter log yields
  * until its next round. With equal logs it is the one with the higher id.
  */
-function goesFirst(state: State, { from, term: asked, last }: MessageOf<"requestPreVote">): boolean {
+function takesPrecedence(state: State, { from, term: asked, last }: MessageOf<"requestPreVote">): boolean {
   const { role, self, log } = state;
   if (role.kind !== "preCandidate") return false;
   const isFirst = asked === state.term + 1 && isUpToDate(log.last, last) && self < from;
-  if (isFirst && !role.gaveWay && !role.votes.has(from)) {
+  if (isFirst && !role.hasYielded && !role.votes.has(from)) {
     // It may have ignored the first request because it still knew a leader then.
-    askPreVote(state, from);
+    requestPreVote(state, from);
     return true;
   }
-  role.gaveWay = true;
+  role.hasYielded = true;
   return false;
 }
 
@@ -145,7 +145,7 @@ export function handlePreVoteResponse(state: State, message: MessageOf<"preVoteR
 function countPreVote(state: State, from: NodeId, granted: boolean): void {
   const { role } = state;
   assert(role.kind === "preCandidate", "election: pre-votes are counted by a pre-candidate");
-  if (role.gaveWay || !isVoter(state.log.configuration, from)) return;
+  if (role.hasYielded || !isVoter(state.log.configuration, from)) return;
   if (!role.votes.has(from)) role.votes.set(from, granted);
   switch (tally(state.log.configuration, role.votes)) {
     case "won":
@@ -171,12 +171,12 @@ function campaign(state: State, transfer: boolean): void {
     supporters,
     rounds: 1,
     ticks: 0,
-    timeout: drawTimeout(state),
+    timeout: randomTimeout(state),
   };
   traceRole(state, transfer ? "the leader hands over" : "the pre-vote was won");
   state.trace.push({ kind: "leader", leader: undefined, term: state.term });
   for (const id of otherVoters(state))
-    send(state, id, { kind: "requestVote", last: lastOf(state), transfer });
+    send(state, id, { kind: "requestVote", last: lastEntryId(state), transfer });
 }
 
 /** The leader hands over: campaign without a pre-vote, which others would refuse while it is alive (T11). */
@@ -198,10 +198,11 @@ export function retryCampaign(state: State): void {
   if (isRefused && (!mayWin || role.rounds >= ROUNDS_MAX)) return preCampaign(state);
   role.rounds++;
   role.ticks = 0;
-  role.timeout = drawTimeout(state);
+  role.timeout = randomTimeout(state);
   for (const id of otherVoters(state)) {
     // The leader's order counts once. If it still leads by now, it must not be deposed.
-    if (!role.votes.has(id)) send(state, id, { kind: "requestVote", last: lastOf(state), transfer: false });
+    if (!role.votes.has(id))
+      send(state, id, { kind: "requestVote", last: lastEntryId(state), transfer: false });
   }
 }
 
@@ -210,7 +211,7 @@ function otherVoters({ log, self }: State): readonly NodeId[] {
   return [...new Set([...voters, ...outgoing])].filter((id) => id !== self);
 }
 
-function lastOf({ log }: State): { index: typeof log.last.index; term: Term } {
+function lastEntryId({ log }: State): { index: typeof log.last.index; term: Term } {
   return { index: log.last.index, term: log.last.term };
 }
 

@@ -13,7 +13,7 @@ import {
 } from "./types.ts";
 
 /** Notes the sender of an append or heartbeat as the leader, and restarts the election timer. */
-export function hearFromLeader(state: State, leader: NodeId): void {
+export function recordLeaderContact(state: State, leader: NodeId): void {
   assert(state.role.kind === "follower", "follower: only a follower hears from a leader");
   assert(
     state.role.leader === undefined || state.role.leader === leader,
@@ -89,11 +89,11 @@ function followerCommitTo(state: State, to: Index): void {
  */
 export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): void {
   const { log, durability } = state;
-  if (state.role.kind === "leader" || snapshot.index <= log.committed) return answerSnapshot(state);
+  if (state.role.kind === "leader" || snapshot.index <= log.committed) return acknowledgeSnapshot(state);
   if (log.matches(snapshot)) {
     assert(log.chainAt(snapshot.index) === snapshot.chain, "follower: the snapshot comes from another log");
     followerCommitTo(state, snapshot.index);
-    return answerSnapshot(state);
+    return acknowledgeSnapshot(state);
   }
   if (snapshot.term > state.term) {
     // A log never holds an entry of a term that the node has not entered.
@@ -107,10 +107,10 @@ export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): vo
   state.snapshot = snapshot;
   state.trace.push({ kind: "install", index: snapshot.index });
   state.trace.push({ kind: "commit", index: snapshot.index, term: state.term, byLeader: false });
-  answerSnapshot(state);
+  acknowledgeSnapshot(state);
 }
 
-function answerSnapshot(state: State): void {
+function acknowledgeSnapshot(state: State): void {
   const leader = leaderOf(state);
   if (leader === undefined || leader === state.self) return;
   send(state, leader, { kind: "appendResponse", ok: true, match: state.log.committed });

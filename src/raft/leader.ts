@@ -77,7 +77,7 @@ export function becomeLeader(state: State): void {
     opened: opening.index,
     heartbeatTicks: 0,
     quorumTicks: 0,
-    newsTicks: 0,
+    commitTicks: 0,
     earlierCommit: opening.index,
     outpacedTicks: 0,
     transfer: undefined,
@@ -102,8 +102,8 @@ export function tickLeader(state: State): void {
   if (role.quorumTicks >= state.settings.electionTicks && !checkQuorum(state)) return;
   tickTransfer(state);
   tickSnapshots(state);
-  role.newsTicks++;
-  if (role.newsTicks >= state.settings.commitNewsTicks) sendCommit(state);
+  role.commitTicks++;
+  if (role.commitTicks >= state.settings.commitNewsTicks) sendCommit(state);
   role.heartbeatTicks++;
   if (role.heartbeatTicks >= state.settings.heartbeatTicks) broadcastHeartbeat(state);
 }
@@ -120,8 +120,8 @@ function isOutpaced(state: State): boolean {
   );
   role.outpacedTicks = isAhead ? role.outpacedTicks + 1 : 0;
   const { waitingTicks } = durability;
-  const itsTicks = waitingTicks - role.outpacedTicks;
-  return waitingTicks >= diskBackoff.delay(uptimeTicks) && waitingTicks >= OUTPACED_TIMES * itsTicks;
+  const voterTicks = waitingTicks - role.outpacedTicks;
+  return waitingTicks >= diskBackoff.delay(uptimeTicks) && waitingTicks >= OUTPACED_TIMES * voterTicks;
 }
 
 /**
@@ -266,10 +266,10 @@ function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
     if (source === undefined) return startSnapshot(state, to, progress);
     if (source === backlog && progress.next > backlog.last.index) return loadMore(state, to, backlog);
     const lacks = !isFull && progress.next <= state.log.last.index;
-    const told = progress.sentCommit >= state.log.committed;
+    const hasCommit = progress.sentCommit >= state.log.committed;
     // A new commit index alone is worth a message only if no answer is pending that would trigger the next append.
-    const tell = !told && state.settings.commitNewsTicks === 0 && isIdle(progress);
-    if (!lacks && !tell && !force) return;
+    const sendsCommit = !hasCommit && state.settings.commitNewsTicks === 0 && isIdle(progress);
+    if (!lacks && !sendsCommit && !force) return;
     force = false;
     sendAppend(state, to, source, lacks);
     if (!lacks) return;
@@ -294,7 +294,7 @@ function isIdle(progress: Progress): boolean {
  */
 function sendCommit(state: State): void {
   const role = leaderRole(state);
-  role.newsTicks = 0;
+  role.commitTicks = 0;
   for (const [id, progress] of role.progress) {
     if (isIdle(progress) && progress.sentCommit < state.log.committed) replicate(state, id, true);
   }

@@ -31,7 +31,7 @@ export class Proposals {
     const open: Pending[] = [];
     const term = log.termAt(committed);
     for (const one of this.#pending) {
-      if (one.at.index <= committed) settled.push(outcomeOf(log, one));
+      if (one.at.index <= committed) settled.push(decideOutcome(log, one));
       else if (term !== undefined && term > one.at.term) settled.push(superseded(one.id));
       else open.push(one);
     }
@@ -40,7 +40,7 @@ export class Proposals {
   }
 }
 
-function outcomeOf(log: RaftLog, { id, at }: Pending): ProposalOutcome {
+function decideOutcome(log: RaftLog, { id, at }: Pending): ProposalOutcome {
   const found = log.termAt(at.index);
   if (found === undefined || (at.index === log.base.index && found !== at.term)) {
     return { id, kind: "unknown" };

@@ -36,7 +36,7 @@ import {
   handleHeartbeat,
   handleReadIndexResponse,
   handleSnapshotReceived,
-  hearFromLeader,
+  recordLeaderContact,
 } from "./follower.ts";
 import {
   addRead,
@@ -62,11 +62,11 @@ import { Proposals } from "./proposals.ts";
 import { ForwardedReads } from "./reads.ts";
 import {
   becomeFollower,
-  drawTimeout,
   hasLiveLeader,
   isHandingOver,
   type Leader,
   leaderOf,
+  randomTimeout,
   roleKind,
   type State,
   send,
@@ -137,7 +137,7 @@ export class Raft {
       trace: [],
     };
     this.#configuration = log.configuration;
-    follower.timeout = drawTimeout(this.#state);
+    follower.timeout = randomTimeout(this.#state);
     // A lone voter has nobody to wait for: it campaigns at its first tick.
     const { voters, outgoing } = log.configuration;
     if (voters.length === 1 && voters[0] === options.self && outgoing.length === 0) follower.timeout = 1;
@@ -240,7 +240,7 @@ export class Raft {
   }
 
   status(): RaftStatus {
-    return statusOf(this.#state);
+    return buildStatus(this.#state);
   }
 
   get leader(): NodeId | undefined {
@@ -366,13 +366,13 @@ export class Raft {
   #receive(message: Message): void {
     const state = this.#state;
     assert(message.to === state.self, "raft: a message reaches the node it is meant for");
-    if (message.term > state.term && !this.#meetHigherTerm(message)) return;
-    if (message.term < state.term) return this.#answerStale(message);
+    if (message.term > state.term && !this.#handleHigherTerm(message)) return;
+    if (message.term < state.term) return this.#handleStale(message);
     this.#dispatch(message);
   }
 
   /** Enters the higher term if the message calls for that. Returns false if the message is to be ignored. */
-  #meetHigherTerm(message: Message): boolean {
+  #handleHigherTerm(message: Message): boolean {
     const state = this.#state;
     switch (message.kind) {
       case "requestPreVote":
@@ -395,7 +395,7 @@ export class Raft {
   /**
    * A message of an earlier term changes nothing here. Some senders must learn of the higher term, so they get a reply.
    */
-  #answerStale(message: Message): void {
+  #handleStale(message: Message): void {
     const state = this.#state;
     switch (message.kind) {
       case "append":
@@ -456,7 +456,7 @@ export class Raft {
       const why = `${message.from} leads this term`;
       becomeFollower(state, { term: state.term, leader: message.from, why });
     }
-    hearFromLeader(state, message.from);
+    recordLeaderContact(state, message.from);
   }
 }
 
@@ -488,7 +488,7 @@ export interface RaftStatus {
   readonly progress: ReadonlyMap<NodeId, Progress>;
 }
 
-function statusOf(state: State): RaftStatus {
+function buildStatus(state: State): RaftStatus {
   const { self, term, vote, role, log, durability, snapshot } = state;
   return {
     self,

@@ -63,7 +63,7 @@ interface PreCandidate {
   readonly kind: "preCandidate";
   readonly votes: Map<NodeId, boolean>;
   /** Whether it yields to another pre-candidate. Grants in this round then no longer count. */
-  gaveWay: boolean;
+  hasYielded: boolean;
   ticks: number;
   timeout: number;
 }
@@ -89,7 +89,7 @@ export interface Leader {
   readonly opened: Index;
   heartbeatTicks: number;
   quorumTicks: number;
-  newsTicks: number;
+  commitTicks: number;
   /** The commit index at the latest quorum check. A learner that holds it has caught up (R7). */
   earlierCommit: Index;
   /** Ticks for which a voter's disk has been ahead while this leader's own disk did not answer. */
@@ -117,7 +117,7 @@ export function becomeFollower(
     kind: "follower",
     leader: into.leader,
     ticks: 0,
-    timeout: drawTimeout(state),
+    timeout: randomTimeout(state),
     hasVoted: false,
     forwarded: new ForwardedReads(),
   };
@@ -164,7 +164,7 @@ export function isHandingOver({ role, log, self }: State): boolean {
 }
 
 /** Draws an election timeout, a new one each time, so that split votes resolve (§5.2, T13). */
-export function drawTimeout({ prng, settings }: State): number {
+export function randomTimeout({ prng, settings }: State): number {
   return prng.between(settings.electionTicks, 2 * settings.electionTicks - 1);
 }
 
