@@ -225,8 +225,8 @@ describe("a node that joins", { timeout: 180_000 }, () => {
 
   it("cannot be taken in by a cluster that does not name it", async () => {
     const found = await joining();
-    await expect(found.joined("c1", OTHERS)).rejects.toThrow(/names it/);
-    await expect(found.joined("c1", membersWith("e".repeat(32)))).rejects.toThrow(/names it/);
+    await expect(found.joined("c1", OTHERS)).rejects.toThrow(/includes the joining node/);
+    await expect(found.joined("c1", membersWith("e".repeat(32)))).rejects.toThrow(/includes the joining node/);
     expect(existsSync(join(data, "log"))).toBe(false);
     found.close();
   });
