@@ -23,27 +23,30 @@ import {
 } from "./handshake.ts";
 import type { RosterStatus } from "./roster.ts";
 
-/** A peer that has proved itself and is welcome. */
+/** A peer that has authenticated and been accepted. */
 export interface Accepted {
   readonly peer: NodeId;
   readonly incarnation: string;
-  /** Where it says that it can be dialled; undefined if it does not, or if that address is not allowed. */
+  /**
+   * The address that the peer advertises. Undefined if it sent none, or if that address is not
+   * allowed.
+   */
   readonly address: HostPort | undefined;
-  /** Of the protocol on this link. */
+  /** The protocol version negotiated for this link. */
   readonly version: number;
-  /** Whether it could also speak a version of the protocol that this node does not know. */
+  /** Whether the peer also supports a newer protocol version than this node does. */
   readonly newer: boolean;
   /** How often the peer pings, in ms. */
   readonly keepaliveMs: number;
-  /** The one that it has proved. */
+  /** The secret with which the peer authenticated. */
   readonly secret: string;
-  /** From here on, what the peer sends. */
+  /** The socket that carries the peer's packets after the handshake. */
   readonly socket: Socket;
 }
 
 /**
- * Carries out the handshake on a connection that has just been upgraded.
- * @returns undefined if it did not succeed; then the connection is closed and the reason has been noted.
+ * Runs the handshake on a connection that has just been upgraded.
+ * @returns undefined on failure, after closing the connection and reporting the reason.
  */
 export async function acceptLink(
   socket: Socket,
@@ -70,7 +73,7 @@ export async function acceptLink(
     if (hello === undefined || refusal !== undefined) {
       channel.end(sealReply({ kind: "refused", ...(refusal ?? MALFORMED) }));
       const { refusal: reason, detail } = refusal ?? MALFORMED;
-      // A removed node that does not stop must not fill the log of those that stay.
+      // Report a removed node only once, so that its repeated attempts do not flood the log.
       if (reason === "removed" && hello !== undefined && !context.roster.recordRefusal(hello.from))
         return undefined;
       context.handlers.onNotice({ event: "handshakeRefused", remote, detail: `${reason}: ${detail}` });
@@ -109,7 +112,10 @@ function advertisedAddress({ address }: Hello, { secret }: Context): HostPort | 
   return parseAddress(address);
 }
 
-/** Checks the pin last: nothing is learnt from a hello that is refused for another reason. */
+/**
+ * Returns the reason to refuse a hello, if any. The incarnation is checked last, so that a hello
+ * refused for another reason never pins one.
+ */
 async function findRefusal(hello: Hello, context: Context): Promise<RefusedHandshake | undefined> {
   const { clusterId, self, versions, roster, handlers } = context;
   const rosterStatus = (id: NodeId, incarnation: string): RosterStatus =>

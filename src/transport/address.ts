@@ -8,7 +8,7 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** A name has at most 253 characters; with brackets and a port nothing is longer than this. */
+/** A host name has at most 253 characters, so this leaves room for brackets and a port. */
 const ADDRESS_LENGTH_MAX = 300;
 const HOST_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:/?#@[\]]+)):(\d{1,5})$/;
 
@@ -22,12 +22,16 @@ export function parseAddress(address: string): HostPort | undefined {
 }
 
 /**
- * Where to connect instead of an address, both host:port: the way to it leads through NAT, a tunnel or a proxy. Only
- * this node's own dialling is concerned, nothing that it says or knows of anybody.
+ * Maps a peer's address to the address to dial instead, both as host:port, for peers behind NAT, a
+ * tunnel or a proxy. It affects only this node's dialling, not the addresses that it stores or
+ * advertises.
  */
 export type Detours = ReadonlyMap<string, string>;
 
-/** Where to connect for `address`: there, or where a detour begins. What it leads to is never looked up again. */
+/**
+ * Returns the address to dial: the detour for `address` if there is one, or else `address` itself.
+ * Detours are not chained.
+ */
 export function resolveDetour(address: HostPort, detours: Detours | undefined): HostPort {
   const detour = detours?.get(formatAddress(address));
   return (detour === undefined ? undefined : parseAddress(detour)) ?? address;
@@ -39,16 +43,17 @@ export function formatAddress({ host, port }: HostPort): string {
 }
 
 /**
- * Whether `host` can only be reached from this machine. A name other than `localhost` never counts: where it
- * leads can change. Neither does the empty host, nor 0.0.0.0, which listen on every interface.
+ * Whether `host` is reachable only from this machine. Names other than `localhost` never count,
+ * because they can resolve differently later. Nor do the empty host and 0.0.0.0, which listen on
+ * every interface.
  */
 export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host);
 }
 
 /**
- * What is wrong with `address` as that of a peer of a cluster with this secret, in a clause that follows the
- * address; undefined if nothing is. Without a secret only loopback addresses are allowed.
+ * Validates a peer address. Returns the problem as a phrase to put after the address, or undefined
+ * if it is valid. Without a secret, only loopback addresses are allowed.
  */
 export function addressFault(address: string, secret: Secret): string | undefined {
   const parts = parseAddress(address);

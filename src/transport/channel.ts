@@ -1,18 +1,22 @@
-/** A socket during the handshake: frames are awaited one by one, all within one deadline. */
+/**
+ * Wraps a socket during the handshake. Frames are awaited one at a time, under a single deadline.
+ */
 
 import type { Socket } from "node:net";
 import { encrypt, type Side } from "./encryption.ts";
 import { FrameReader, toFrame } from "./frame.ts";
 import { HANDSHAKE_BYTES_MAX } from "./handshake.ts";
 
-/** A handshake that did not come to an end; the message says why. Never leaves this folder. */
+/**
+ * A failed handshake; the message gives the reason. This error is always caught within this folder.
+ */
 export class HandshakeFailure extends Error {
   override readonly name: string = "HandshakeFailure";
 }
 
 /**
- * Why a connection failed, in the same words at each attempt: without the address, and whether it was reading or
- * writing.
+ * Describes a connection error in words that are the same for every attempt, so it omits the
+ * address and whether a read or a write failed.
  */
 export function describeError(error: Error): string {
   const code = "code" in error ? String(error.code) : undefined;
@@ -29,8 +33,8 @@ export class HandshakeChannel {
   #waiting: { resolve(payload: Buffer): void; reject(failure: HandshakeFailure): void } | undefined;
 
   /**
-   * @param head bytes that came along with the upgrade.
-   * @param bytesMax the longest payload that is accepted.
+   * @param head bytes that were received together with the HTTP upgrade.
+   * @param bytesMax the maximum payload size.
    */
   constructor(socket: Socket, head: Buffer, millisecondsMax: number, bytesMax: number = HANDSHAKE_BYTES_MAX) {
     this.#socket = socket;
@@ -40,15 +44,15 @@ export class HandshakeChannel {
     if (head.length > 0) this.#onData(head);
   }
 
-  /** Gives the rest of the conversation this long from now. */
+  /** Resets the deadline to this many ms from now. */
   extend(millisecondsMax: number): void {
     clearTimeout(this.#deadline);
     if (this.#failure === undefined) this.#deadline = this.#startDeadline(millisecondsMax);
   }
 
   /**
-   * The payload of the next frame.
-   * @throws {HandshakeFailure} when none comes.
+   * Waits for the payload of the next frame.
+   * @throws {HandshakeFailure} if the connection fails or the deadline passes first.
    */
   next(): Promise<Buffer> {
     const payload = this.#unread;
@@ -64,7 +68,7 @@ export class HandshakeChannel {
     if (this.#failure === undefined) this.#socket.write(toFrame(payload));
   }
 
-  /** Ends the connection; everything that waits, or will, fails with this reason. */
+  /** Closes the connection. Pending and later reads fail with this reason. */
   fail(why: string): void {
     if (this.#failure !== undefined) return;
     this.#failure = new HandshakeFailure(why);
@@ -75,7 +79,7 @@ export class HandshakeChannel {
     this.#waiting?.reject(this.#failure);
   }
 
-  /** Sends a last payload and closes once it has left. */
+  /** Sends a final payload, and closes the connection once it has been written. */
   end(payload: Uint8Array): void {
     if (this.#failure !== undefined) return;
     this.#failure = new HandshakeFailure("the handshake was refused");
@@ -85,8 +89,8 @@ export class HandshakeChannel {
   }
 
   /**
-   * Gives up the socket after a successful handshake.
-   * @throws {HandshakeFailure} when the connection is gone, or the peer spoke out of turn.
+   * Returns the socket to the caller after a successful handshake.
+   * @throws {HandshakeFailure} if the connection is closed, or the peer sent data out of turn.
    */
   release(): Socket {
     this.#expectNoData();
@@ -95,14 +99,15 @@ export class HandshakeChannel {
   }
 
   /**
-   * Like {@link release}, but what follows is encrypted with `key`. The socket holds what comes until somebody listens.
-   * @throws {HandshakeFailure} (rejects) also when the other side has another key.
+   * Like {@link release}, but first encrypts the connection with `key`. The returned socket buffers
+   * incoming data until a listener is attached.
+   * @throws {HandshakeFailure} (rejects) also if the other side has a different key.
    */
   async encrypt(side: Side, key: Buffer): Promise<Socket> {
     this.#expectNoData();
     // TLS reads from here on.
     this.#socket.off("data", this.#onData);
-    // It does not report a peer that has only ended its side, so this closes the connection.
+    // TLS does not report a half-closed connection, so make the socket close fully in that case.
     this.#socket.allowHalfOpen = false;
     return await new Promise((resolve, reject) => {
       this.#waiting = { resolve: () => undefined, reject };
@@ -118,8 +123,8 @@ export class HandshakeChannel {
   }
 
   /**
-   * Goes on with the conversation, encrypted with `key`.
-   * @throws {HandshakeFailure} (rejects) when the other side has another key.
+   * Encrypts the connection with `key`, and keeps using this channel for the remaining frames.
+   * @throws {HandshakeFailure} (rejects) if the other side has a different key.
    */
   async encryptRest(side: Side, key: Buffer, millisecondsMax: number): Promise<void> {
     this.#socket = await this.encrypt(side, key);
@@ -127,7 +132,10 @@ export class HandshakeChannel {
     this.#deadline = this.#startDeadline(millisecondsMax);
   }
 
-  /** Bytes that came too early were not sent by a peer that keeps to the handshake, and must not count as its first. */
+  /**
+   * Fails if the peer has sent data early. A correct peer never does, and such bytes must not be
+   * taken for its first packet.
+   */
   #expectNoData(): void {
     if (this.#unread !== undefined || this.#reader.heldBytes > 0) this.fail("the peer spoke before its turn");
     if (this.#failure !== undefined) throw this.#failure;
@@ -142,7 +150,7 @@ export class HandshakeChannel {
 
   readonly #onError = (error: Error): void => this.fail(describeError(error));
 
-  /** Takes one frame; a second one before the first was asked for breaks the order of the handshake. */
+  /** Accepts one frame. A second frame before the first has been read is a protocol violation. */
   #take(payload: Buffer): boolean {
     const waiting = this.#waiting;
     this.#waiting = undefined;
@@ -160,7 +168,7 @@ export class HandshakeChannel {
   #attach(): void {
     this.#socket.on("data", this.#onData);
     this.#socket.on("close", this.#onClose);
-    // The server's sockets stay half open. A peer that ends its side during a handshake has left.
+    // The HTTP server allows half-open sockets, so treat a peer that ends its side as disconnected.
     this.#socket.on("end", this.#onClose);
     this.#socket.on("error", this.#onError);
   }

@@ -1,40 +1,43 @@
 /**
- * Packets as bytes. A payload is one MessagePack list whose first element says what it is:
+ * The wire format of packets. A payload is one MessagePack array whose first element is its kind:
  *
- *     [0, n]                                        ping; answered by [1, n] on the same connection
- *     [2, kind, from, to, term, …]                  a message of the core, see MESSAGE_CODES
- *     [3, index, digest]                            the digest of the state at an index
- *     [4, meta, bytes, sha256, digest, token]       "fetch this snapshot from me"
- *     [5, meta, ok]                                 how that went
- *     [6]                                           it goes on: the fetch of your snapshot is alive
- *     [7, member, wantsVote]                        what the configuration should say of the sender
- *     [8, clock]                                    what the sender's clock shows, ms since 1970; from version 3 on
+ *   [0, n]                                   ping, answered by [1, n] on the same connection
+ *   [2, kind, from, to, term, …]             a Raft message; see MESSAGE_CODES
+ *   [3, index, digest]                       the digest of the state at an index
+ *   [4, meta, bytes, sha256, digest, token]  an offer of a snapshot to fetch
+ *   [5, meta, ok]                            the result of fetching it
+ *   [6]                                      the fetch is still making progress
+ *   [7, member, wantsVote]                   the sender's desired entry in the configuration
+ *   [8, clock]                               the sender's clock in ms since 1970 (version 3 and later)
  *
- *     entry          [index, term, chain, 0] | [index, term, chain, 1, data, crc] | [index, term, chain, 2, configuration]
- *     entry id       [index, term]
- *     meta           [index, term, chain, configuration, configurationIndex]
- *     configuration  [voters, outgoing, learners, [member, …], [[id, incarnation], …], version?]
- *     member         [id, incarnation, peer, api]
+ *   entry          [index, term, chain, 0] | [index, term, chain, 1, data, crc] | [index, term, chain, 2, configuration]
+ *   entry id       [index, term]
+ *   meta           [index, term, chain, configuration, configurationIndex]
+ *   configuration  [voters, outgoing, learners, [member, …], [[id, incarnation], …], version?]
+ *   member         [id, incarnation, peer, api]
  *
- * Lists without names, because names would be most of a heartbeat. Each frame decodes by itself: msgpackr's shared
- * structures are off, since a table that both ends must keep in step would tie a frame to those before it.
+ * The format uses arrays instead of maps, because field names would make up most of a heartbeat.
+ * Each frame can be decoded on its own: msgpackr's shared structures are off, because they would
+ * make a frame depend on earlier ones.
  *
- * Compatibility. Both sides of a link say in the handshake which versions they speak (`src/base/versions.ts`), and speak the
- * newest common one. A program speaks its own version and the one before, so that a cluster is upgraded one node
- * after the other. Once the cluster has a version, its members refuse links of an older one.
+ * Compatibility. In the handshake both sides announce the versions that they support
+ * (`src/base/versions.ts`), and they use the newest common one. A release supports its own version
+ * and the previous one, which allows rolling upgrades. Once the cluster has moved to a version, its
+ * members refuse links that use an older one.
  *
- * - A list that has fields may grow at its end in any version. A reader ignores fields that it does not know, and takes
- *   a default for one that an older version does not send.
- * - Numbers of kinds, and the meaning of a field, never change. There are no optional fields in the middle.
- * - A packet, or a message, of an unknown kind from a peer that speaks a newer version is passed over, with one
- *   notice for each link. From any other peer it is garbage, which closes the link, and so is an unknown kind of
- *   entry from anyone: a log with a gap would be a lie.
- * - Ignoring is only right for what nobody has to pass on. The data of a command are bytes to everyone here and
- *   survive nodes of any version; a configuration is read and written again, and its hash covers all of it. So a new
- *   kind of entry, or a new field of a configuration, needs a new version, and is not sent on a link that speaks an
- *   older one.
- * - Every version keeps to lists, numbers, texts, bytes and booleans, nested up to 8 deep. Nothing else is decoded
- *   (`plainFault`).
+ * - Any version may add fields at the end of an array. A reader ignores unknown fields, and uses a
+ *   default for a field that an older version does not send.
+ * - Kind numbers and the meaning of a field never change. There are no optional fields in the
+ *   middle.
+ * - A packet or message of an unknown kind is ignored if the peer supports a newer version, with
+ *   one notice per link. From any other peer it closes the link. An unknown kind of entry always
+ *   closes the link, because skipping it would leave a gap in the log.
+ * - Ignoring is safe only for data that no node has to pass on. A command's data is opaque bytes
+ *   here, so it survives nodes of any version. A configuration, however, is decoded and re-encoded,
+ *   and its hash covers all of it. A new kind of entry or a new configuration field therefore needs
+ *   a new version, and is not sent on a link that uses an older one.
+ * - Every version uses only arrays, numbers, strings, bytes and booleans, nested at most 8 deep.
+ *   Nothing else is decoded (`plainFault`).
  */
 
 import { Packr, RESERVE_START_SPACE, Unpackr } from "msgpackr";
@@ -60,17 +63,17 @@ import {
 import { FRAME_HEADER_BYTES, sealFrame } from "./frame.ts";
 import type { Packet } from "./types.ts";
 
-/** What a frame can carry: a packet, or a probe that the link itself sends and answers. */
+/** The content of a frame: a packet, or a keepalive ping or pong that the link handles itself. */
 export type FrameContent =
   | Packet
   | { readonly kind: "ping"; readonly sequence: number }
   | { readonly kind: "pong"; readonly sequence: number };
 
-/** Bytes that are no packet, and the reason. */
+/** A payload that could not be decoded, with the reason. */
 interface Undecodable {
   readonly kind: "undecodable";
   readonly why: string;
-  /** Whether only the kind is not known: a newer version may have it. */
+  /** Set if the only problem is an unknown kind, which a newer version may have added. */
   readonly unknownKind?: true;
 }
 
@@ -85,29 +88,33 @@ const ANNOUNCE = 7;
 const CLOCK = 8;
 
 const packr = new Packr({ useRecords: false });
-// copyBuffers: an entry lives long in the log and must not keep the whole chunk alive that it came in.
+// copyBuffers: an entry stays in the log for a long time, and must not keep the whole network chunk
+// alive.
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true });
 
-/** A whole frame around `content`, ready to be written. */
+/** Encodes `content` as a complete frame, ready to be written. */
 export function encodeFrame(content: FrameContent): Buffer {
   return sealFrame(packr.pack(encodeContent(content), RESERVE_START_SPACE + FRAME_HEADER_BYTES));
 }
 
-/** The payload of a frame around `content`, without the frame's header. */
+/** Encodes `content` as a frame payload, without the frame header. */
 export function encodePacket(content: FrameContent): Uint8Array {
   return packr.pack(encodeContent(content));
 }
 
-/** What `payload` says, with every field checked. Shares no memory with `payload`. Never throws on any bytes. */
+/**
+ * Decodes a payload and validates every field. The result shares no memory with `payload`. Never
+ * throws, whatever the input.
+ */
 export function decodePacket(payload: Uint8Array): FrameContent | Undecodable {
   const fault = plainFault(payload);
   if (fault !== undefined) return { kind: "undecodable", why: fault };
   try {
-    // As a plain view: copied out of a Buffer, the data of an entry would be Buffers too.
+    // Pass a plain Uint8Array. Given a Buffer, msgpackr would return entry data as Buffers too.
     const plain = new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength);
     return decodeContent(unpackr.unpack(plain));
   } catch (error) {
-    // Anything else comes from msgpackr, for example about bad UTF-8.
+    // Any other error comes from msgpackr, for example for invalid UTF-8.
     const why = error instanceof MalformedPacket ? error.message : `msgpackr: ${String(error)}`;
     return { kind: "undecodable", why, ...(error instanceof UnknownKind ? { unknownKind: true } : {}) };
   }
@@ -175,7 +182,9 @@ function decodeContent(value: unknown): FrameContent {
   }
 }
 
-/* The core's messages as lists: `[kind, from, to, term, …]`, the rest by kind. */
+/*
+ * Raft messages, encoded as `[kind, from, to, term, …]`. The remaining fields depend on the kind.
+ */
 
 /** The number of each kind on the wire. Never reused, never changed. */
 export const MESSAGE_CODES: Readonly<Record<MessageKind, number>> = {
@@ -195,7 +204,7 @@ export const MESSAGE_CODES: Readonly<Record<MessageKind, number>> = {
 const KINDS = new Map<number, MessageKind>();
 for (const [kind, code] of Object.entries(MESSAGE_CODES)) KINDS.set(code, kind as MessageKind);
 
-/** A message as the elements that follow the packet's kind. */
+/** Encodes a Raft message as the array elements that follow the packet's kind. */
 function encodeMessage(message: Message): unknown[] {
   const { from, to, term } = message;
   return [MESSAGE_CODES[message.kind], from, to, term, ...encodeBody(message)];
@@ -233,9 +242,9 @@ function encodeBody(message: Message): unknown[] {
 }
 
 /**
- * The message in the elements that follow the packet's kind.
- * @throws {UnknownKind} when there is no such kind of message here.
- * @throws {MalformedPacket} when any field is not what it should be.
+ * Decodes a Raft message from the array elements that follow the packet's kind.
+ * @throws {UnknownKind} if this version does not know the message kind.
+ * @throws {MalformedPacket} if a field is invalid.
  */
 function decodeMessage(fields: WireFields): Message {
   const code = fields.integer("kind");
@@ -322,7 +331,9 @@ function encodeEntry(entry: Entry): unknown[] {
   }
 }
 
-/** Beyond the form this checks the data of a command against its checksum: damage ends here, not in a log. */
+/**
+ * Also checks a command's data against its checksum, so that corrupt data never reaches the log.
+ */
 function decodeEntry(value: unknown): Entry {
   const fields = new WireFields(value, "entry");
   const base = { index: fields.index("index"), term: fields.term("term"), chain: fields.hash("chain") };
@@ -401,14 +412,14 @@ function decodeMember(value: unknown): Member {
   };
 }
 
-/* Reading a decoded value field by field, each checked. */
+/* Validating a decoded array, field by field. */
 
-/** A field is not what it should be. Never leaves this file. */
+/** A field is invalid. This error is always caught within this file. */
 class MalformedPacket extends Error {
   override readonly name: string = "MalformedPacket";
 }
 
-/** A packet or message of a kind that this program does not know, which a newer one may. */
+/** A packet or message has a kind that this version does not know, but a newer one may. */
 class UnknownKind extends MalformedPacket {
   override readonly name: string = "UnknownKind";
 }
@@ -428,14 +439,13 @@ export function isIncarnation(value: unknown): value is string {
   return typeof value === "string" && INCARNATION.test(value);
 }
 
-/** Whether `value` may name a node. */
 export function isNodeName(value: unknown): value is string {
   return typeof value === "string" && isNodeId(value);
 }
 
 /**
- * The elements of a list, read from the first on. Elements that are left over are ignored: that is how a
- * newer node adds a field without a new protocol version.
+ * Reads the elements of an array in order. Extra elements are ignored, so that a newer node can add
+ * a field without a new protocol version.
  */
 class WireFields {
   readonly #values: readonly unknown[];
@@ -443,8 +453,9 @@ class WireFields {
   #at = 0;
 
   /**
-   * @param what the name of the thing, for the sentence in the log.
-   * @throws {MalformedPacket} unless `value` is a list. So does every method, when a field is not what it should be.
+   * @param what names the array in error messages.
+   * @throws {MalformedPacket} unless `value` is an array. Every method throws it for an invalid
+   *   field.
    */
   constructor(value: unknown, what: string) {
     demand(Array.isArray(value), `${what}: not a list`);
@@ -452,7 +463,7 @@ class WireFields {
     this.#what = what;
   }
 
-  /** Whether no element is left. */
+  /** Whether all elements have been read. */
   get isAtEnd(): boolean {
     return this.#at >= this.#values.length;
   }
@@ -465,7 +476,7 @@ class WireFields {
   /** A whole number in [0, limit). */
   integer(name: string, limit: number = Number.MAX_SAFE_INTEGER + 1): number {
     const value = this.raw();
-    // Object.is keeps -0 out: it is the one number that would not come back as it was sent.
+    // Reject -0, the only number that would not survive a round trip.
     demand(
       typeof value === "number" &&
         Number.isSafeInteger(value) &&
@@ -505,7 +516,7 @@ class WireFields {
     return nodeId(value);
   }
 
-  /** 1 to 2,048 UTF-16 units. */
+  /** Reads a string of 1 to 2,048 UTF-16 code units. */
   text(name: string): string {
     const value = this.raw();
     demand(

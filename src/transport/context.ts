@@ -1,4 +1,4 @@
-/** What every connection of one transport shares. */
+/** The state that all connections of one transport share. */
 
 import type { Detours } from "./address.ts";
 import type { Versions } from "./handshake.ts";
@@ -11,10 +11,10 @@ export interface Context {
   readonly self: TransportOptions["self"];
   readonly secret: Secret;
   readonly settings: TransportSettings;
-  /** What this node speaks. The oldest one rises with the version of the cluster. */
+  /** The protocol versions that this node accepts. The minimum rises with the cluster version. */
   versions: Versions;
   readonly roster: Roster;
   readonly detours?: Detours | undefined;
-  /** The caller's, except that they fall silent when the transport is closed. */
+  /** The caller's handlers, wrapped so that they are not called after the transport is closed. */
   readonly handlers: TransportHandlers;
 }

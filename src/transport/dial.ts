@@ -25,29 +25,30 @@ interface Target extends HostPort {
   readonly path: typeof LINK_PATH | typeof FETCH_PATH;
 }
 
-/** A peer that has proved itself and welcomed this node. */
+/** A peer that has authenticated and accepted this node. */
 export interface Welcomed {
   readonly kind: "up";
   readonly socket: Socket;
   readonly incarnation: string;
-  /** The one that both sides have proved. */
+  /** The secret with which both sides authenticated. */
   readonly secret: string;
-  /** The version of the protocol that is spoken on this link. */
+  /** The protocol version negotiated for this link. */
   readonly version: number;
-  /** Whether the peer could also speak one that this node does not know. */
+  /** Whether the peer also supports a newer protocol version than this node does. */
   readonly newer: boolean;
 }
 
 export type Dialled =
   | Welcomed
-  /** No answer, or one that this node does not accept. */
+  /** The peer did not respond, or this node rejected its response. */
   | { readonly kind: "failed"; readonly detail: string }
-  /** The peer refused; `proved` if it is known to be the peer that says so. */
+  /** The peer refused the handshake. `proved` is true if the refusal was authenticated. */
   | ({ readonly kind: "refused"; readonly proved: boolean } & RefusedHandshake);
 
 /**
- * Makes one attempt at a link, or at a connection for snapshots, with each secret until the peer accepts one. Each ends within
- * `handshakeMsMax`, except that a first contact is waited for.
+ * Dials a peer, for a link or a snapshot fetch, trying each secret until the peer accepts one. Each
+ * attempt ends within `handshakeMsMax`, plus the time to persist the peer's incarnation on first
+ * contact.
  */
 export async function dialPeer(target: Target, context: Context, signal: AbortSignal): Promise<Dialled> {
   let outcome: Dialled = { kind: "failed", detail: STOPPED };
@@ -88,10 +89,10 @@ async function dialWith(
   }
 }
 
-/** What the handshake found out, and the key for what follows. */
+/** The result of the handshake, with the key that encrypts the connection. */
 type HandshakeResult = Pick<Welcomed, "incarnation" | "version" | "newer"> & { readonly key: Buffer };
 
-/** The three messages of the handshake. */
+/** Exchanges the three handshake messages: challenge, hello and answer. */
 async function runHandshake(
   channel: HandshakeChannel,
   secret: string,

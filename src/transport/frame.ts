@@ -1,44 +1,47 @@
 /**
- * Frames: how a stream of bytes is cut into messages again.
+ * Framing: splits a byte stream into messages.
  *
- *      0        4        8                    8 + length
- *      ├────────┼────────┼────────── … ───────┤
- *      │ length │ crc32c │ payload            │     both numbers are unsigned, big-endian
- *      └────────┴────────┴────────── … ───────┘
+ *   0        4        8                    8 + length
+ *   ├────────┼────────┼────────── … ───────┤
+ *   │ length │ crc32c │ payload            │     both numbers are unsigned, big-endian
+ *   └────────┴────────┴────────── … ───────┘
  *
- * `length` counts the payload only, 1 up to the limit in force (a small one during the handshake).
- * It comes first, so that a frame which is too long is refused after four bytes and nothing is ever allocated
- * for a claim: memory follows the bytes that really came. `crc32c` is that of the payload; TCP's own checksum
- * lets about one damaged segment in 65,536 pass, and bytes also pass through network cards and kernels
- * unguarded. There is no way to find the next frame after a bad one, so any fault ends the connection.
+ * `length` is the size of the payload, from 1 up to the current limit (which is small during the
+ * handshake). It comes first, so that an oversized frame is refused after four bytes. Memory is
+ * allocated only for bytes that have arrived, never for the claimed length.
+ *
+ * `crc32c` covers the payload. TCP's own checksum misses about one damaged segment in 65,536, and
+ * does not protect data inside network cards and kernels. The next frame cannot be found after a
+ * bad one, so any error closes the connection.
  */
 
 import { crc32c } from "../base/index.ts";
 
-/** Bytes before the payload of a frame. */
 export const FRAME_HEADER_BYTES = 8;
 
-/** A frame around `payload`. */
+/** Returns a frame that contains a copy of `payload`. */
 export function toFrame(payload: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + payload.length);
   frame.set(payload, FRAME_HEADER_BYTES);
   return sealFrame(frame);
 }
 
-/** Fills in the header of `frame`, whose payload is in place behind {@link FRAME_HEADER_BYTES} bytes of room. */
+/**
+ * Fills in the header of `frame`. The payload must already be at offset {@link FRAME_HEADER_BYTES}.
+ */
 export function sealFrame(frame: Buffer): Buffer {
   frame.writeUInt32BE(frame.length - FRAME_HEADER_BYTES, 0);
   frame.writeUInt32BE(crc32c(frame.subarray(FRAME_HEADER_BYTES)), 4);
   return frame;
 }
 
-/** Takes a payload, which is only valid during the call; false stops the reader. */
+/** Receives a payload, which is valid only during the call. Returning false stops the reader. */
 type OnPayload = (payload: Uint8Array) => boolean;
 
-/** Puts the frames of one connection together again. */
+/** Reassembles the frames of one connection. */
 export class FrameReader {
   readonly #limit: number;
-  /** The bytes of a frame that is not complete: `#partial[0 … #held)`. */
+  /** Buffers an incomplete frame. The first `#held` bytes are valid. */
   #partial: Buffer = Buffer.alloc(0);
   #held = 0;
   #stopped = false;
@@ -54,14 +57,14 @@ export class FrameReader {
   }
 
   /**
-   * Takes the next bytes and hands out every payload that they complete, in order.
-   * @returns a sentence that says what is wrong with the stream, after which nothing more is read; or undefined.
+   * Consumes a chunk, and calls `onPayload` for every frame that it completes, in order.
+   * @returns an error message if the stream is invalid, after which nothing more is read.
    */
   push(chunk: Buffer, onPayload: OnPayload): string | undefined {
     let at = 0;
     while (!this.#stopped) {
       if (this.#held === 0) {
-        // The usual case: whole frames inside one chunk are read where they lie, without a copy.
+        // Fast path: frames that are entirely inside the chunk are read without copying.
         const size = this.#frameSize(chunk.subarray(at));
         if (typeof size === "string") return this.#stop(size);
         if (size !== undefined && chunk.length - at >= size) {
@@ -85,7 +88,10 @@ export class FrameReader {
     return undefined;
   }
 
-  /** The whole size of the frame that begins here, undefined while that is unknown, or what is wrong with it. */
+  /**
+   * Returns the total size of the frame at the start of `bytes`, undefined if the length field is
+   * incomplete, or an error message.
+   */
   #frameSize(bytes: Buffer): number | string | undefined {
     if (bytes.length < 4) return undefined;
     const length = bytes.readUInt32BE(0);
@@ -101,15 +107,17 @@ export class FrameReader {
     return undefined;
   }
 
-  /** Keeps what belongs to the frame in progress and says how many bytes that were. */
+  /** Buffers the bytes that belong to the current frame, and returns how many it consumed. */
   #hold(bytes: Buffer): number {
     const known = this.#frameSize(this.#partial.subarray(0, this.#held));
-    // Until the length is known only its four bytes are taken, so that nothing of the next frame is kept.
+    // Until the length is known, take only its four bytes, so that no part of the next frame is
+    // buffered.
     const goal = typeof known === "number" ? known : 4;
     const taken = Math.min(bytes.length, goal - this.#held);
     const needed = this.#held + taken;
     if (needed > this.#partial.length) {
-      // Doubling keeps a frame that drips in from being copied again and again, and follows what has come.
+      // Grow by doubling. A frame that arrives slowly is then not copied over and over, and memory
+      // stays proportional to the bytes received.
       const grown = Buffer.alloc(
         Math.min(Math.max(needed, 2 * this.#partial.length, 64), Math.max(goal, 64)),
       );

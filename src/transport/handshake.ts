@@ -1,22 +1,25 @@
 /**
- * The handshake: what each side says and proves before the first packet.
+ * The handshake, in which both sides authenticate before the first packet.
  *
- *     acceptor → dialler   challenge   json
- *     dialler → acceptor   hello       mac ‖ json        mac = HMAC(secret, "hello", challenge, json)
- *     acceptor → dialler   answer      mac ‖ json        mac = HMAC(secret, "answer", challenge, hello, json)
+ *   acceptor → dialler   challenge   json
+ *   dialler → acceptor   hello       mac ‖ json        mac = HMAC(secret, "hello", challenge, json)
+ *   acceptor → dialler   answer      mac ‖ json        mac = HMAC(secret, "answer", challenge, hello, json)
  *
- * Each is the payload of one frame of at most 4 KB. HMAC-SHA256 runs over `raftally handshake <purpose>\n`, then for
- * each part its length in decimal, `\n`, and the part itself. So a mac (32 bytes) covers the exact bytes of
- * everything said so far: nothing can be replayed (both sides add a nonce), reflected (the purposes differ) or
- * changed on the way, and what a stranger sends is never parsed. The answer to a hello with a wrong mac has a mac of
- * zeros, which does not help to guess the secret.
+ * Each message is the payload of one frame of at most 4 KB. The HMAC-SHA256 input is
+ * `raftally handshake <purpose>\n`, followed for each part by its length in decimal, `\n`, and the
+ * part itself. A MAC (32 bytes) therefore covers the exact bytes of the whole transcript so far.
+ * Messages cannot be replayed (both sides add a nonce), reflected (the purposes differ) or modified
+ * in transit, and an unauthenticated hello is never parsed. The answer to a hello with a wrong MAC
+ * has a MAC of zeros, so it does not help to guess the secret.
  *
- * JSON, because versions far apart must be able to hold this conversation. Each side ignores fields that it does not
- * know, though the mac covers them. An unknown reason for a refusal counts as `malformed`, with its sentence.
+ * The messages are JSON, so that even distant versions can complete the handshake. Each side
+ * ignores unknown fields, though the MAC covers them. An unknown refusal reason is treated as
+ * `malformed`, and keeps its `detail`.
  *
- * From version 3 on, what follows is encrypted (encryption.ts) with a key that only these two sides can compute:
- * HMAC(secret, "encryption", challenge, hello, answer). So nobody can read the link, change it or take it over. Links of version
- * 2 are not encrypted. Nobody on the way can make two newer nodes speak version 2, because both have proved their versions.
+ * From version 3 on, the rest of the connection is encrypted (encryption.ts) with a key that only
+ * these two sides can compute: HMAC(secret, "encryption", challenge, hello, answer). A third party
+ * cannot read, modify or hijack the link. Version 2 links are not encrypted. An attacker cannot
+ * downgrade two newer nodes to version 2, because the MACs cover the announced versions.
  */
 
 import { createHmac, timingSafeEqual } from "node:crypto";
@@ -35,13 +38,13 @@ const MAC_BYTES = 32;
 const NO_MAC: Buffer = Buffer.alloc(MAC_BYTES);
 const NONCE = /^[0-9a-f]{32}$/;
 
-/** The versions of the protocol that a side speaks, both ends included. */
+/** The inclusive range of protocol versions that a node supports. */
 export interface Versions {
   readonly min: number;
   readonly max: number;
 }
 
-/** What this program speaks. The rules for a new version are in codec.ts. */
+/** The versions that this release supports. codec.ts has the rules for adding one. */
 export const VERSIONS: Versions = { min: FIRST_VERSION, max: NEWEST_VERSION };
 
 interface Challenge extends Versions {
@@ -53,12 +56,12 @@ export interface Hello extends Versions {
   readonly from: NodeId;
   readonly fromIncarnation: string;
   readonly to: NodeId;
-  /** Null before the first contact. */
+  /** The acceptor's incarnation as the dialler knows it. Null before the first contact. */
   readonly toIncarnation: string | null;
   readonly nonce: string;
   /** How often the dialler will ping, in ms. */
   readonly keepaliveMs: number;
-  /** Where the dialler can be dialled; undefined if it does not say so. */
+  /** The dialler's own peer address, if it advertises one. */
   readonly address?: string | undefined;
 }
 
@@ -71,31 +74,34 @@ export type HandshakeReply =
     }
   | { readonly kind: "refused"; readonly refusal: HandshakeRefusal; readonly detail: string };
 
-/** Why a handshake is refused, with a sentence for the log. */
+/** The reason for refusing a handshake, with a message for the log. */
 export interface RefusedHandshake {
   readonly refusal: HandshakeRefusal;
   readonly detail: string;
 }
 
-/** What a mac is for. Nothing sealed for one purpose passes for another. */
+/** The purpose is part of the MAC, so a message sealed for one purpose is invalid for any other. */
 export type SealPurpose = "hello" | "answer" | "join" | "joinAnswer";
 
 export function encodeJson(value: object): Buffer {
   return Buffer.from(JSON.stringify(value));
 }
 
-/** `json` with the proof in front that its author knows `secret` and saw `transcript`. */
+/**
+ * Returns the last of `parts` (the JSON), prefixed with a MAC over all of them. The MAC proves that
+ * the sender knows `secret` and saw the earlier parts.
+ */
 export function seal(secret: string, purpose: SealPurpose, parts: readonly Uint8Array[]): Buffer {
   const json = parts.at(-1) ?? NO_MAC;
   return Buffer.concat([computeMac(secret, purpose, parts), json]);
 }
 
-/** An answer without proof, for a dialler that has proved nothing. */
+/** Builds an answer with a MAC of zeros, for a dialler that has not authenticated. */
 export function unsealed(json: Uint8Array): Buffer {
   return Buffer.concat([NO_MAC, json]);
 }
 
-/** The JSON of a sealed payload, and whether its mac is right for the transcript. */
+/** Returns the JSON of a sealed payload, and whether its MAC is valid for the transcript. */
 export function unseal(
   secret: string,
   purpose: SealPurpose,
@@ -108,7 +114,10 @@ export function unseal(
   return { json, proved: timingSafeEqual(mac, payload.subarray(0, MAC_BYTES)) };
 }
 
-/** Like {@link unseal}, with the one of several secrets for which the mac is right; undefined if it is for none. */
+/**
+ * Like {@link unseal}, but tries each secret. Returns the secret that matches, or undefined if none
+ * does.
+ */
 export function unsealAny(
   secret: Secret,
   purpose: SealPurpose,
@@ -120,14 +129,17 @@ export function unsealAny(
 }
 
 /**
- * The key that encrypts a connection, from everything that both sides said in its handshake. So nobody who changed a word of
- * it, such as the versions, has the same key.
+ * Derives the connection's encryption key from the whole handshake transcript. If any of it was
+ * modified in transit, such as the versions, the two sides get different keys.
  */
 export function deriveKey(secret: string, transcript: readonly Uint8Array[]): Buffer {
   return computeMac(secret, "encryption", transcript);
 }
 
-/** Each part is preceded by its length, so that no two lists of parts have the same bytes. */
+/**
+ * Each part is prefixed with its length, so that different lists of parts never produce the same
+ * input.
+ */
 function computeMac(
   secret: string,
   purpose: SealPurpose | "encryption",
@@ -156,7 +168,7 @@ export function decodeHello(json: Uint8Array): Hello | undefined {
   if (toIncarnation !== null && !isIncarnation(toIncarnation)) return undefined;
   if (typeof keepaliveMs !== "number" || !(keepaliveMs >= 1 && keepaliveMs <= 600_000)) return undefined;
   const fields = { clusterId, from: nodeId(from), fromIncarnation, to: nodeId(to), toIncarnation, nonce };
-  // An address that cannot be used is as good as none.
+  // Treat an invalid address as absent.
   const usable = typeof address === "string" && parseAddress(address) !== undefined;
   return { ...versions, ...fields, keepaliveMs, ...(usable ? { address } : {}) };
 }
@@ -180,7 +192,7 @@ export function decodeHandshakeReply(json: Uint8Array): HandshakeReply | undefin
     return { kind, version, from: nodeId(from), incarnation };
   }
   if (kind !== "refused" || typeof refusal !== "string" || typeof detail !== "string") return undefined;
-  // A reason that only a newer node knows is still a refusal; its sentence says the rest.
+  // A reason that only a newer node knows is still a refusal, and `detail` explains it.
   return { kind, refusal: isRefusal(refusal) ? refusal : "malformed", detail };
 }
 
@@ -195,19 +207,20 @@ export function isEncrypted(version: number): boolean {
   return version > FIRST_VERSION;
 }
 
-/** What an acceptor knows when it judges a hello. */
+/** The acceptor's own identity and roster, against which a hello is checked. */
 export interface Acceptor {
   readonly clusterId: string;
   readonly id: NodeId;
   readonly incarnation: string;
   readonly versions: Versions;
-  /** What this node knows of the dialler. */
+  /** Looks up the dialler in the roster. */
   rosterStatus(id: NodeId, incarnation: string): RosterStatus;
 }
 
 /**
- * Why a proved hello is refused; undefined if it is not. The dialler's own incarnation is checked afterwards, against
- * the pins. `wrongNode`: the dialler looks for another node, or for this one with another data directory.
+ * Returns the reason to refuse an authenticated hello, or undefined to accept it. The dialler's own
+ * incarnation is checked later, against the pins. `wrongNode` means that the dialler expected
+ * another node, or this node with another data directory.
  */
 export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | undefined {
   if (commonVersion(hello, self.versions) === undefined) {
@@ -237,7 +250,10 @@ export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | und
   return undefined;
 }
 
-/** The other incarnation with which a proved dialler of this cluster knows this node's id; undefined if it does not. */
+/**
+ * If an authenticated dialler of this cluster knows this node's id under a different incarnation,
+ * returns that incarnation.
+ */
 export function conflictingIncarnation(
   { clusterId, to, toIncarnation }: Hello,
   self: Acceptor,
@@ -247,14 +263,18 @@ export function conflictingIncarnation(
 }
 
 /**
- * A guest must say its address, because no configuration has it. It must also know this node's incarnation: a node that
- * does not is about to form a cluster, and must not count a member of another one.
+ * An unknown peer must advertise its address, because no configuration here has it. It must also
+ * know this node's incarnation: a node that does not is about to bootstrap a cluster, and must not
+ * count a member of another cluster.
  */
 function mayBeUnknownPeer({ address, toIncarnation }: Hello): boolean {
   return address !== undefined && toIncarnation !== null;
 }
 
-/** The fields in `json`; none if it is no object, so that the checks of the fields fail. */
+/**
+ * Parses a JSON object. Returns an empty object for anything else, so that the caller's field
+ * checks fail.
+ */
 export function parse(json: Uint8Array): Record<string, unknown> {
   try {
     const value: unknown = JSON.parse(Buffer.from(json.buffer, json.byteOffset, json.length).toString());

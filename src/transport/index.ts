@@ -1,55 +1,63 @@
 /**
- * How nodes talk.
+ * The network transport between nodes.
  *
  *     const transport = await openTransport({ clusterId, self, listen, peers, secret, handlers });
- *     transport.send(peer, packet)             // at most once, in order, while the link is up; else dropped
- *     handlers.onPacket(from, packet)          // `from` has proved itself, every field of `packet` is checked
+ *     transport.send(peer, packet)             // at most once, in order; dropped if the link is down
+ *     handlers.onPacket(from, packet)          // `from` is authenticated, and `packet` is validated
  *     const token = transport.offer(path, n)   // sent to the peer in a snapshotOffer; the peer then calls
  *     await transport.fetchSnapshot(from, offer, sink, signal)
- *     transport.setPeers(peers, removed)       // the configuration has changed
+ *     transport.setPeers(peers, removed)       // after a configuration change
  *     await transport.close()
  *
- *     await askToJoin({ addresses, secret, request })   // needs no transport; members answer in handlers.onJoin
+ *     await askToJoin({ addresses, secret, request })   // needs no transport; members reply in handlers.onJoin
  *
  * The peer port is one HTTP server:
  *
- *     GET /raft/link             Upgrade: raftally/1     → 101; from there on frames (frame.ts)
- *     GET /raft/join             Upgrade: raftally/1     → 101; one request and its answer, then it closes (join.ts)
- *     GET /raft/fetch            Upgrade: raftally/1     → 101; the handshake of a link, and then encrypted HTTP, for:
- *     GET /raft/snapshots/TOKEN  Range: bytes=N-         → 206; the bytes of an offered file from N on
+ *     GET /raft/link             Upgrade: raftally/1     → 101, then frames (frame.ts)
+ *     GET /raft/join             Upgrade: raftally/1     → 101, then one request and response (join.ts)
+ *     GET /raft/fetch            Upgrade: raftally/1     → 101, then a handshake, then encrypted HTTP for:
+ *     GET /raft/snapshots/TOKEN  Range: bytes=N-         → 206, the offered file from byte N on
  *
- * HTTP, because one port is enough and every proxy, tunnel and firewall knows it. Frames on the raw socket after the
- * upgrade, because a packet then costs 8 bytes more and one write. Snapshots travel on connections of their own: a
- * heartbeat behind gigabytes would come too late, and the leader would lose its office.
+ * HTTP needs only one port, and every proxy, tunnel and firewall understands it. After the upgrade,
+ * frames go over the raw socket, so a packet costs only 8 extra bytes and one write. Snapshots use
+ * separate connections, because a heartbeat queued behind gigabytes would arrive too late and the
+ * leader would be deposed.
  *
- * A link from A to B is dialled by A and carries packets from A to B only; each ordered pair has its own. So two
- * nodes never have to agree which of two crossing connections stays. B sends nothing on it but pongs. If A dials
- * again, the older connection is dead, and B closes it.
+ * A link from A to B is dialled by A and carries packets only from A to B. Each direction has its
+ * own link, so two nodes never have to agree on which of two simultaneous connections to keep. B
+ * sends only pongs on it. If A dials again, B treats the older connection as dead and closes it.
  *
  *     A   TCP connect, GET, Upgrade  ─────────────▶   B
  *         ◀────────────────  101, challenge                  versions, nonce
- *         hello                      ─────────────▶          who and where A is, whom it wants, mac (handshake.ts)
- *                                                            first contact: B makes A's incarnation durable
- *         ◀──────────────────────────  welcome               who B is, mac; or refused, and why
- *         first contact: A makes B's incarnation durable
+ *         hello                      ─────────────▶          A's identity and address, B's id, MAC (handshake.ts)
+ *                                                            first contact: B persists A's incarnation
+ *         ◀──────────────────────────  welcome               B's identity and MAC, or a refusal
+ *         first contact: A persists B's incarnation
  *         ◀─────────── TLS ──────────▶                       from version 3 on (encryption.ts)
  *         ping, packets …            ─────────────▶
- *         ◀───────────────────────────── pong …              round trip; three missed intervals end the link
+ *         ◀───────────────────────────── pong …              round trip; three missed intervals close the link
  *
- * Who may link (roster.ts): a peer with the incarnation that is known of it. A removed node is told that it was
- * removed. An unknown node is refused while the cluster is being formed. Later it may be this node whose
- * configuration is old, so the unknown node becomes a guest: it is linked both ways for as long as it stays.
+ * A peer may connect if it has the incarnation recorded for it (roster.ts). A removed node is told
+ * that it was removed. An unknown node is refused while the cluster is bootstrapping. Later, this
+ * node's own configuration may be out of date, so the node is admitted as an "unknown peer", and is
+ * linked in both directions while it stays connected.
  *
- * What callers can rely on:
- * - Packets of one link arrive in order, none twice, none damaged (CRC32C for each frame, and again for the data of each
- *   command). When a link breaks, packets may be lost. Raft asks for no more.
- * - Memory is bounded: a queue for each peer (`queueBytesMax`), one frame for each link (`frameBytesMax`), 4 KB for a
- *   stranger, and a number of strangers. Packets beyond the limit are dropped and counted.
- * - Malformed bytes close their connection with a notice. They never throw, and never affect another link.
- * - Both sides know that the other has the secret and the expected incarnation. From version 3 on nobody else can read what
- *   they say, or change it. Without a secret only loopback addresses are dialled, linked or admitted.
- * - Nodes of neighbouring versions work together; codec.ts has the rules.
- * - Reconnecting uses exponential backoff with jitter, and happens at once when the peer dials: it is alive then.
+ * Guarantees:
+ *
+ * - The packets of one link arrive in order, without duplicates or corruption (CRC32C on each
+ *   frame, and again on each command's data). Packets may be lost when a link breaks. Raft needs no
+ *   more than that.
+ * - Memory is bounded: one queue per peer (`queueBytesMax`), one frame per link (`frameBytesMax`),
+ *   and 4 KB for each of a limited number of unauthenticated connections. Packets beyond the limit
+ *   are dropped and counted.
+ * - Malformed input closes its connection with a notice. It never throws, and never affects another
+ *   link.
+ * - Each side has verified that the other knows the secret and has the expected incarnation. From
+ *   version 3 on, a third party can neither read nor modify the traffic. Without a secret, only
+ *   loopback addresses are dialled, linked or admitted.
+ * - Nodes of adjacent versions interoperate; codec.ts has the rules.
+ * - Reconnecting uses exponential backoff with jitter. It happens immediately when the peer dials
+ *   this node, since that shows the peer is alive.
  */
 
 export { askToJoin } from "./join.ts";

@@ -1,15 +1,20 @@
 /**
- * Joining: a node without a cluster asks a member of one, on a connection of its own.
+ * The join protocol: a node that has no cluster contacts a member of one, on a separate connection.
  *
- *     member → node   challenge   json                        like that of a link (handshake.ts), and so are the
- *     node → member   request     mac ‖ json, role "join"     frames, the macs, and the rule that fields which a
- *     member → node   answer      mac ‖ json, "joinAnswer"    side does not know are ignored
+ *   member → node   challenge   json
+ *   node → member   request     mac ‖ json, purpose "join"
+ *   member → node   answer      mac ‖ json, purpose "joinAnswer"
  *
- * From version 3 on the node first sends a request that only asks for encryption. The member agrees with an answer that is as
- * empty, both encrypt the connection as they would a link, and the node sends its real request inside.
+ * The challenge, the frames and the MACs work as in a link's handshake (handshake.ts), and unknown
+ * fields are ignored here too.
  *
- * The request has at most 4 KB. The answer names every member and may have 256 KB. It comes as soon as the member knows
- * it, at the latest after `joinMsMax`, and ends the connection.
+ * From version 3 on, the node first sends a request that only asks for encryption, and the member
+ * acknowledges it. Both then encrypt the connection as they would a link, and the node sends its
+ * real request.
+ *
+ * The request is limited to 4 KB. The answer lists every member and is limited to 256 KB. The
+ * member sends it as soon as it has decided, at the latest after `joinMsMax`, and then closes the
+ * connection.
  */
 
 import { randomBytes } from "node:crypto";
@@ -48,19 +53,26 @@ import type {
 } from "./types.ts";
 import { JOIN_PATH, STOPPED, upgrade } from "./upgrade.ts";
 
-/** Redirects that are followed for each address: the leader may change while it is asked for. */
+/**
+ * The maximum number of redirects followed per address. The leader may change in the meantime, so
+ * one is not enough.
+ */
 const REDIRECTS_MAX = 4;
 const OTHER_SECRET = "it has another secret";
-/** Room in the frame of a request for the proof, the nonce, the versions and the names of the fields. */
+/**
+ * The space reserved in a request's frame for the MAC, the nonce, the versions and the field names.
+ */
 const OVERHEAD_BYTES = 512;
 
 type JoinAttempt = JoinReply | { readonly kind: "failed"; readonly detail: string };
 
 /**
- * Asks members, in the given order, to let a node join. The first answer `member` or `refused` decides, and so does
- * any answer of a leader that a member redirects to. Otherwise the first `later` is returned. Each address takes at
- * most twice `handshakeMsMax` and once `joinMsMax`. An answer without proof of the secret is ignored.
- * @throws {TransportError} with a sentence, when the options are wrong, or lack a secret that they need.
+ * Asks members, in the given order, to let a node join. Returns the first `member` or `refused`
+ * reply, or any reply from a leader that a member redirected to. Failing that, returns the first
+ * `later` reply. Each address takes at most 2 × `handshakeMsMax` + `joinMsMax`. Unauthenticated
+ * replies are ignored.
+ *
+ * @throws {TransportError} if the options are invalid, or a required secret is missing.
  */
 export async function askToJoin(options: AskToJoinOptions): Promise<JoinOutcome> {
   const settings = check(options);
@@ -108,7 +120,7 @@ function check({ addresses, secret, request, detours, settings }: AskToJoinOptio
   return checkSettings(settings);
 }
 
-/** One address and its answer to the first secret that it accepts. */
+/** Asks one address, trying each secret until the member accepts one. */
 async function ask(
   address: string,
   options: AskToJoinOptions,
@@ -123,7 +135,7 @@ async function ask(
   return answer;
 }
 
-/** One address, one connection, one answer. */
+/** Asks one address with one secret, on a new connection. */
 async function askWith(
   secret: string,
   address: string,
@@ -205,15 +217,20 @@ function failed(detail: string): { readonly kind: "failed"; readonly detail: str
   return { kind: "failed", detail };
 }
 
-/** What the first of two requests asks for. */
+/** The value of `ask` in the preliminary request that turns on encryption. */
 const ENCRYPTION = "encryption";
-/** Requests that wait for `onJoin` at one time. A cluster grows by a few nodes. */
+/**
+ * The maximum number of concurrent `onJoin` calls. A cluster grows by only a few nodes at a time.
+ */
 const JOINS_MAX = 16;
-/** Time for sending the answer, ms. */
+/** The time allowed for sending the reply. */
 const REPLY_MS = 1000;
 const RETRY_MS = 1000;
 
-/** The member's side: proves itself, checks the request, asks the node through `onJoin`, answers, and closes. */
+/**
+ * The member's side of the join protocol. It authenticates and validates the request, gets the
+ * reply from `onJoin`, sends it, and closes the connection.
+ */
 export class JoinAcceptor {
   readonly #context: Context;
   #busy = 0;
@@ -222,7 +239,10 @@ export class JoinAcceptor {
     this.#context = context;
   }
 
-  /** Holds the conversation on a connection that has just been upgraded, and closes it. Never rejects. */
+  /**
+   * Handles a join request on a connection that has just been upgraded, then closes it. Never
+   * rejects.
+   */
   async accept(socket: Socket, head: Buffer): Promise<void> {
     const { settings, versions } = this.#context;
     const remote = `${socket.remoteAddress}:${socket.remotePort}`;
@@ -282,7 +302,7 @@ export class JoinAcceptor {
     }
   }
 
-  /** The answer of `onJoin`, or `later` if that takes too long. */
+  /** Returns the reply of `onJoin`, or `later` if the handler fails or takes too long. */
   async #callOnJoin(request: JoinRequest, remote: string): Promise<JoinReply> {
     const { handlers, settings } = this.#context;
     const answering = (handlers.onJoin?.(request) ?? Promise.resolve(NOT_YET)).catch((error: unknown) => {
@@ -294,7 +314,7 @@ export class JoinAcceptor {
     const tooLate = new Promise<JoinReply>((resolve) => {
       const slow = later("The cluster has not decided about this node yet.");
       timer = setTimeout(() => resolve(slow), settings.joinMsMax);
-      // It must not keep a closed transport alive.
+      // The timer must not keep the process alive after the transport has closed.
       timer.unref();
     });
     try {
@@ -304,9 +324,9 @@ export class JoinAcceptor {
     }
   }
 
-  /** Replaces an answer that is too long to be accepted. */
+  /** Replaces a reply that exceeds the size limit with a `later` reply. */
   #limitSize(answer: JoinReply, remote: string): JoinReply {
-    // Beside the answer its frame holds 32 bytes of proof.
+    // The frame also holds a 32-byte MAC.
     if (encodeJson(answer).length + 32 <= JOIN_REPLY_BYTES_MAX) return answer;
     const detail = "The list of the members is too long for an answer to a node that asks to join.";
     this.#notice("joinFailed", remote, detail);
@@ -326,20 +346,20 @@ function later(detail: string): JoinReply {
   return { kind: "later", detail, retryMs: RETRY_MS };
 }
 
-/** The longest payload of an answer, in bytes: hundreds of members. */
+/** The maximum size of a reply, which is enough for hundreds of members. */
 const JOIN_REPLY_BYTES_MAX = 262_144;
 
 const API_LENGTH_MAX = 2048;
 const RETRY_MS_MAX = 60_000;
 
-/** The answer of a node that is not ready to decide. */
+/** The reply of a node that is not part of a running cluster yet. */
 export const NOT_YET: JoinReply = {
   kind: "later",
   detail: "This node does not take part in a cluster yet.",
   retryMs: 1000,
 };
 
-/** What is wrong with a request, as a sentence; undefined if nothing is. */
+/** Validates a join request. Returns an error message, or undefined if the request is valid. */
 export function requestFault(request: Omit<JoinRequest, "versions">, secret: Secret): string | undefined {
   const { id, incarnation, peer, api } = request;
   if (!isNodeId(id)) return `"${id}" cannot be the id of a node.`;
@@ -350,7 +370,10 @@ export function requestFault(request: Omit<JoinRequest, "versions">, secret: Sec
   return fault === undefined ? undefined : `The peer address "${peer}" ${fault}.`;
 }
 
-/** The request in `json`; undefined if it is none. {@link requestFault} judges what it says. */
+/**
+ * Decodes a join request, or returns undefined if it is malformed. {@link requestFault} validates
+ * its values.
+ */
 export function decodeRequest(json: Uint8Array): JoinRequest | undefined {
   const value = parse(json);
   const versions = parseVersions(value);
@@ -372,7 +395,7 @@ const REFUSALS: Readonly<Record<JoinRefusal, true>> = {
   secret: true,
 };
 
-/** The answer in `json`; undefined if it is none. */
+/** Decodes a join reply, or returns undefined if it is malformed. */
 export function decodeJoinReply(json: Uint8Array): JoinReply | undefined {
   const value = parse(json);
   const { kind, clusterId, members, detail, retryMs, peer, code } = value;
@@ -391,7 +414,7 @@ export function decodeJoinReply(json: Uint8Array): JoinReply | undefined {
       return { kind, peer };
     case "refused":
       if (typeof code !== "string" || typeof detail !== "string") return undefined;
-      // A reason that only a newer node knows is still a refusal; its sentence says the rest.
+      // A reason that only a newer node knows is still a refusal, and `detail` explains it.
       return { kind, code: isRefusal(code) ? code : "malformed", detail };
     default:
       return undefined;

@@ -1,6 +1,6 @@
 /**
- * One link in each direction for each pair of nodes: packets leave on the one that this node dials, and arrive on the
- * other.
+ * Each pair of nodes has one link per direction. This node sends packets on the link that it
+ * dialled, and receives them on the link that the peer dialled.
  */
 
 import type { Socket } from "node:net";
@@ -15,20 +15,23 @@ import { secretsIn } from "./secret.ts";
 import type { Packet } from "./types.ts";
 import { LINK_PATH } from "./upgrade.ts";
 
-/** Keepalive intervals without a sign of life after which a link counts as dead. */
+/** A link is considered dead after this many keepalive intervals without any sign of life. */
 const SILENT_INTERVALS_MAX = 3;
-/** Pongs that may wait for a peer which pings and does not read, in bytes. */
+/** The maximum bytes of pongs to buffer for a peer that sends pings but does not read. */
 const PONG_BYTES_MAX = 65_536;
 
-/** The link to one peer, dialled again whenever it is down. */
+/** The link on which this node sends to one peer. It reconnects whenever it is down. */
 export class OutboundLink {
   readonly peer: NodeId;
   readonly #context: Context;
-  /** The address in the configuration; undefined if it has none that can be used. */
+  /** The peer's address from the configuration. Undefined if there is no usable one. */
   #address: HostPort | undefined;
-  /** The address that the peer itself gives, if it is another one: a peer may have moved before the log says so. */
+  /**
+   * The address that the peer advertises, if it differs. A peer may move before the log records its
+   * new address.
+   */
   #advertised: HostPort | undefined;
-  /** Whether {@link #said} is newer than {@link #address}. */
+  /** Whether {@link #advertised} is more recent than {@link #address}. */
   #isAdvertisedNewer = false;
   #closed = false;
   #connection: OpenConnection | undefined;
@@ -37,7 +40,10 @@ export class OutboundLink {
   /** Failed attempts since the link was last up for a keepalive interval. */
   #attempts = 0;
   #unreachableReported = false;
-  /** Reasons for failed attempts that have been reported since the link was last up. */
+  /**
+   * The dial errors already reported since the link was last up, so that each is reported only
+   * once.
+   */
   readonly #reportedErrors: Set<string> = new Set();
   #version: number | undefined;
   #roundTripMs: number | undefined;
@@ -56,7 +62,7 @@ export class OutboundLink {
     return known === undefined ? undefined : formatAddress(known);
   }
 
-  /** Of the protocol on the latest connection; undefined before the first. */
+  /** The protocol version of the latest connection. Undefined before the first one. */
   get version(): number | undefined {
     return this.#version;
   }
@@ -66,12 +72,12 @@ export class OutboundLink {
     return this.#dropped;
   }
 
-  /** Bytes of packets handed to the system since the start, over all connections. */
+  /** The total bytes of packets written to the socket, over all connections of this link. */
   get sentBytes(): number {
     return this.#sentBytes;
   }
 
-  /** Of the last ping, in ms; undefined while the link is down. */
+  /** The round-trip time of the last ping. Undefined while the link is down. */
   get roundTripMs(): number | undefined {
     return this.#roundTripMs;
   }
@@ -79,7 +85,7 @@ export class OutboundLink {
   /** Dials at once, unless the link is up or being dialled. */
   dial(): void {
     if (this.#connection !== undefined || this.#attempt !== undefined || this.#closed) return;
-    // The two addresses take turns, the newer one first.
+    // Alternate between the two addresses, starting with the more recent one.
     const advertisedFirst = (this.#attempts % 2 === 0) === this.#isAdvertisedNewer;
     const address = advertisedFirst
       ? (this.#advertised ?? this.#address)
@@ -92,7 +98,8 @@ export class OutboundLink {
   }
 
   /**
-   * The peer has dialled this node, so it is alive. `address` is where it says that it can be dialled, if it says so.
+   * Called when the peer has dialled this node, which shows that it is alive. `address` is the
+   * address that it advertised, if any.
    */
   onPeerDialled(address: HostPort | undefined): void {
     const isNew =
@@ -105,7 +112,7 @@ export class OutboundLink {
     this.dial();
   }
 
-  /** Follows the address in the configuration. A connection to another address ends. */
+  /** Updates the address from the configuration, and closes a connection to any other address. */
   pointTo(address: HostPort | undefined): void {
     if (address === undefined || areEqual(address, this.#address)) return;
     this.#address = address;
@@ -117,7 +124,10 @@ export class OutboundLink {
     this.dial();
   }
 
-  /** Ends the connection if another incarnation of the peer is known by now, or if its version or its secret is too old. */
+  /**
+   * Reconnects if the peer's pinned incarnation has changed, or if the connection's version or
+   * secret is no longer accepted.
+   */
   review(): void {
     const link = this.#connection;
     const { roster, versions, secret } = this.#context;
@@ -149,7 +159,7 @@ export class OutboundLink {
     link.queueBytes += frame.length;
   }
 
-  /** Ends the link for good. */
+  /** Closes the link permanently. */
   close(): void {
     this.#closed = true;
     this.#resetBackoff();
@@ -172,7 +182,8 @@ export class OutboundLink {
       this.#establish(outcome, address);
       return;
     }
-    // The cluster got a new version during the handshake: the next one says so to the peer.
+    // The cluster version rose during the handshake. Drop this connection; the next handshake
+    // announces the new minimum.
     if (outcome.kind === "up") outcome.socket.destroy();
     else this.#reportDialError(outcome, address);
     this.#scheduleRedial();
@@ -202,7 +213,8 @@ export class OutboundLink {
     this.#connection = link;
     this.#version = version;
     socket.on("data", (chunk: Buffer) => this.#onData(link, chunk));
-    // What is wrong with a connection follows as "close"; the listener keeps it from ending the process.
+    // A "close" event follows every error. This listener only keeps the error from crashing the
+    // process.
     socket.on("error", () => undefined);
     socket.on("end", () => socket.destroy());
     socket.on("close", () => this.#onClosed(link));
@@ -212,7 +224,7 @@ export class OutboundLink {
     this.#context.handlers.onReachable(this.peer, version);
   }
 
-  /** Sends all frames of one turn in one write. */
+  /** Sends all frames queued in this turn of the event loop in one write. */
   #flush(link: OpenConnection): void {
     const { queue: frames, queueBytes } = link;
     link.queue = [];
@@ -249,8 +261,9 @@ export class OutboundLink {
   }
 
   /**
-   * Counts intervals rather than time, so that a pause of this process does not look like silence of the peer. A pong
-   * may be late behind a long queue: while the kernel still takes from that queue, the peer is alive.
+   * Sends a ping, or closes a silent link. It counts intervals rather than time, so that a pause of
+   * this process does not look like a silent peer. A pong may be delayed by a long send queue, so
+   * the peer also counts as alive while that queue is draining.
    */
   #keepAlive(link: OpenConnection): void {
     this.review();
@@ -283,7 +296,8 @@ export class OutboundLink {
   #onClosed(link: OpenConnection): void {
     if (this.#connection !== link) return;
     this.#takeDown(link);
-    // A link that breaks at once (two nodes with one identity fight for it) must not reset the backoff.
+    // A link that breaks right away must not reset the backoff. That happens when two nodes with
+    // the same identity keep replacing each other's link.
     if (performance.now() - link.since >= this.#context.settings.keepaliveMs) this.#attempts = 0;
     this.#scheduleRedial();
   }
@@ -295,7 +309,7 @@ export class OutboundLink {
     this.#roundTripMs = undefined;
   }
 
-  /** Ends the connection from this side. Handlers hear of it after the present turn. */
+  /** Closes the connection from this side. The handlers are notified in a microtask. */
   #drop(link: OpenConnection): void {
     this.#takeDown(link);
     if (this.#unreachableReported) return;
@@ -303,7 +317,7 @@ export class OutboundLink {
     queueMicrotask(() => this.#context.handlers.onUnreachable(this.peer));
   }
 
-  /** Cancels an attempt that is under way, and begins the backoff anew. */
+  /** Cancels any dial in progress, and resets the backoff. */
   #resetBackoff(): void {
     clearTimeout(this.#retry);
     this.#attempt?.abort();
@@ -312,7 +326,10 @@ export class OutboundLink {
     this.#reportedErrors.clear();
   }
 
-  /** Plans the next attempt: exponential backoff, half of it random so that nodes do not dial in step. */
+  /**
+   * Schedules the next dial with exponential backoff. Half of the delay is random, so that nodes do
+   * not dial in lockstep.
+   */
   #scheduleRedial(): void {
     const { reconnectMsMin, reconnectMsMax } = this.#context.settings;
     const ceiling = Math.min(reconnectMsMax, reconnectMsMin * 2 ** Math.min(this.#attempts, 30));
@@ -337,7 +354,7 @@ export class OutboundLink {
     }
   }
 
-  /** Reported once for each connection. */
+  /** Reports that the peer sent something from a newer version, once per connection. */
   #reportNewerVersion(link: OpenConnection, detail: string): void {
     if (link.unknownReported) return;
     link.unknownReported = true;
@@ -353,7 +370,7 @@ function areEqual(a: HostPort, b: HostPort | undefined): boolean {
   return a.host === b?.host && a.port === b.port;
 }
 
-/** What exists only while the link is up. */
+/** The state that exists only while the link is up. */
 interface OpenConnection {
   readonly socket: Socket;
   readonly reader: FrameReader;
@@ -364,20 +381,20 @@ interface OpenConnection {
   readonly secret: string;
   readonly since: number;
   readonly pings: NodeJS.Timeout;
-  /** Frames of this turn, which leave together. */
+  /** The frames queued in this turn of the event loop, which are written together. */
   queue: Buffer[];
   queueBytes: number;
   pingSequence: number;
   pingedAt: number;
   received: boolean;
   silentIntervals: number;
-  /** Bytes that the kernel had taken at the last ping. */
+  /** The total bytes that the kernel had accepted at the last keepalive check. */
   takenBytes: number;
   /** Whether packets of an unknown kind have been reported. */
   unknownReported: boolean;
 }
 
-/** A link that a peer dialled. Only answers to the peer's pings go out on it. */
+/** A link that a peer dialled. This node receives packets on it, and sends only pongs. */
 export class InboundLink {
   readonly peer: NodeId;
   readonly incarnation: string;
@@ -391,7 +408,7 @@ export class InboundLink {
   readonly #remote: string;
   #closed = false;
   #received = true;
-  /** Whether the peer got a pong in this interval. */
+  /** Whether a pong was sent in the current keepalive interval. */
   #isPongSent = false;
   #silentIntervals = 0;
   #unknownReported = false;
@@ -409,7 +426,8 @@ export class InboundLink {
     this.#context = context;
     this.#remote = `${socket.remoteAddress}:${socket.remotePort}`;
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
-    // What is wrong with a connection follows as "close"; the listener keeps it from ending the process.
+    // A "close" event follows every error. This listener only keeps the error from crashing the
+    // process.
     socket.on("error", () => undefined);
     socket.on("end", () => this.close());
     socket.on("close", () => {
@@ -419,7 +437,7 @@ export class InboundLink {
     this.#watch = setInterval(() => this.#checkLiveness(), accepted.keepaliveMs);
   }
 
-  /** Ends the link. Nothing that came on it is handed out afterwards. */
+  /** Closes the link. No further packets from it are delivered. */
   close(): void {
     this.#closed = true;
     clearInterval(this.#watch);
@@ -433,7 +451,7 @@ export class InboundLink {
     if (fault !== undefined) this.#abort("badFrame", fault);
   }
 
-  /** False once the link is closed, which a handler may have done too. */
+  /** Handles one frame. Returns false if the link is now closed, possibly by a handler. */
   #onPayload(payload: Uint8Array): boolean {
     const content = decodePacket(payload);
     switch (content.kind) {
@@ -471,14 +489,15 @@ export class InboundLink {
     return !this.#closed;
   }
 
-  /** As in {@link OutboundLink}: intervals, not time. */
+  /** Closes a silent link. Like {@link OutboundLink}, it counts intervals rather than time. */
   #checkLiveness(): void {
-    // The peer dials again with the secret that counts.
+    // The link's secret has been rotated out. The peer will redial with a current one.
     if (!secretsIn(this.#context.secret).includes(this.#secret)) {
       this.close();
       return;
     }
-    // Over a slow link a large frame may take longer than a peer waits for a pong, and its next ping comes behind that frame.
+    // Send an unsolicited pong while data is arriving. On a slow link, the peer's next ping may be
+    // stuck behind a large frame for longer than the peer waits for a pong.
     if (this.#received && !this.#isPongSent) this.#pong(0);
     this.#isPongSent = false;
     this.#silentIntervals = this.#received ? 0 : this.#silentIntervals + 1;
@@ -487,14 +506,14 @@ export class InboundLink {
     this.#abort("linkSilent", `nothing came for ${SILENT_INTERVALS_MAX} keepalive intervals`);
   }
 
-  /** @param sequence of the ping; 0 if it answers none. */
+  /** @param sequence the ping's sequence number, or 0 for an unsolicited pong. */
   #pong(sequence: number): void {
     this.#isPongSent = true;
     if (this.#socket.writableLength < PONG_BYTES_MAX)
       this.#socket.write(encodeFrame({ kind: "pong", sequence }));
   }
 
-  /** A newer node may send kinds of packets that this one does not know. */
+  /** Ignores a packet of an unknown kind from a newer node, and reports that once. */
   #ignoreUnknown(why: string): void {
     if (this.#unknownReported) return;
     this.#unknownReported = true;

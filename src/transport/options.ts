@@ -1,4 +1,4 @@
-/** Checks the options of `openTransport` and `askToJoin`, and has the default settings. */
+/** Validation of the options of `openTransport` and `askToJoin`, and the default settings. */
 
 import { isNodeId, type NodeId } from "../raft/index.ts";
 import { addressFault, type Detours, type HostPort, isLoopback, parseAddress } from "./address.ts";
@@ -18,16 +18,16 @@ export const DEFAULT_SETTINGS: TransportSettings = {
   snapshotIdleMsMax: 10_000,
 };
 
-/** It must fit a handshake frame. */
+/** The cluster id must fit in a handshake frame. */
 const CLUSTER_ID_LENGTH_MAX = 200;
 
-/** The options, checked, with every setting given. */
+/** The validated options, with defaults filled in. */
 interface CheckedOptions {
   readonly settings: TransportSettings;
   readonly targets: ReadonlyMap<NodeId, HostPort>;
 }
 
-/** @throws {TransportError} with a sentence, when something is wrong with `options`. */
+/** @throws {TransportError} if an option is invalid. */
 export function checkOptions(options: TransportOptions): CheckedOptions {
   const { clusterId, self, listen, peers, secret } = options;
   expect(
@@ -53,7 +53,7 @@ export function checkOptions(options: TransportOptions): CheckedOptions {
   return { settings: checkSettings(options.settings), targets };
 }
 
-/** @throws {TransportError} with a sentence, when a setting is out of its range. */
+/** @throws {TransportError} if a setting is out of range. */
 export function checkSettings(given: Partial<TransportSettings> | undefined): TransportSettings {
   const settings = { ...DEFAULT_SETTINGS, ...given };
   for (const [name, value] of Object.entries(settings)) {
@@ -67,16 +67,19 @@ export function checkSettings(given: Partial<TransportSettings> | undefined): Tr
   return settings;
 }
 
-/** The peers of a configuration, and what is wrong with them. */
+/** The validated peers of a configuration. */
 interface CheckedPeers {
   readonly peers: readonly Peer[];
-  /** Undefined if the peer cannot be dialled. */
+  /** The address of each peer, or undefined if the peer cannot be dialled. */
   readonly targets: ReadonlyMap<NodeId, HostPort | undefined>;
-  /** Sentences. */
+  /** An error message for each unusable address. */
   readonly faults: readonly string[];
 }
 
-/** Never throws: a bad address in a configuration must not stop a node. */
+/**
+ * Validates the peers' addresses. Never throws, because a bad address in a configuration must not
+ * stop a node.
+ */
 export function checkPeers(peers: readonly Peer[], self: NodeId, secret: Secret): CheckedPeers {
   const checked = new Map<NodeId, Peer>();
   const targets = new Map<NodeId, HostPort | undefined>();
@@ -101,7 +104,7 @@ function checkPeer(peer: Peer): HostPort {
   return checkAddress(peer.id, peer.address);
 }
 
-/** @throws {TransportError} unless `address` is one. */
+/** @throws {TransportError} unless `address` is a valid host:port. */
 export function checkAddress(whose: string, address: string): HostPort {
   const parts = parseAddress(address);
   expect(parts !== undefined, `The address of ${whose}, "${address}", is not host:port.`);
@@ -109,8 +112,8 @@ export function checkAddress(whose: string, address: string): HostPort {
 }
 
 /**
- * The hosts to which detours lead.
- * @throws {TransportError} unless both sides of each are addresses.
+ * Returns the target hosts of the detours.
+ * @throws {TransportError} unless both addresses of every detour are valid.
  */
 export function checkDetours(detours: Detours = new Map()): readonly string[] {
   return [...detours].map(([address, route]) => {
@@ -120,8 +123,9 @@ export function checkDetours(detours: Detours = new Map()): readonly string[] {
 }
 
 /**
- * Without a secret everyone who can reach the port is a peer, so only this machine may reach it.
- * @throws {TransportError} if one of `hosts` needs a secret that is not there.
+ * Requires a secret unless all hosts are loopback addresses, because without one, anyone who can
+ * reach the port can act as a peer.
+ * @throws {TransportError} if a secret is required but missing.
  */
 export function checkSecret(secret: Secret, hosts: readonly string[]): void {
   const exposed = hosts.find((host) => !isLoopback(host));
@@ -132,7 +136,7 @@ export function checkSecret(secret: Secret, hosts: readonly string[]): void {
   );
 }
 
-/** @throws {TransportError} with this sentence unless `condition` holds. */
+/** @throws {TransportError} with this message unless `condition` holds. */
 export function expect(condition: boolean, message: string): asserts condition {
   if (!condition) throw new TransportError("invalidOptions", message);
 }

@@ -1,9 +1,13 @@
-/** Who may link with this node: its peers and some guests, each with one incarnation. */
+/**
+ * Decides which nodes may connect to this node: its peers and a limited number of unknown peers,
+ * each with one incarnation. An unknown peer is an authenticated node that this node's
+ * configuration does not list, perhaps because that configuration is out of date.
+ */
 
 import type { NodeId, RemovedMember } from "../raft/index.ts";
 import type { Peer } from "./types.ts";
 
-/** Guests at one time. A lagging node needs one: the leader. */
+/** The maximum number of unknown peers at a time. A lagging node needs only one: the leader. */
 const UNKNOWN_PEERS_MAX = 16;
 
 export type RosterStatus = "peer" | "removed" | "admissible" | "unknown";
@@ -14,12 +18,14 @@ export class Roster {
   #removed: ReadonlyMap<NodeId, string> = new Map();
   readonly #unknownPeers = new Set<NodeId>();
   readonly #refused = new Set<NodeId>();
-  /** Whether the peers come from a log, which may lag, and not from the operator. */
+  /**
+   * Whether the peers come from the log, which may be out of date, rather than from the operator.
+   */
   #mayLag: boolean;
 
   /**
-   * @param learn as of {@link Pins}.
-   * @param mayLag whether guests are let in from the start.
+   * @param learn persists a pin; see {@link Pins}.
+   * @param mayLag whether unknown peers are admitted from the start.
    */
   constructor(
     peers: readonly Peer[],
@@ -43,7 +49,10 @@ export class Roster {
     return this.#unknownPeers.has(node);
   }
 
-  /** Replaces peers and removed nodes. Returns a sentence for each incarnation that contradicts a known one. */
+  /**
+   * Replaces the peers and the removed nodes. Returns an error message for each incarnation that
+   * contradicts a pinned one.
+   */
   replace(peers: readonly Peer[], removed: readonly RemovedMember[]): string[] {
     this.#mayLag = true;
     this.#peers = new Set(peers.map(({ id }) => id));
@@ -61,7 +70,7 @@ export class Roster {
     return faults;
   }
 
-  /** What this node knows of a dialler. */
+  /** Classifies a node that dials this one. */
   rosterStatus(node: NodeId, incarnation: string): RosterStatus {
     if (this.#removed.get(node) === incarnation) return "removed";
     if (this.#peers.has(node)) return "peer";
@@ -71,21 +80,25 @@ export class Roster {
       : "unknown";
   }
 
-  /** Whether `node` is turned away for the first time. A removed node may dial again and again. */
+  /**
+   * Records that `node` was refused, and returns true the first time. A removed node may keep
+   * dialling.
+   */
   recordRefusal(node: NodeId): boolean {
     const isFirst = !this.#refused.has(node);
     this.#refused.add(node);
     return isFirst;
   }
 
-  /** Like {@link Pins.verify}, except that the incarnation of a guest is not remembered. */
+  /** Like {@link Pins.verify}, but does not persist the incarnation of an unknown peer. */
   async verify(node: NodeId, incarnation: string): Promise<string | undefined> {
     const isKnown = this.#peers.has(node) || this.pins.of(node) !== undefined;
     return isKnown ? await this.pins.verify(node, incarnation) : undefined;
   }
 
   /**
-   * Whether a dialler that has proved itself may link. One that is no peer becomes a guest, until {@link leave}.
+   * Whether an authenticated dialler may link. A node that is not a peer is admitted as an unknown
+   * peer, until {@link leave}.
    */
   admit(node: NodeId, incarnation: string): boolean {
     if (
@@ -97,14 +110,14 @@ export class Roster {
     return this.allows(node, incarnation);
   }
 
-  /** Ends the visit of a guest; false if the node was none. */
+  /** Forgets an unknown peer. Returns false if the node was not one. */
   leave(node: NodeId): boolean {
     if (!this.#unknownPeers.delete(node)) return false;
     this.pins.forgetAdopted((other) => other !== node);
     return true;
   }
 
-  /** Whether a link with this node, proved to be this incarnation, may stand. */
+  /** Whether a link with this authenticated node and incarnation is allowed. */
   allows(node: NodeId, incarnation: string): boolean {
     return (this.#peers.has(node) || this.#unknownPeers.has(node)) && this.pins.of(node) === incarnation;
   }
@@ -113,19 +126,22 @@ export class Roster {
 interface Pin {
   readonly incarnation: string;
   /**
-   * Whether the node was met, or a committed configuration names it. Otherwise a later configuration may replace the
-   * pin.
+   * Whether the incarnation is certain, because the node was contacted or a committed configuration
+   * names it. Otherwise a later configuration may replace the pin.
    */
   readonly met: boolean;
 }
 
-/** The incarnation of each node: learnt once, durable before anyone relies on it, and then never changed. */
+/**
+ * Pins each node to one incarnation. A pin is learnt at the first contact, is persisted before it
+ * is relied on, and never changes afterwards.
+ */
 class Pins {
   readonly #pins = new Map<NodeId, Pin>();
   readonly #learning = new Map<NodeId, Promise<void>>();
   readonly #learn: (peer: NodeId, incarnation: string) => Promise<void>;
 
-  /** @param learn makes a pin durable, or rejects: `TransportHandlers.onFirstContact`. */
+  /** @param learn persists a pin, or rejects. This is `TransportHandlers.onFirstContact`. */
   constructor(peers: readonly Peer[], learn: (peer: NodeId, incarnation: string) => Promise<void>) {
     this.#learn = learn;
     for (const { id, incarnation, met = true } of peers) {
@@ -139,9 +155,9 @@ class Pins {
   }
 
   /**
-   * Takes an incarnation from a configuration or a guest. A later one may replace it, but never that of a node that
-   * was met.
-   * @returns a sentence if `node` was met with another incarnation, which stays.
+   * Provisionally pins an incarnation from a configuration or an unknown peer. A later call may
+   * replace a provisional pin, but never a certain one (see `Pin.met`).
+   * @returns an error message if `node` has a different, certain incarnation, which is kept.
    */
   adopt(node: NodeId, incarnation: string): string | undefined {
     const pin = this.#pins.get(node);
@@ -151,14 +167,15 @@ class Pins {
     return undefined;
   }
 
-  /** Forgets what {@link adopt} took over, of every node that `keep` does not name. */
+  /** Removes the provisional pins from {@link adopt}, except for the nodes that `keep` selects. */
   forgetAdopted(keep: (node: NodeId) => boolean): void {
     for (const [node, pin] of this.#pins) if (!pin.met && !keep(node)) this.#pins.delete(node);
   }
 
   /**
-   * Resolves to undefined once `incarnation` is the pinned one of `peer`, or to a sentence why it is not.
-   * Several first contacts at the same time (both sides dial) lead to one question to `learn`.
+   * Checks `incarnation` against the peer's pin, and pins it on first contact. Resolves to an error
+   * message, or to undefined on success. Concurrent first contacts (both sides dial) share one call
+   * to `learn`.
    */
   async verify(peer: NodeId, incarnation: string): Promise<string | undefined> {
     for (;;) {
@@ -167,7 +184,7 @@ class Pins {
       if (pinned !== undefined) return this.#mismatch(peer, incarnation);
       const waiting = this.#learning.get(peer);
       if (waiting !== undefined) {
-        // The other call reports how it ended.
+        // Ignore the error here, because the concurrent call reports it.
         await waiting.catch(() => undefined);
         continue;
       }
@@ -185,7 +202,7 @@ class Pins {
 
   async #learnOnce(peer: NodeId, incarnation: string): Promise<void> {
     await this.#learn(peer, incarnation);
-    // A configuration may have come meanwhile.
+    // A configuration may have pinned another incarnation in the meantime.
     const adopted = this.of(peer) ?? incarnation;
     if (adopted !== incarnation) throw new Error(this.#mismatch(peer, incarnation));
     this.#pins.set(peer, { incarnation, met: true });

@@ -1,12 +1,13 @@
-/** What the nodes of one cluster know, and nobody else. */
+/** The shared secret with which the nodes of a cluster authenticate each other. */
 
 /**
- * The secret, empty if there is none. A function gives those that count at this moment, at least one, because it can be changed
- * while nodes run: each is accepted, and the first is used if the other side accepts it.
+ * The cluster secret, or "" if there is none. To rotate secrets while nodes run, pass a function
+ * that returns the currently valid ones (at least one). All of them are accepted, and they are
+ * tried in order when dialling.
  */
 export type Secret = string | (() => readonly string[]);
 
-/** Whether a peer has to prove anything. */
+/** Whether peers must authenticate with a secret. */
 export function isNeeded(secret: Secret): boolean {
   return !secretsIn(secret).includes("");
 }

@@ -14,18 +14,24 @@ import { SNAPSHOT_PATH, type SnapshotOffers } from "./snapshots.ts";
 import { TransportError } from "./types.ts";
 import { FETCH_PATH, JOIN_PATH, LINK_PATH, LINK_PROTOCOL } from "./upgrade.ts";
 
-/** Connections beyond those that peers need; more are closed unread, so that strangers cannot fill the memory. */
+/**
+ * Connections allowed beyond those that the peers need. Further ones are closed unread, so that
+ * unauthenticated clients cannot exhaust the memory.
+ */
 const SPARE_CONNECTIONS = 64;
-/** For each peer: a link, one that replaces it, and some snapshot transfers. */
+/** Enough for a link, its replacement, and a few snapshot transfers. */
 const CONNECTIONS_PER_PEER = 8;
 const HEADER_BYTES_MAX = 4096;
 
 interface ServerOptions {
   readonly context: Context;
   readonly offers: SnapshotOffers;
-  /** A peer, or a guest, has opened a link, so it is alive; perhaps it says where it can be dialled. */
+  /**
+   * Called when a peer or unknown peer has opened a link, which shows that it is alive. `address`
+   * is the address that it advertised, if any.
+   */
   onAccepted(peer: NodeId, address: HostPort | undefined): void;
-  /** The last link from a guest has ended. */
+  /** Called when the last link from an unknown peer has closed. */
   onUnknownPeerGone(peer: NodeId): void;
 }
 
@@ -54,7 +60,8 @@ export class PeerServer {
       noDelay: true,
     });
     this.review();
-    // For connections that are not links, such as a snapshot whose reader has stopped.
+    // The idle timeout applies to connections other than links, such as a snapshot transfer whose
+    // reader has stalled.
     this.#server.timeout = snapshotIdleMsMax;
     this.#server.on("connection", (socket) => {
       this.#sockets.add(socket);
@@ -78,8 +85,8 @@ export class PeerServer {
   }
 
   /**
-   * Begins to listen and resolves to the port.
-   * @throws {TransportError} when that is not possible.
+   * Starts listening, and resolves to the port.
+   * @throws {TransportError} if the address cannot be bound.
    */
   listen(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
@@ -97,7 +104,10 @@ export class PeerServer {
     });
   }
 
-  /** Makes room for the present peers, and ends every link from a node that may not link any more, or not like this. */
+  /**
+   * Updates the connection limit for the current peers, and closes the links whose node,
+   * incarnation or version is no longer allowed.
+   */
   review(): void {
     const { roster, versions } = this.#context;
     this.#server.maxConnections = SPARE_CONNECTIONS + CONNECTIONS_PER_PEER * roster.size;
@@ -119,7 +129,8 @@ export class PeerServer {
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
     const { remoteAddress, remotePort } = request.socket;
     const remote = `${remoteAddress}:${remotePort}`;
-    // Members of version 2 fetch without encryption.
+    // Unencrypted fetches are allowed only while the cluster accepts version 2, which has no
+    // encryption.
     const isAllowed = request.socket instanceof TLSSocket || !isEncrypted(this.#context.versions.min);
     if (isAllowed && request.url?.startsWith(SNAPSHOT_PATH) === true) {
       this.#offers.serve(request, response, (why) => {
@@ -162,8 +173,8 @@ export class PeerServer {
       socket.destroy();
       return;
     }
-    // A peer has one link to this node. If it opens another it has given up the first, even if that looks alive from
-    // here (a half-open connection after a power cut).
+    // A peer has only one link to this node. If it opens another, it has abandoned the first, even
+    // if that one still looks alive here (a half-open connection after a power cut).
     this.#links.get(peer)?.close();
     const link = new InboundLink(accepted, this.#context, (closed) => {
       if (this.#links.get(peer) !== closed) return;
@@ -174,7 +185,7 @@ export class PeerServer {
     this.#options.onAccepted(peer, address);
   }
 
-  /** Answers HTTP requests inside of an encrypted connection. */
+  /** Runs the handshake, then serves HTTP requests over the encrypted connection. */
   async #acceptRequests(upgraded: Socket, head: Buffer): Promise<void> {
     const accepted = await acceptLink(upgraded, head, this.#context);
     if (accepted === undefined) return;

@@ -11,7 +11,7 @@ import { pipeline } from "node:stream/promises";
 import type { Agent } from "undici";
 import type { SnapshotOffer, SnapshotSink, TransportSettings } from "./types.ts";
 
-/** Where offered snapshots are found on the peer port; the token follows. */
+/** The URL path of offered snapshots on the peer port. The token is appended to it. */
 export const SNAPSHOT_PATH = "/raft/snapshots/";
 
 interface Offered {
@@ -19,7 +19,7 @@ interface Offered {
   readonly bytes: number;
   /** Ends the transfers of this offer when it is withdrawn. */
   readonly withdrawn: AbortController;
-  /** How far the latest transfer has come. */
+  /** Returns the file offset that the latest transfer has reached. */
   sent: () => number;
 }
 
@@ -34,20 +34,26 @@ export class SnapshotOffers {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** The token is the only way to the file: 128 random bits, told to one peer over its authenticated link. */
+  /**
+   * Offers a file, and returns the token needed to fetch it. The token has 128 random bits, and is
+   * sent to one peer over its authenticated link.
+   */
   offer(path: string, bytes: number): string {
     const token = randomBytes(16).toString("base64url");
     this.#offered.set(token, { path, bytes, withdrawn: new AbortController(), sent: () => 0 });
     return token;
   }
 
-  /** Running transfers stop reading the file in this turn of the event loop or the next. */
+  /**
+   * Withdraws an offer. Running transfers stop reading the file in this turn of the event loop or
+   * the next.
+   */
   withdraw(token: string): void {
     this.#offered.get(token)?.withdrawn.abort();
     this.#offered.delete(token);
   }
 
-  /** How far the latest transfer of an offer has come, in bytes from the beginning of the file. */
+  /** Returns the file offset that the latest transfer of an offer has reached. */
   sentBytes(token: string): number {
     return this.#offered.get(token)?.sent() ?? 0;
   }
@@ -59,8 +65,10 @@ export class SnapshotOffers {
   }
 
   /**
-   * Answers one request. Backpressure is the pipeline's: of a file, one chunk is in memory for each reader.
-   * @param onFailure is told why a transfer ended early, unless it was withdrawn.
+   * Serves one request. The stream pipeline applies backpressure, so each reader holds only one
+   * chunk in memory.
+   * @param onFailure called with the reason if the transfer ends early, unless the offer was
+   *   withdrawn.
    */
   serve(request: IncomingMessage, response: ServerResponse, onFailure: (why: string) => void): void {
     const token = (request.url ?? "").slice(SNAPSHOT_PATH.length);
@@ -78,7 +86,8 @@ export class SnapshotOffers {
     }
     const { socket } = request;
     const serving = this.#stream(response, offered, start).catch((error: unknown) => {
-      // The connection, not only the response: the reader must see that bytes are missing, not wait for them.
+      // Destroy the connection, not just the response, so that the reader sees the truncation
+      // instead of waiting for more bytes.
       socket.destroy();
       if (!offered.withdrawn.signal.aborted)
         onFailure(error instanceof Error ? error.message : String(error));
@@ -121,8 +130,8 @@ interface Fetch {
 }
 
 /**
- * As {@link fetchInto}, on a connection of its own.
- * @param connect makes an encrypted one; undefined for a peer that knows none.
+ * Runs {@link fetchInto} on a new connection.
+ * @param connect opens an encrypted connection. Undefined if the peer does not support encryption.
  */
 export async function fetchSnapshot(
   fetch: Fetch,
@@ -130,7 +139,7 @@ export async function fetchSnapshot(
   connect: (() => Promise<Socket>) | undefined,
 ): Promise<string | undefined> {
   try {
-    // Loaded with the first fetch, because loading it would delay every start.
+    // Import undici on the first fetch, because loading it would slow down every start.
     const { Agent } = await import("undici");
     const agent = new Agent({
       pipelining: 1,
@@ -150,14 +159,14 @@ export async function fetchSnapshot(
       await agent.destroy();
     }
   } catch (error) {
-    // undici could not be loaded, for example during an upgrade of the files.
+    // undici could not be loaded, for example because the installation is being upgraded.
     return error instanceof Error ? error.message : String(error);
   }
 }
 
 /**
- * Resolves to undefined when every byte of the offer is in the sink, or to a sentence why not. What has come
- * until then stays in the sink. Whether they are the right bytes is for the caller's checksum to say.
+ * Downloads the offered file into the sink. Resolves to undefined on success, or else to an error
+ * message; the bytes received so far stay in the sink. The caller must verify the checksum.
  */
 export async function fetchInto(
   { address, offer, sink, signal }: Fetch,

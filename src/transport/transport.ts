@@ -1,4 +1,7 @@
-/** A node's transport: a server for what comes in, a link to each peer for what goes out, and the snapshots beside. */
+/**
+ * A node's transport: a server for incoming links, an outgoing link to each peer, and snapshot
+ * transfers.
+ */
 
 import type { Socket } from "node:net";
 import { FIRST_VERSION } from "../base/index.ts";
@@ -25,14 +28,16 @@ import type {
 import { FETCH_PATH } from "./upgrade.ts";
 
 /**
- * Listens for peers and begins to dial each of them.
- * @throws {TransportError} with a sentence, when the options are wrong or the address cannot be listened on.
+ * Listens for peers and starts dialling each of them.
+ * @throws {TransportError} if the options are invalid or the address cannot be bound.
  */
 export async function openTransport(options: TransportOptions): Promise<ObservableTransport> {
   return openVersioned(options, VERSIONS);
 }
 
-/** Like {@link openTransport}, speaking other versions of the protocol: for tests of the negotiation. */
+/**
+ * Like {@link openTransport}, but with other protocol versions, for testing version negotiation.
+ */
 export async function openVersioned(
   options: TransportOptions,
   versions: Versions,
@@ -50,7 +55,10 @@ export async function openVersioned(
   return transport;
 }
 
-/** Handlers that fall silent once the transport is closed, whatever is still coming to its end. */
+/**
+ * Wraps the handlers so that they are not called after the transport is closed, even by operations
+ * that are still finishing.
+ */
 function whileOpen(handlers: TransportHandlers, open: { readonly is: boolean }): TransportHandlers {
   return {
     onPacket: (from, packet) => {
@@ -80,17 +88,19 @@ function whileOpen(handlers: TransportHandlers, open: { readonly is: boolean }):
 }
 
 class PeerTransport implements ObservableTransport {
-  /** Known once it listens. */
+  /** Set by `listen`. */
   port = 0;
   readonly #context: Context;
   readonly #open: { is: boolean };
   readonly #server: PeerServer;
-  /** The links that this node dials: one to each peer, and one back to each guest. */
+  /** The links that this node dials: one to each peer, and one back to each unknown peer. */
   readonly #links = new Map<NodeId, OutboundLink>();
   readonly #offers: SnapshotOffers;
   readonly #closing = new AbortController();
   #closed: Promise<void> | undefined;
-  /** What is wrong with the present peers. Each fault is reported once. */
+  /**
+   * The problems with the current peers that were already reported, so that each is reported once.
+   */
   #faults: readonly string[] = [];
 
   constructor(context: Context, open: { is: boolean }) {
@@ -167,7 +177,7 @@ class PeerTransport implements ObservableTransport {
     return failure === undefined;
   }
 
-  /** Makes an encrypted connection for requests. */
+  /** Opens an encrypted connection for fetching a snapshot. */
   async #connect(peer: NodeId, address: string, signal: AbortSignal): Promise<Socket> {
     const target = parseAddress(address);
     if (target === undefined) throw new Error("its address is not host:port");
@@ -204,8 +214,8 @@ class PeerTransport implements ObservableTransport {
   }
 
   /**
-   * Links to exactly these peers, and to the present guests. A peer without an address is dialled once it says its
-   * own.
+   * Keeps links to exactly these peers and the current unknown peers. A peer without an address is
+   * dialled once it advertises one.
    */
   #dialAll(peers: ReadonlyMap<NodeId, HostPort | undefined>): void {
     for (const [peer, link] of this.#links) {

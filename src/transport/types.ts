@@ -1,4 +1,4 @@
-/** The transport as the node sees it. `openTransport` implements `Transport`. */
+/** The interface between the node and its transport. `openTransport` returns a `Transport`. */
 
 import type { Member, Message, NodeId, RemovedMember, SnapshotMeta } from "../raft/index.ts";
 import type { Detours } from "./address.ts";
@@ -9,17 +9,26 @@ export type Packet =
   | { readonly kind: "raft"; readonly message: Message }
   /** The digest of the sender's state after applying `index`, a multiple of 1,024. */
   | { readonly kind: "digest"; readonly index: number; readonly digest: number }
-  /** What the sender's clock shows, ms since 1970. Only on links of version 3 and later. */
+  /** The sender's clock, in ms since 1970. Sent only on links of version 3 and later. */
   | { readonly kind: "clock"; readonly clockMs: number }
-  /** "Fetch this snapshot from me": `token` opens it, once asked for over HTTP on the peer port. */
+  /**
+   * Asks the receiver to fetch a snapshot from the sender's peer port over HTTP, using the offer's
+   * `token`.
+   */
   | { readonly kind: "snapshotOffer"; readonly offer: SnapshotOffer }
-  /** The receiver is getting on with the offer of the other side: chunks arrive, or are being verified. */
+  /**
+   * The receiver of an offer is still making progress: it is downloading or verifying the snapshot.
+   */
   | { readonly kind: "snapshotProgress" }
-  /** The receiver's word on an offer: it has the whole file and gave it to its core, or it gave up. */
+  /**
+   * The result of an offer. `ok` is true if the receiver got the whole file and passed it to its
+   * Raft core, and false if it gave up.
+   */
   | { readonly kind: "snapshotResult"; readonly meta: SnapshotMeta; readonly ok: boolean }
   /**
-   * "The configuration should say this of me": the sender's own addresses, and whether it wants to vote. What
-   * arrives is about its sender: `member.id` is the peer and `member.incarnation` the one it proved.
+   * Asks for the configuration to record the sender's addresses, and says whether the sender wants
+   * to vote. The link guarantees that `member.id` and `member.incarnation` are those of the
+   * authenticated sender.
    */
   | { readonly kind: "announce"; readonly member: Member; readonly wantsVote: boolean };
 
@@ -39,23 +48,24 @@ export interface Peer {
   /** 32 hex digits; undefined before the first contact. */
   readonly incarnation: string | undefined;
   /**
-   * Of a peer that the transport is opened with: whether its incarnation is certain, because the peer was met or a
-   * committed configuration names it. Otherwise it gives way to a later configuration. True if not given.
+   * Whether the incarnation is certain, because the peer was contacted or a committed configuration
+   * names it. Otherwise a later configuration may replace it. Defaults to true, and applies only to
+   * the peers passed to `openTransport`.
    */
   readonly met?: boolean;
 }
 
 /**
- * Why a peer refused this node's handshake, or this node a peer's.
+ * The reason why a handshake was refused, by either side.
  *
- * - `version`: no version of the protocol that both speak.
- * - `cluster`: the same secret, but another cluster.
- * - `incarnation`: the dialler has another data directory than the node that is known under its id.
- * - `unknownNode`: the dialler is no member.
- * - `removed`: the dialler was a member and was removed for good (R9).
- * - `wrongNode`: the acceptor has another id, or another data directory, than the node that was dialled.
- * - `secret`: the dialler does not know the secret. A stranger learns nothing else.
- * - `malformed`: the handshake could not be understood.
+ * - `version`: the two sides have no protocol version in common.
+ * - `cluster`: the secret matches, but the cluster id does not.
+ * - `incarnation`: the dialler has a different data directory than the node known under its id.
+ * - `unknownNode`: the dialler is not a member.
+ * - `removed`: the dialler was permanently removed from the cluster (R9).
+ * - `wrongNode`: the acceptor has a different id or data directory than the dialler expected.
+ * - `secret`: the dialler does not know the secret. It is told nothing else.
+ * - `malformed`: the handshake could not be parsed.
  */
 export type HandshakeRefusal =
   | "version"
@@ -67,60 +77,75 @@ export type HandshakeRefusal =
   | "secret"
   | "malformed";
 
-/** What a node without a cluster says to a member of the one it wants to join. */
+/** The request that a node sends to a member of the cluster that it wants to join. */
 export interface JoinRequest {
   readonly id: NodeId;
   /** 32 hex digits. */
   readonly incarnation: string;
-  /** host:port for its peers. */
+  /** The host:port at which peers reach the node. */
   readonly peer: string;
   /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
-  /** `learner`: add me. `wait`: has somebody added me? */
+  /**
+   * `learner` asks to be added as a learner. `wait` only asks whether the node has already been
+   * added.
+   */
   readonly ask: "wait" | "learner";
-  /** Only this cluster will do; undefined if whichever has the secret will. */
+  /** The id of the cluster to join. If undefined, any cluster that knows the secret is accepted. */
   readonly clusterId: string | undefined;
-  /** The versions of the protocol that it speaks. One that both sides speak was found before `onJoin` is called. */
+  /**
+   * The protocol versions that the node supports. `onJoin` is called only if there is a common
+   * version.
+   */
   readonly versions: { readonly min: number; readonly max: number };
 }
 
 /**
- * Why a node can never join as it is; asking again is of no use.
+ * The reason why a node can never join as it is. Retrying does not help.
  *
- * - `idUsed`: the id is, or was, that of a node with another data directory.
- * - `removed`: this very node was removed from the cluster.
- * - `version`, `cluster`, `malformed`: as in {@link HandshakeRefusal}; the transport itself says these three, and
+ * - `idUsed`: the id belongs, or belonged, to a node with another data directory.
+ * - `removed`: this same node was removed from the cluster.
+ * - `version`, `cluster`, `malformed`: as in {@link HandshakeRefusal}.
  * - `secret`: the cluster has no secret, and the node's peer address is not a loopback address.
+ *
+ * The transport produces the last four itself, without calling `onJoin`.
  */
 export type JoinRefusal = "idUsed" | "removed" | "version" | "cluster" | "malformed" | "secret";
 
-/** What a member answers. */
+/** A member's reply to a join request. */
 export type JoinReply =
-  /** The committed configuration names the node; these are all its members, the node included. */
+  /**
+   * The committed configuration includes the node. `members` lists all members, including the node.
+   */
   | { readonly kind: "member"; readonly clusterId: string; readonly members: readonly Member[] }
-  /** Not yet: no leader is known, a change is under way, nobody has added the node. */
+  /**
+   * Retry later: there is no known leader, a membership change is in progress, or the node has not
+   * been added yet.
+   */
   | { readonly kind: "later"; readonly detail: string; readonly retryMs: number }
-  /** The leader is there: host:port of its peer port. */
+  /** Ask the leader instead. `peer` is the host:port of its peer port. */
   | { readonly kind: "redirect"; readonly peer: string }
   | { readonly kind: "refused"; readonly code: JoinRefusal; readonly detail: string };
 
-/** How asking went. Redirects have been followed. */
+/** The result of `askToJoin`, after following redirects. */
 export type JoinOutcome =
   | Exclude<JoinReply, { readonly kind: "redirect" }>
-  /** No address led to anyone who proved to know the secret; the detail is a sentence on each of them. */
+  /** No address gave an authenticated reply. `detail` has one sentence per address. */
   | { readonly kind: "unreachable"; readonly detail: string };
 
-/** What `askToJoin` needs. */
 export interface AskToJoinOptions {
-  /** host:port of the peer ports of some members, asked in this order until one decides. */
+  /**
+   * The peer addresses (host:port) of some members. They are tried in order until one gives a final
+   * reply.
+   */
   readonly addresses: readonly string[];
-  /** The cluster's; empty only if every address is loopback. */
+  /** The cluster secret. It may be empty only if every address is a loopback address. */
   readonly secret: Secret;
   readonly request: Omit<JoinRequest, "versions">;
-  /** Where to connect instead of some addresses. */
+  /** Addresses to dial in place of the given ones. */
   readonly detours?: Detours | undefined;
   readonly settings?: Partial<TransportSettings>;
-  /** Ends the asking; the outcome then is `unreachable`. */
+  /** Cancels the attempt. The outcome is then `unreachable`. */
   readonly signal?: AbortSignal;
 }
 
@@ -129,31 +154,33 @@ export interface TransportHandlers {
   /** This node's link to a peer is down. Called once for each loss, not for each attempt. */
   onUnreachable(peer: NodeId): void;
   /**
-   * This node's link to a peer is up: packets can be sent. Links that the peer dials are not reported.
-   * @param version of the protocol on this link.
+   * This node's link to a peer is up, so packets can be sent. Links that the peer dials are not
+   * reported.
+   * @param version the protocol version of this link.
    */
   onReachable(peer: NodeId, version: number): void;
   /**
-   * First contact with a peer. Resolves once its incarnation is durable, and the handshake waits for that. Rejects if
-   * another incarnation was learnt meanwhile.
+   * Called at the first contact with a peer, to persist its incarnation. The handshake waits for
+   * the returned promise. It must reject if another incarnation was recorded in the meantime.
    */
   onFirstContact(peer: NodeId, incarnation: string): Promise<void>;
   /**
-   * `peer` has proved that it knows the secret, and refuses to link with this node. Called once until the reason
-   * changes or the link is up. A refusal without that proof (`secret`, and an early `malformed`) is only a notice.
+   * An authenticated peer refuses to link with this node. Not called again until the reason changes
+   * or the link comes up. Unauthenticated refusals (`secret`, and an early `malformed`) go to
+   * `onNotice` instead.
    */
   onRefused(peer: NodeId, refusal: HandshakeRefusal, detail: string): void;
   /**
-   * `peer` knows this node's id with another incarnation, so its link was refused. It has proved that it knows the
-   * secret and belongs to this cluster. Called at every attempt.
+   * An authenticated peer of this cluster knows this node's id under another incarnation, so its
+   * link was refused. Called on every attempt.
    */
   onDisowned?(peer: NodeId, incarnation: string): void;
   /**
-   * A node that knows the secret asks to join. It may ask again, and must then get the same answer. The answer is
-   * `later` if the handler is missing, rejects, or takes longer than `joinMsMax`.
+   * An authenticated node asks to join. If it repeats the request, it must get the same reply. The
+   * reply is `later` if the handler is missing, rejects, or takes longer than `joinMsMax`.
    */
   onJoin?(request: JoinRequest): Promise<JoinReply>;
-  /** An event for the log, such as malformed bytes or a refused stranger. */
+  /** An event for the log, such as malformed input or a failed authentication. */
   onNotice(notice: { readonly event: string; readonly remote: string; readonly detail: string }): void;
 }
 
@@ -163,43 +190,48 @@ export interface TransportOptions {
     readonly id: NodeId;
     readonly incarnation: string;
     /**
-     * host:port at which peers reach this node. Each handshake has it, for peers that know none or an old one.
-     * Without it, only peers with an up-to-date configuration can dial back.
+     * The host:port at which peers reach this node. It is advertised in each handshake, for peers
+     * that know no address or an old one. Without it, only peers with an up-to-date configuration
+     * can dial back.
      */
     readonly address?: string | undefined;
   };
   readonly listen: { readonly host: string; readonly port: number };
   readonly peers: readonly Peer[];
   /**
-   * Whether `peers` may be out of date, because the cluster exists and may have changed without this node. Guests are
-   * then accepted from the start, and not only after the first {@link Transport.setPeers}. Default: false, for a
-   * cluster that is being formed, whose list names every member.
+   * Whether `peers` may be out of date, because the cluster already exists and may have changed
+   * without this node. Unknown peers are then admitted from the start, not only after the first
+   * {@link Transport.setPeers}. Defaults to false, for a cluster that is bootstrapping from a
+   * complete member list.
    */
   readonly unknownPeers?: boolean;
   /** Authenticates both sides of each link; empty only if every address is loopback. */
   readonly secret: Secret;
   readonly handlers: TransportHandlers;
-  /** Where to connect instead of some addresses, for links and for snapshots. */
+  /** Addresses to dial in place of the peers' own, for both links and snapshots. */
   readonly detours?: Detours | undefined;
   readonly settings?: Partial<TransportSettings>;
 }
 
 export interface TransportSettings {
-  /** A longer frame closes the connection. */
+  /** The maximum payload size of a frame. A larger frame closes the connection. */
   readonly frameBytesMax: number;
-  /** Packets waiting for one peer beyond this many bytes are dropped. */
+  /** Packets for a peer are dropped while this many bytes are already queued for it. */
   readonly queueBytesMax: number;
   readonly reconnectMsMin: number;
   readonly reconnectMsMax: number;
-  /** The whole handshake must end within this. */
+  /** The time limit for the whole handshake. */
   readonly handshakeMsMax: number;
-  /** Maximum time for the answer to a request to join, in ms. The asking node waits a little longer. */
+  /** The time limit for replying to a join request. The joining node waits a little longer. */
   readonly joinMsMax: number;
-  /** Bytes of a snapshot in one chunk. */
+  /** The chunk size for snapshot transfers. */
   readonly chunkBytes: number;
-  /** Time between two pings of a link, in ms. A link is dead after three of them without a sign of life. */
+  /**
+   * The interval between pings. A link is considered dead after three intervals without any sign of
+   * life.
+   */
   readonly keepaliveMs: number;
-  /** A snapshot transfer on which no byte moves for this long is given up, in ms. */
+  /** A snapshot transfer is aborted after making no progress for this long. */
   readonly snapshotIdleMsMax: number;
 }
 
@@ -210,23 +242,25 @@ export interface SnapshotSink {
 }
 
 export interface Transport {
-  /** The port that is listened on (when 0 was asked for, the one that was given). */
+  /** The listening port. If port 0 was requested, this is the one that the system assigned. */
   readonly port: number;
   /**
-   * Replaces the peers and the removed nodes. New peers are dialled, links to missing ones end, and a peer with
-   * another address is dialled there. Ignores this node itself, removed nodes, and repeated ids. Calls no handler
-   * before it returns.
+   * Replaces the peers and the removed nodes. New peers are dialled, links to former peers are
+   * closed, and a peer whose address changed is redialled. This node itself, removed nodes and
+   * duplicate ids are ignored. No handler is called synchronously.
    *
-   * Incarnations from a configuration may change with the next call, because a configuration that was never committed
-   * can be taken back. If the peer was met with another incarnation, a rule is broken (R9): a notice says so, and the
-   * known one stays.
+   * An incarnation from a configuration may change with the next call, because an uncommitted
+   * configuration can be rolled back. If the peer was already contacted under another incarnation,
+   * that violates R9: a notice is emitted and the known incarnation is kept.
    *
-   * After the first call the peers are those of a log, which may lag. So an unknown node that was not removed, proves
-   * that it knows the secret and the cluster, and says its address becomes a guest. It is linked both ways while its
-   * own link is up, so that a leader that this node does not know can send it the newer configuration (R5). Guests
-   * are reported like peers.
+   * After the first call, the peers come from the log, which may be out of date. A node that is
+   * neither listed nor removed is then admitted as an unknown peer, if it knows the secret and the
+   * cluster id and advertises its address. It is linked in both directions while its own link is
+   * up, so that a leader that this node does not know can send it the newer configuration (R5).
+   * Handlers treat unknown peers like other peers.
    *
-   * @param version of the cluster: older links end, and are refused from now on. The first one if left out.
+   * @param version the cluster version; defaults to the first version. Links with an older version
+   *   are closed, and refused from now on.
    */
   setPeers(peers: readonly Peer[], removed: readonly RemovedMember[], version?: number): void;
   /** Queues a packet for a peer. Drops it silently if the link is down or its queue is full. */
@@ -234,7 +268,10 @@ export interface Transport {
   /** Lets a peer fetch this file with the returned token until `withdraw`. */
   offer(path: string, bytes: number): string;
   withdraw(token: string): void;
-  /** How far into an offered file a peer has read, in bytes, counted by what was sent; 0 if it has not begun. */
+  /**
+   * How many bytes of an offered file have been sent, counted from the start of the file; 0 before
+   * the transfer begins.
+   */
   sentBytes(token: string): number;
   /** Fetches an offered snapshot from a peer into `sink`, from `sink.offset` on; true if all bytes came. */
   fetchSnapshot(
@@ -245,13 +282,16 @@ export interface Transport {
   ): Promise<boolean>;
   /** Round trip of the link's last ping, in ms, by peer; absent while the link is down. */
   roundTrips(): ReadonlyMap<NodeId, number>;
-  /** Bytes that left over the links to each peer since its link was first dialled; snapshots do not go over links. */
+  /**
+   * The bytes sent to each peer since its link was first dialled. Snapshots are not included,
+   * because they do not use links.
+   */
   sentToPeers(): ReadonlyMap<NodeId, number>;
   /** Closes every link and the listener; resolves when all are closed. */
   close(): Promise<void>;
 }
 
-/** What `openTransport` gives: a transport that can also be observed. */
+/** A transport that also reports dropped packets. `openTransport` returns this type. */
 export interface ObservableTransport extends Transport {
   /** Packets that `send` dropped since the start, by peer. */
   dropped(): ReadonlyMap<NodeId, number>;
@@ -259,7 +299,9 @@ export interface ObservableTransport extends Transport {
 
 type TransportErrorCode = "invalidOptions" | "secretRequired" | "addressInUse" | "cannotListen";
 
-/** Thrown by `openTransport` only; the message is a sentence for the person who started the node. */
+/**
+ * An error in the transport's setup. The message is written for the operator who started the node.
+ */
 export class TransportError extends Error {
   override readonly name: string = "TransportError";
   readonly code: TransportErrorCode;

@@ -5,7 +5,7 @@ import { Socket } from "node:net";
 import type { HostPort } from "./address.ts";
 import { describeError, HandshakeFailure } from "./channel.ts";
 
-/** What a connection to the peer port can become, and where that is asked for. */
+/** The URL paths on the peer port that accept an HTTP upgrade. */
 export const LINK_PATH = "/raft/link";
 export const JOIN_PATH = "/raft/join";
 export const FETCH_PATH = "/raft/fetch";
@@ -13,13 +13,14 @@ export const LINK_PROTOCOL = "raftally/1";
 
 interface Upgraded {
   readonly socket: Socket;
-  /** Bytes that came along with the answer. */
+  /** Bytes that were received together with the HTTP response. */
   readonly head: Buffer;
 }
 
 /**
- * Connects and asks for the upgrade.
- * @throws {HandshakeFailure} when there is none within `millisecondsMax`, or when `signal` ends it.
+ * Connects and requests the HTTP upgrade.
+ * @throws {HandshakeFailure} if the upgrade does not succeed within `millisecondsMax`, or `signal`
+ *   aborts it.
  */
 export function upgrade(
   target: HostPort & { readonly path: string },
@@ -68,5 +69,5 @@ export function upgrade(
   });
 }
 
-/** The reason of a handshake that was cancelled. */
+/** The failure reason for a cancelled handshake. */
 export const STOPPED = "this node has given it up";
