@@ -17,7 +17,10 @@ import {
   type SnapshotMeta,
 } from "./types.ts";
 
-/** An entry without its contents: all that an append says about its previous entry. */
+/**
+ * An entry's position without its contents, which is all that an append carries about the previous
+ * entry.
+ */
 type Position = Pick<SnapshotMeta, "index" | "term" | "chain">;
 
 /** The part of the compacted log that is loaded for one peer. All of its entries are committed. */
@@ -54,7 +57,7 @@ export class Backlog {
     return at === this.#base.index ? this.#base : this.#entries[at - this.#base.index - 1];
   }
 
-  /** As many entries from `from` on as fit into `bytesMax`, and at least one. */
+  /** Returns as many entries from `from` on as fit in `bytesMax`, but at least one. */
   slice(from: Index, bytesMax: number): readonly Entry[] {
     return sliceByBytes(this.#entries, from - this.#base.index - 1, bytesMax);
   }
@@ -97,14 +100,17 @@ export function firstRetained({ backlogs }: Leader): Index | undefined {
   return first;
 }
 
-/** Asks the store for the next piece of a backlog, unless that is under way. */
+/** Asks the store for the next piece of a backlog, unless a load is already in progress. */
 export function loadMore(state: State, peer: NodeId, backlog: Backlog): void {
   if (backlog.isLoading) return;
   backlog.isLoading = true;
   state.loadEntries.push({ to: peer, from: next(backlog.last.index), through: state.log.base.index });
 }
 
-/** Ends the backlogs of peers that have caught up with the log in memory, have left, or have been silent for long. */
+/**
+ * Drops the backlogs of peers that have caught up with the in-memory log, have left the cluster, or
+ * have been silent for too long.
+ */
 export function tickBacklogs(state: State, role: Leader): void {
   for (const [peer, backlog] of role.backlogs) {
     const progress = role.progress.get(peer);

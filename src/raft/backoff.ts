@@ -2,7 +2,7 @@
 
 /** The delay stops doubling at this multiple of its base. */
 const FACTOR_MAX = 8;
-/** The delay returns to its base after this multiple of it has passed without a hand-over. */
+/** The delay resets to its base after this many base delays without a hand-over. */
 const QUIET_FACTOR = 100;
 
 /** A delay that doubles with each recent hand-over. All times are in the unit of `base`, on a monotonic clock. */

@@ -33,7 +33,7 @@ export function isNoConfiguration({ voters, outgoing, learners, members }: Confi
   return voters.length + outgoing.length + learners.length + members.length === 0;
 }
 
-/** What every member of the cluster understands. */
+/** The cluster version: the newest protocol version that every member supports. */
 export function versionOf({ version }: Configuration): number {
   return version ?? FIRST_VERSION;
 }
@@ -42,7 +42,7 @@ export function memberOf(configuration: Configuration, id: NodeId): Member | und
   return configuration.members.find((member) => member.id === id);
 }
 
-/** Whether `id` has a vote in either half. */
+/** Whether `id` is a voter in the new or the outgoing half of the configuration. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return configuration.voters.includes(id) || configuration.outgoing.includes(id);
 }
@@ -95,8 +95,9 @@ function halfIndex(half: readonly NodeId[], matchOf: (id: NodeId) => Index): Ind
 }
 
 /**
- * Returns what is wrong with a configuration, or undefined. There must be a voter; each set lists a node once; learners
- * do not vote; `members` has exactly the nodes of the sets, and none that was removed.
+ * Validates a configuration, and returns the problem if there is one. There must be at least one
+ * voter, no set may list a node twice, and a learner must not be a voter. `members` must list
+ * exactly the nodes in the sets, and no removed node.
  */
 export function configurationProblem(configuration: Configuration): string | undefined {
   const { voters, outgoing, learners, members, removed } = configuration;
@@ -118,7 +119,7 @@ export function configurationProblem(configuration: Configuration): string | und
   return undefined;
 }
 
-/** Returns why `change` is not possible, as a clause, or undefined. */
+/** Returns the reason why `change` is invalid, or undefined if it is valid. */
 export function changeProblem(current: Configuration, change: ConfigurationChange): string | undefined {
   const { add, promote, remove, move, version } = change;
   if (version !== undefined && version <= versionOf(current)) return "the version is never lowered";
@@ -151,7 +152,7 @@ function additionProblem(current: Configuration, { id, incarnation }: Member): s
   return other === undefined ? undefined : `its data directory was that of ${other.id}`;
 }
 
-/** A change of voters needs a joint configuration. */
+/** Whether `change` adds or removes voters, which requires a joint configuration. */
 export function changesVoters(current: Configuration, change: ConfigurationChange): boolean {
   return change.promote.length > 0 || change.remove.some((id) => isVoter(current, id));
 }
@@ -171,7 +172,7 @@ export function configurationAfter(current: Configuration, change: Configuration
   return narrowed(change.version === undefined ? next : { ...next, version: change.version });
 }
 
-/** The new half alone: the second step of a change of voters. */
+/** Drops the outgoing voters. This is the second step of a change of voters. */
 export function leaveJoint(joint: Configuration): Configuration {
   return narrowed({ ...joint, outgoing: [] });
 }
@@ -180,7 +181,7 @@ function nextVoters(current: Configuration, { promote, remove }: ConfigurationCh
   return sorted([...current.voters, ...promote].filter((id) => !remove.includes(id)));
 }
 
-/** Moves members that are in no set any more to `removed`. */
+/** Moves the members that are no longer in any set to `removed`. */
 function narrowed(wide: Configuration): Configuration {
   const named = new Set([...wide.voters, ...wide.outgoing, ...wide.learners]);
   const gone: RemovedMember[] = wide.members

@@ -38,13 +38,13 @@ interface Outstanding {
 export class DurabilityTracker {
   #seq = 0;
   #persisted = 0;
-  /** The value of `#persisted` when the disk was given up. */
+  /** The value of `#persisted` when {@link giveUp} was last called. */
   #givenUp: number | undefined;
   #outstanding: Outstanding[] = [];
   /** The term and vote of the last write that carried any. */
   #written: HardState;
   #durableTerm: Term;
-  /** The last write that carried term and vote. */
+  /** The sequence number of the last write that changed the term or vote. */
   #hardStateSeq = 0;
   #durable: Index;
   /** The last index that was put into a write. */
@@ -61,7 +61,7 @@ export class DurabilityTracker {
     this.#emitted = last;
   }
 
-  /** All entries up to here are on disk as they are in memory. */
+  /** The log on disk matches the log in memory up to this index. */
   get durable(): Index {
     return this.#durable;
   }
@@ -70,12 +70,12 @@ export class DurabilityTracker {
     return this.#durableTerm;
   }
 
-  /** 0 before the first write. */
+  /** The sequence number of the latest write; 0 before the first. */
   get latestSeq(): number {
     return this.#seq;
   }
 
-  /** The latest write that carried term and vote. */
+  /** The sequence number of the last write that changed the term or vote. */
   get hardStateSeq(): number {
     return this.#hardStateSeq;
   }
@@ -95,12 +95,12 @@ export class DurabilityTracker {
     return this.#install !== undefined || this.#outstanding.some((write) => write.install !== undefined);
   }
 
-  /** Ticks since the oldest open write was started. */
+  /** The age in ticks of the oldest write that is not durable yet. */
   get waitingTicks(): number {
     return this.#outstanding[0]?.ticks ?? 0;
   }
 
-  /** Treats the disk as stalled until it answers. */
+  /** Treats the disk as stalled until its next write completes. */
   giveUp(): void {
     this.#givenUp = this.#persisted;
   }
@@ -113,7 +113,7 @@ export class DurabilityTracker {
     for (const write of this.#outstanding) write.ticks++;
   }
 
-  /** The log was truncated. */
+  /** Records that the log was truncated from index `from` on. */
   truncated(from: Index): void {
     const keep = before(from);
     if (this.#emitted >= from) {
@@ -127,18 +127,18 @@ export class DurabilityTracker {
     }
   }
 
-  /** The log was replaced by a snapshot. */
+  /** Records that the log was replaced by a snapshot. */
   installed(meta: SnapshotMeta): void {
     this.#install = meta;
     this.#truncateFrom = undefined;
     this.#compact = undefined;
     this.#emitted = meta.index;
-    // The new log is not durable before this record is, not even at indexes that the old log had.
+    // The new log is not durable until the install record is, even at indexes that the old log had.
     this.#durable = minIndex(this.#durable, before(meta.index));
     for (const write of this.#outstanding) write.through = undefined;
   }
 
-  /** The log was compacted up to `meta`. */
+  /** Records that the log was compacted up to `meta`. */
   compacted(meta: SnapshotMeta): void {
     this.#compact = meta;
   }
@@ -155,7 +155,8 @@ export class DurabilityTracker {
     const voteChanged = state.term !== this.#written.term || state.vote !== this.#written.vote;
     const other = append.length > 0 || this.#truncateFrom !== undefined || this.#install !== undefined;
     if (!voteChanged && !other && this.#compact === undefined) return undefined;
-    // The commit index alone is not worth a write (P8).
+    // A change of the commit index alone never triggers a write; it is only added to other writes
+    // (P8).
     const hardState = { term: state.term, vote: state.vote, commit: log.committed };
     const withHardState = voteChanged || hardState.commit !== this.#written.commit;
     const write: LogWrite = {
@@ -189,7 +190,7 @@ export class DurabilityTracker {
 
   /** All writes up to `seq` are durable. Duplicate and delayed calls are ignored (T19). */
   persisted(seq: number): void {
-    assert(seq <= this.#seq, "ledger: only writes that have left can be durable");
+    assert(seq <= this.#seq, "durability: only a write that was issued can be durable");
     if (seq <= this.#persisted) return;
     this.#persisted = seq;
     while (this.#outstanding[0] !== undefined && this.#outstanding[0].seq <= seq) {
@@ -209,12 +210,12 @@ export class DurabilityTracker {
 }
 
 /**
- * Messages to be sent. Each waits until its claims are durable (P2 to P5):
+ * Holds each outgoing message until the state that it reports is durable (P2 to P5):
  *
- * | message                        | leaves when                                                  |
+ * | message                        | is sent when                                                 |
  * |--------------------------------|--------------------------------------------------------------|
- * | pre-vote request and its grant | at once: nobody has entered their term yet                   |
- * | vote request                   | the own term, vote and whole log are durable (P3)            |
+ * | pre-vote request and its grant | immediately, because no node has entered their term yet      |
+ * | vote request                   | this node's term, vote and whole log are durable (P3)        |
  * | granted vote                   | the vote is durable (P4)                                     |
  * | accepted append                | the entries up to `match` and the term are durable (P5)      |
  * | all others                     | the term is durable (P2); the leader's entries need not be   |
@@ -228,7 +229,10 @@ export class Outbox {
     this.#messages.push(message);
   }
 
-  /** The messages that may leave. Call this after {@link DurabilityTracker.take}, so that every change is in a write. */
+  /**
+   * Returns the messages that can be sent now. Call this after {@link DurabilityTracker.take}, so
+   * that every change is part of a write.
+   */
   take(durability: DurabilityTracker): readonly Message[] {
     const fresh = this.#messages.map((message) => ({ seq: requiredSeq(message, durability), message }));
     const all = [...this.#held, ...fresh];
@@ -238,7 +242,10 @@ export class Outbox {
   }
 }
 
-/** The write that must be durable before `message` leaves; 0 for none. */
+/**
+ * Returns the sequence number of the write that must be durable before `message` is sent, or 0 if
+ * there is none.
+ */
 function requiredSeq(message: Message, durability: DurabilityTracker): number {
   switch (message.kind) {
     case "requestPreVote":
@@ -251,7 +258,7 @@ function requiredSeq(message: Message, durability: DurabilityTracker): number {
       if (message.ok && message.match > durability.durable) return durability.latestSeq;
       return durability.hardStateSeq;
     default:
-      // This includes a granted vote: the latest write of term and vote contains it.
+      // This also covers a granted vote, which is part of the latest write of term and vote.
       return durability.hardStateSeq;
   }
 }

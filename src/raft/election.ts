@@ -1,6 +1,6 @@
 /**
- * Elections, in the order in which they happen: a node that misses its leader asks for pre-votes (thesis §9.6), then
- * enters the next term and asks for votes (§5.2, §5.4.1).
+ * Elections, in the order in which they happen: a node that stops hearing from its leader requests
+ * pre-votes (thesis §9.6), then enters the next term and requests votes (§5.2, §5.4.1).
  */
 
 import { assert } from "../base/index.ts";
@@ -22,15 +22,19 @@ import {
 import { type MessageOf, type NodeId, type Term, term } from "./types.ts";
 
 /**
- * Election timeouts after which a candidate's own vote is surely on its disk: `timeoutAdvice` of the doctor checks it.
+ * A candidate's vote is assumed to be on its disk after this many election timeouts. The doctor's
+ * `timeoutAdvice` checks this assumption.
  */
 const SUPPORT_TIMEOUTS = 4;
-/** Vote requests per term once somebody has refused. The voters that have not answered may be dead. */
+/**
+ * The maximum rounds of vote requests in one term after a refusal. The voters that have not
+ * responded may be dead.
+ */
 const ROUNDS_MAX = 3;
 
 /**
- * Whether this node may campaign: it is a voter of the configuration in force or of the committed one (R4), installs no
- * snapshot, and its disk works.
+ * Whether this node may campaign. It must be a voter in the current or the committed configuration
+ * (R4), must not be installing a snapshot, and must have a working disk.
  */
 export function mayCampaign(state: State): boolean {
   const { log, durability, self } = state;
@@ -42,21 +46,25 @@ export function mayCampaign(state: State): boolean {
 }
 
 /**
- * A link to a peer was established. A node without a leader then campaigns within half an election timeout, so that a
- * cluster that was just started elects its leader as soon as a majority is connected. If there is a leader, the peers
- * refuse the pre-vote. The moment is drawn once, so that nodes do not all campaign at the same time.
+ * Called when a link to a peer comes up. A node without a leader then campaigns within half an
+ * election timeout, so that a freshly started cluster elects a leader as soon as a majority is
+ * connected. If there is a leader, the peers refuse the pre-vote. The delay is random and chosen
+ * only once, so that nodes do not all campaign at the same time.
  */
 export function campaignSoon(state: State): void {
   const { prng, role, settings } = state;
   if (role.kind === "leader" || role.kind === "candidate" || leaderOf(state) !== undefined) return;
-  // A higher term would disrupt the election in which it has just voted.
+  // Campaigning would disrupt the election in which this node has just voted.
   if (role.kind === "follower" && role.hasVoted) return;
   const soon = Math.ceil(settings.electionTicks / 2);
   if (role.timeout - role.ticks <= soon) return;
   role.ticks = role.timeout - prng.between(1, soon);
 }
 
-/** Asks whether this node would win an election, before a new term disturbs anyone. */
+/**
+ * Starts a pre-vote, which checks whether this node could win before it disrupts the cluster with a
+ * new term.
+ */
 export function preCampaign(state: State): void {
   assert(state.role.kind !== "leader", "election: a leader does not campaign");
   leaveRole(state);
@@ -74,8 +82,9 @@ function requestPreVote(state: State, to: NodeId): void {
 }
 
 /**
- * Answers a pre-vote request. This changes neither term nor vote nor timer, and writes nothing. A live leader is
- * protected, unless it is the sender: it may have stepped down (T09).
+ * Handles a pre-vote request, without changing the term, vote or timer and without writing to disk.
+ * The request is ignored while there is a live leader, unless it comes from that leader, which may
+ * have stepped down (T09).
  */
 export function handleRequestPreVote(state: State, message: MessageOf<"requestPreVote">): void {
   const leader = leaderOf(state);
@@ -87,30 +96,31 @@ export function handleRequestPreVote(state: State, message: MessageOf<"requestPr
   sendInTerm(state, message.from, { term: responseTerm, body: { kind: "preVoteResponse", granted } });
 }
 
-/** Whether a grant would not take votes from another candidate. */
+/** Whether this node can grant the pre-vote without taking votes from another candidate. */
 function mayGrantPreVote(state: State, message: MessageOf<"requestPreVote">): boolean {
   return !mayBeDecided(state, message) && !takesPrecedence(state, message) && supports(state, message);
 }
 
 /**
- * Whether the vote that this node is writing may still decide the current term. Not if its receiver is the sender: that
- * one has given up on the term.
+ * Whether the vote that this node is still writing could decide the current term. It cannot if the
+ * vote is for the sender, because the sender has given up on that term.
  */
 function mayBeDecided(state: State, { from, term: asked }: MessageOf<"requestPreVote">): boolean {
   return asked === state.term + 1 && from !== state.vote && isRecordingVote(state);
 }
 
 /**
- * Whether this node asks for pre-votes itself and has precedence. Two nodes often miss a leader at the same moment. If
- * each granted the other's pre-vote, both would campaign and split the votes. So the one with the shorter log yields
- * until its next round. With equal logs it is the one with the higher id.
+ * Whether this node is also a pre-candidate and takes precedence over the sender. Two nodes often
+ * time out together, and if each granted the other's pre-vote, both would campaign and split the
+ * vote. So the node with the shorter log, or with equal logs the higher id, yields until its next
+ * round.
  */
 function takesPrecedence(state: State, { from, term: asked, last }: MessageOf<"requestPreVote">): boolean {
   const { role, self, log } = state;
   if (role.kind !== "preCandidate") return false;
   const isFirst = asked === state.term + 1 && isUpToDate(log.last, last) && self < from;
   if (isFirst && !role.hasYielded && !role.votes.has(from)) {
-    // It may have ignored the first request because it still knew a leader then.
+    // Ask again: the sender may have ignored the first request because it still had a leader then.
     requestPreVote(state, from);
     return true;
   }
@@ -119,8 +129,9 @@ function takesPrecedence(state: State, { from, term: asked, last }: MessageOf<"r
 }
 
 /**
- * Whether this node may grant a pre-vote to `from`: it grants one node per term, because that one may be writing its
- * own vote. After a while it grants others too, so that nobody waits for a node that cannot win.
+ * Whether this node may grant a pre-vote to `from`. It supports only one candidate per term,
+ * because that candidate may still be writing its own vote. After a while it grants others too, so
+ * that the cluster does not wait for a node that cannot win.
  */
 function supports(state: State, { from, term: asked }: MessageOf<"requestPreVote">): boolean {
   const { support, settings } = state;
@@ -156,7 +167,10 @@ function countPreVote(state: State, from: NodeId, granted: boolean): void {
   }
 }
 
-/** Enters the next term and votes for itself. The requests leave once the vote and the whole log are durable (P3). */
+/**
+ * Enters the next term and votes for this node. The vote requests are sent once the vote and the
+ * whole log are durable (P3).
+ */
 function campaign(state: State, transfer: boolean): void {
   assert(state.role.kind !== "leader", "election: a leader does not campaign");
   leaveRole(state);
@@ -179,7 +193,10 @@ function campaign(state: State, transfer: boolean): void {
     send(state, id, { kind: "requestVote", last: lastEntryId(state), transfer });
 }
 
-/** The leader hands over: campaign without a pre-vote, which others would refuse while it is alive (T11). */
+/**
+ * Handles a leadership transfer by campaigning without a pre-vote, which the other nodes would
+ * refuse while the leader is alive (T11).
+ */
 export function handleTimeoutNow(state: State, message: MessageOf<"timeoutNow">): void {
   assert(message.term === state.term, "election: the term gate let another term through");
   if (state.role.kind === "leader" || !mayCampaign(state)) return;
@@ -187,12 +204,13 @@ export function handleTimeoutNow(state: State, message: MessageOf<"timeoutNow">)
 }
 
 /**
- * The election timer of a candidate expired. While it can still win, it asks the silent voters again: they may be
- * writing their vote. A new term would only cost more syncs.
+ * Called when a candidate's election timer expires. While it can still win, it asks the silent
+ * voters again in the same term, because they may still be writing their votes. A new term would
+ * only cost more syncs.
  */
 export function retryCampaign(state: State): void {
   const { role } = state;
-  assert(role.kind === "candidate", "election: only a candidate goes on campaigning");
+  assert(role.kind === "candidate", "election: only a candidate retries a campaign");
   const isRefused = [...role.votes.values()].includes(false);
   const mayWin = isQuorum(state.log.configuration, (id) => role.votes.get(id) ?? role.supporters.has(id));
   if (isRefused && (!mayWin || role.rounds >= ROUNDS_MAX)) return preCampaign(state);
@@ -200,7 +218,8 @@ export function retryCampaign(state: State): void {
   role.ticks = 0;
   role.timeout = randomTimeout(state);
   for (const id of otherVoters(state)) {
-    // The leader's order counts once. If it still leads by now, it must not be deposed.
+    // Only the first round sets `transfer`. If the old leader is still leading by now, it must not
+    // be deposed.
     if (!role.votes.has(id))
       send(state, id, { kind: "requestVote", last: lastEntryId(state), transfer: false });
   }
@@ -236,7 +255,7 @@ export function handleVoteResponse(state: State, message: MessageOf<"voteRespons
   countVote(state, message.from, message.granted);
 }
 
-/** Counts the own vote once it and the whole log are durable (P3). */
+/** Counts this node's own vote, once that vote and the whole log are durable (P3). */
 export function maybeVoteForSelf(state: State): void {
   const { role, self } = state;
   if (role.kind !== "candidate" || role.votes.has(self) || isRecordingVote(state)) return;
@@ -244,8 +263,8 @@ export function maybeVoteForSelf(state: State): void {
 }
 
 /**
- * Whether this node is still writing its vote, or as a candidate its log. The vote cannot take effect before, so the
- * election timer stands still.
+ * Whether this node is still writing its vote or, as a candidate, its log. The vote cannot take
+ * effect until then, so the election timer is paused.
  */
 export function isRecordingVote({ role, durability, log, term, vote }: State): boolean {
   if (vote === undefined) return false;
@@ -259,7 +278,7 @@ function countVote(state: State, from: NodeId, granted: boolean): void {
   const { role, log } = state;
   assert(role.kind === "candidate", "election: votes are counted by a candidate");
   if (!isVoter(log.configuration, from)) return;
-  // The first answer counts; a repeat changes nothing.
+  // Only a voter's first response counts.
   if (!role.votes.has(from)) role.votes.set(from, granted);
   switch (tally(log.configuration, role.votes)) {
     case "won":

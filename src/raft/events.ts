@@ -38,18 +38,21 @@ export type Event =
   | { readonly kind: "persisted"; readonly seq: number }
   /** The state machine has applied all entries up to here. */
   | { readonly kind: "applied"; readonly index: Index }
-  /** A snapshot of the own state machine is durable. */
+  /** A snapshot of this node's state machine is durable. */
   | { readonly kind: "snapshotTaken"; readonly snapshot: SnapshotMeta }
   /**
-   * InstallSnapshot (§7): a leader's snapshot was received, verified, and is durable as a file. The event has no term,
-   * since the contents of a snapshot are committed, whoever leads now.
+   * InstallSnapshot (§7): a leader's snapshot was received, verified, and stored durably. The event
+   * has no term, because a snapshot contains only committed entries, whichever node leads now.
    */
   | { readonly kind: "snapshotReceived"; readonly snapshot: SnapshotMeta }
   /** A transfer from `sendSnapshot` makes progress, so it must not time out. */
   | { readonly kind: "snapshotProgress"; readonly to: NodeId }
   /** A transfer from `sendSnapshot` has ended. `ok` if the peer has the whole file. */
   | { readonly kind: "snapshotSent"; readonly to: NodeId; readonly ok: boolean }
-  /** The result of `loadEntries`: at least the entry `from`, or none if that is no longer on disk. */
+  /**
+   * The result of `loadEntries`. `entries` starts at `from`, and is empty if that entry is no
+   * longer on disk.
+   */
   | {
       readonly kind: "entriesLoaded";
       readonly to: NodeId;
@@ -61,11 +64,11 @@ export type Event =
   /** A link to a peer was established. A node without a leader then campaigns sooner. */
   | { readonly kind: "reachable" };
 
-/** A read that has its read index. */
+/** A linearizable read whose read index has been confirmed. */
 export interface ConfirmedRead {
   readonly id: ReadId;
   readonly index: Index;
-  /** Came with the leader's answer. */
+  /** The leader's time, if its response to a forwarded read included it. */
   readonly time?: number;
 }
 
@@ -76,11 +79,11 @@ export interface Ready {
   readonly send: readonly Message[];
   /** Replace the state machine by this snapshot before the next apply. */
   readonly restore: SnapshotMeta | undefined;
-  /** Committed entries that are durable here, in order. */
+  /** The entries to apply, in order. They are committed, and durable on this node. */
   readonly apply: readonly Entry[];
-  /** Answer once the state machine has applied `index`. */
+  /** Serve each read once the state machine has applied its `index`. */
   readonly reads: readonly ConfirmedRead[];
-  /** No read index, for lack of a leader: retry with a new id. */
+  /** Reads that got no read index because there was no leader. Retry each with a new id. */
   readonly readsFailed: readonly ReadId[];
   readonly outcomes: readonly ProposalOutcome[];
   /** These peers need a snapshot. Report the end with `snapshotSent`. */
@@ -101,13 +104,13 @@ export interface EntriesToLoad {
 export interface LogRetention {
   /** The first entry that a follower still needs. */
   readonly from: Index;
-  /** The limit for the retained log. Beyond it, the oldest part is deleted. */
+  /** The maximum size of the retained log. Beyond it, the oldest part is deleted. */
   readonly bytesMax: number;
 }
 
 /** One atomic write to the log on disk. */
 export interface LogWrite {
-  /** Counts the writes of this process, from 1. */
+  /** The sequence number of the write within this process, starting at 1. */
   readonly seq: number;
   readonly hardState?: HardState;
   /** Drop the entries from here on, before `append`. */
@@ -122,14 +125,20 @@ export interface LogWrite {
 /** Each proposal has exactly one outcome. */
 export type ProposalOutcome =
   | { readonly id: ProposalId; readonly kind: "committed"; readonly at: EntryId }
-  /** It never entered a log, or another entry was committed in its place. It will never take effect. */
+  /**
+   * The proposal never entered a log, or another entry was committed at its index. It will never
+   * take effect.
+   */
   | {
       readonly id: ProposalId;
       readonly kind: "rejected";
       readonly reason: "notLeader" | "transferring" | "overloaded" | "superseded";
     }
   | { readonly id: ProposalId; readonly kind: "rejected"; readonly reason: ChangeRefusal }
-  /** A snapshot replaced the log at its place. It may have been committed. */
+  /**
+   * A snapshot replaced the log at the proposal's index, so the proposal may or may not have been
+   * committed.
+   */
   | { readonly id: ProposalId; readonly kind: "unknown" };
 
 /**
@@ -147,7 +156,7 @@ export type TraceEvent =
   | { readonly kind: "role"; readonly role: RoleKind; readonly term: Term; readonly why: string }
   | { readonly kind: "leader"; readonly leader: NodeId | undefined; readonly term: Term }
   | { readonly kind: "commit"; readonly index: Index; readonly term: Term; readonly byLeader: boolean }
-  /** Another configuration is in force: appended, from a snapshot, or restored by a truncation. */
+  /** The active configuration changed, because of an append, a snapshot or a truncation. */
   | { readonly kind: "configuration"; readonly index: Index; readonly configuration: Configuration }
   | { readonly kind: "truncate"; readonly from: Index }
   | { readonly kind: "install"; readonly index: Index }
@@ -160,7 +169,7 @@ export type RoleKind = "follower" | "preCandidate" | "candidate" | "leader" | "l
 /** The state recovered from disk, and the settings. */
 export interface RaftOptions {
   readonly self: NodeId;
-  /** Seeds the election timeouts. Draw a new one for each node and start. */
+  /** Seeds the election timeouts. Use a new random seed for each node and each start. */
   readonly seed: number;
   readonly hardState: HardState;
   /** The position before `entries`. */
@@ -175,26 +184,33 @@ export interface RaftOptions {
 }
 
 export interface RaftSettings {
-  /** The election timeout is drawn from [this, 2 × this). */
+  /** The election timeout is chosen at random from [electionTicks, 2 × electionTicks). */
   readonly electionTicks: number;
   /** Ticks between heartbeats; at most a third of `electionTicks`. */
   readonly heartbeatTicks: number;
   /**
-   * Ticks for which a new commit index may wait for the next append to carry it; 0 sends it at once. Linearizable reads
-   * at followers do not wait for it: their round of heartbeats carries it.
+   * How long a new commit index may wait to be piggybacked on the next append; 0 sends it
+   * immediately. Linearizable reads on followers are not delayed, because their heartbeat round
+   * carries the commit index.
    */
   readonly commitNewsTicks: number;
-  /** Bytes of entries in one append, which has at least one entry. */
+  /** The maximum bytes of entries in one append. A single larger entry is still sent. */
   readonly messageBytesMax: number;
-  /** Appends in flight to one peer. */
+  /** The maximum number of unacknowledged appends per peer. */
   readonly inflightMessagesMax: number;
-  /** Bytes of entries in flight to one peer. */
+  /** The maximum bytes of unacknowledged entries per peer. */
   readonly inflightBytesMax: number;
-  /** Bytes of uncommitted proposals. A leader refuses more, but always takes a first one. */
+  /**
+   * The maximum bytes of uncommitted proposals. A leader refuses more, but always accepts a
+   * proposal if none is pending.
+   */
   readonly uncommittedBytesMax: number;
-  /** Entries kept before a snapshot, for followers that lag a little. */
+  /**
+   * The maximum number of entries that compaction keeps before a snapshot, for followers that lag
+   * slightly.
+   */
   readonly trailingEntriesMax: number;
-  /** Bytes of these entries. */
+  /** The maximum bytes of the entries that compaction keeps before a snapshot. */
   readonly trailingBytesMax: number;
   /** Bytes of compacted log that a leader keeps on disk for peers that lack it (P14); 0 turns this off. */
   readonly retainedBytesMax: number;

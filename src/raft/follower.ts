@@ -12,7 +12,7 @@ import {
   type SnapshotMeta,
 } from "./types.ts";
 
-/** Notes the sender of an append or heartbeat as the leader, and restarts the election timer. */
+/** Records the sender of an append or heartbeat as the leader, and restarts the election timer. */
 export function recordLeaderContact(state: State, leader: NodeId): void {
   assert(state.role.kind === "follower", "follower: only a follower hears from a leader");
   assert(
@@ -31,7 +31,7 @@ export function handleAppend(state: State, message: MessageOf<"append">): void {
   const { previous, entries } = message;
   assertContiguous(previous.index, entries);
   if (previous.index < log.committed) {
-    // A late message: by leader completeness it agrees with what is committed here.
+    // A delayed message. By leader completeness, it agrees with the entries committed here.
     return send(state, message.from, { kind: "appendResponse", ok: true, match: log.committed });
   }
   if (!log.matches(previous)) {
@@ -49,7 +49,7 @@ export function handleAppend(state: State, message: MessageOf<"append">): void {
   send(state, message.from, { kind: "appendResponse", ok: true, match: covered });
 }
 
-/** A gap would be stored and never be noticed (T25). */
+/** Rejects an append with a gap, which would otherwise be stored and never noticed (T25). */
 function assertContiguous(previous: Index, entries: readonly Entry[]): void {
   for (const [at, entry] of entries.entries()) {
     assert(entry.index === previous + 1 + at, "follower: the entries of an append follow its previous one");
@@ -83,9 +83,9 @@ function followerCommitTo(state: State, to: Index): void {
 }
 
 /**
- * Installs a snapshot whose file is durable here (§7). A log that holds the snapshot's last entry is kept, and only the
- * commit index advances. Any other log is replaced, even a longer one (T45). The answer goes to the current leader,
- * whoever sent the snapshot (T50).
+ * Installs a snapshot whose file is already durable (§7). If the log contains the snapshot's last
+ * entry, it is kept and only the commit index advances. Any other log is replaced, even a longer
+ * one (T45). The response goes to the current leader, whichever node sent the snapshot (T50).
  */
 export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): void {
   const { log, durability } = state;
@@ -99,7 +99,7 @@ export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): vo
     // A log never holds an entry of a term that the node has not entered.
     becomeFollower(state, { term: snapshot.term, leader: undefined, why: "a snapshot is of a higher term" });
   } else if (state.role.kind !== "follower") {
-    // It asked for votes with a log that is now gone.
+    // This node was campaigning with a log that is about to be replaced, so it must stop.
     becomeFollower(state, { term: state.term, leader: undefined, why: "a snapshot replaced its log" });
   }
   log.install(snapshot);

@@ -1,5 +1,6 @@
 /**
- * The Raft algorithm as a pure state machine: no clock, no socket, no file, no callback. Its randomness is seeded.
+ * The Raft algorithm as a pure state machine: it has no clock, sockets, files or callbacks, and its
+ * randomness is seeded.
  *
  *     raft.step({ kind: "tick" })                  // report what happened: time, messages, proposals, reads,
  *     raft.step({ kind: "receive", message })      // and what the disk and the state machine have done
@@ -7,15 +8,19 @@
  *
  * For each Ready the driver does the following, in this order:
  *
- *   1. Start `write`: one atomic batch. Batches become durable in order. Report `persisted(seq)` when it is durable.
- *   2. Send `send` at once, while the disk works. A promise is among it only once it is on disk.
- *   3. `restore` the state machine, then `apply` the entries in order. Report `applied(index)` after each of the two.
- *   4. Answer `reads` once the state machine has applied their index. Retry `readsFailed` with fresh ids. Settle the
- *      `outcomes`: a committed proposal is answered when its result is known.
- *   5. Transfer `sendSnapshot`, and report `snapshotSent` at the end of each transfer.
- *   6. Read `loadEntries` from the log on disk, and report `entriesLoaded`. For this, the store has to keep compacted
- *      entries from `raft.retention` on: pass that on before step 1.
- *   7. Pass `trace` on to observers.
+ * 1. Start `write`, which is one atomic batch. Batches become durable in order. Report
+ *    `persisted(seq)` when it is durable.
+ * 2. Send the messages in `send` immediately, in parallel with the write. The core holds back any
+ *    message that depends on data that is not durable yet.
+ * 3. `restore` the state machine, then `apply` the entries in order. Report `applied(index)` after
+ *    each of the two.
+ * 4. Serve `reads` once the state machine has applied their index. Retry `readsFailed` with fresh
+ *    ids. Process the `outcomes`: respond to a committed proposal once its result is known.
+ * 5. Transfer `sendSnapshot`, and report `snapshotSent` at the end of each transfer.
+ * 6. Read `loadEntries` from the log on disk, and report `entriesLoaded`. For this the store has to
+ *    keep compacted entries from `raft.retention` on, so pass that value to the store before step
+ *    1.
+ * 7. Pass `trace` on to observers.
  *
  * | file | contents |
  * |---|---|
@@ -28,9 +33,10 @@
  * | follower.ts | appends, heartbeats and snapshots from the leader |
  * | log.ts, durability.ts | the log in memory; how much of it is on disk, and which messages wait for that |
  * | configuration.ts | quorums, and how one configuration becomes the next |
- * | progress.ts, reads.ts, proposals.ts | bookkeeping: each peer's log, open reads, open proposals |
+ * | progress.ts, reads.ts, proposals.ts | bookkeeping: each peer's log, pending reads, pending proposals |
  *
- * DESIGN.md says where and why this departs from the paper.
+ * DESIGN.md explains where and why this departs from the paper. It also defines the rules (P1, R1,
+ * …) and the bug numbers (T05, …) that comments refer to.
  */
 
 export { Backoff } from "./backoff.ts";

@@ -1,6 +1,7 @@
 /**
- * What a leader does: take office, tick, take proposals, replicate and commit them (§5.3, §5.4.2), confirm reads
- * (thesis §6.4), hand over (thesis §3.10), and change the membership (§6). In this order.
+ * The leader's logic, in this order: becoming leader, ticks, proposals, replication and commit
+ * (§5.3, §5.4.2), reads (thesis §6.4), leadership transfer (thesis §3.10), and membership changes
+ * (§6).
  */
 
 import { assert, defined } from "../base/index.ts";
@@ -87,8 +88,9 @@ export function becomeLeader(state: State): void {
 }
 
 /**
- * Sends the first entry of the term, at the first Ready and not earlier: writes that waited for a leader then leave in
- * the same append. Otherwise they would wait until the peer has synced and acknowledged it.
+ * Sends the term's first entry. This is deferred until the first Ready, so that writes that were
+ * waiting for a leader go out in the same append. Otherwise they would wait until the peer has
+ * synced and acknowledged that entry.
  */
 export function sendFirstEntry(state: State): void {
   if (leaderRole(state).opened === state.log.last.index) replicateToAll(state);
@@ -108,7 +110,10 @@ export function tickLeader(state: State): void {
   if (role.heartbeatTicks >= state.settings.heartbeatTicks) broadcastHeartbeat(state);
 }
 
-/** A leader's disk that takes this many times as long as a voter's counts as stalled after `diskBackoff`. */
+/**
+ * A leader's disk counts as stalled if a write takes this many times as long as on a voter, and at
+ * least the `diskBackoff` delay.
+ */
 const OUTPACED_TIMES = 3;
 
 /** Counts a tick. Returns true if a voter's disk is much faster than this leader's own. */
@@ -125,8 +130,9 @@ function isOutpaced(state: State): boolean {
 }
 
 /**
- * Steps down because the own disk has stalled: this leader could still replicate, but neither apply nor answer. If a
- * voter holds the whole log, that one takes over at once.
+ * Steps down because this node's disk has stalled: it could still replicate, but could neither
+ * apply entries nor respond to clients. If a voter has the whole log, it is told to take over
+ * immediately.
  */
 function abandonStalledDisk(state: State): void {
   const successor = mostUpToDatePeer(state);
@@ -154,9 +160,10 @@ function checkQuorum(state: State): boolean {
 }
 
 /**
- * Messages in flight to a silent peer are probably lost: probe it before sending more. This also stops a silent learner
- * from counting as caught up, whatever it once held (R7). A peer with much data in flight may only have a slow link,
- * which sending that data again would slow down further.
+ * Updates a peer's progress after a quorum check. Messages in flight to a silent peer are probably
+ * lost, so it is probed before more is sent. This also stops a silent learner from counting as
+ * caught up (R7). The exception is a peer with a lot of data in flight: it may just have a slow
+ * link, which resending would slow down further.
  */
 function afterCheck(progress: Progress): Progress {
   const isSilent = !progress.active && progress.state === "replicate";
@@ -174,7 +181,10 @@ function tickTransfer(state: State): void {
   role.transfer = undefined;
 }
 
-/** Aborts a snapshot transfer without progress, so that a lost message cannot stall a peer for good. */
+/**
+ * Aborts snapshot transfers that make no progress, so that a lost message cannot stall a peer
+ * permanently.
+ */
 function tickSnapshots(state: State): void {
   const role = leaderRole(state);
   for (const [id, progress] of role.progress) {
@@ -189,12 +199,16 @@ function tickSnapshots(state: State): void {
   }
 }
 
-/** Heartbeats also carry the number of the round of reads that the answer confirms. */
+/**
+ * Sends a heartbeat to every peer. It carries the number of the current read round, which the
+ * response confirms.
+ */
 function broadcastHeartbeat(state: State): void {
   const role = leaderRole(state);
   role.heartbeatTicks = 0;
   for (const [id, progress] of role.progress) {
-    // At most what the peer is known to hold, or it would commit entries that it does not have (T16, T17).
+    // Cap the commit index at what the peer is known to have, or it would commit entries that it
+    // lacks (T16, T17).
     const commit = minIndex(progress.match, state.log.committed);
     send(state, id, {
       kind: "heartbeat",
@@ -235,7 +249,7 @@ export function propose(
   if (role.kind !== "leader") return "notLeader";
   if (isHandingOver(state)) return "transferring";
   const body = { kind: "command", data: proposal.data, crc: proposal.crc } as const;
-  // `maybeCommit` subtracts the same number, so the sum returns to 0 (T26).
+  // `maybeCommit` subtracts the same size later, so the total returns to 0 (T26).
   const full = state.uncommittedBytes + entryBytes(body) > settings.uncommittedBytesMax;
   if (full && state.uncommittedBytes > 0) return "overloaded";
   const entry = state.log.extend(state.term, body);
@@ -250,8 +264,9 @@ function replicateToAll(state: State): void {
 }
 
 /**
- * Sends a peer the entries that it lacks, as far as its window allows. With `evenIfEmpty` an empty append is sent if it
- * lacks none or its window is full: the response says where the peer's log is, even if earlier ones were lost (T23).
+ * Sends a peer the entries that it lacks, as far as its in-flight window allows. With
+ * `evenIfEmpty`, an empty append is sent even if the peer lacks nothing or its window is full. The
+ * response reveals the peer's log position, even if earlier responses were lost (T23).
  */
 function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
   const max = { messages: state.settings.inflightMessagesMax, bytes: state.settings.inflightBytesMax };
@@ -267,7 +282,8 @@ function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
     if (source === backlog && progress.next > backlog.last.index) return loadMore(state, to, backlog);
     const lacks = !isFull && progress.next <= state.log.last.index;
     const hasCommit = progress.sentCommit >= state.log.committed;
-    // A new commit index alone is worth a message only if no answer is pending that would trigger the next append.
+    // Send a message just for a new commit index only if no pending response will trigger another
+    // append.
     const sendsCommit = !hasCommit && state.settings.commitNewsTicks === 0 && isIdle(progress);
     if (!lacks && !sendsCommit && !force) return;
     force = false;
@@ -283,14 +299,17 @@ function sourceAfter(state: State, to: NodeId, previous: Index): RaftLog | Backl
   return backlog !== undefined && previous >= backlog.base.index ? backlog : undefined;
 }
 
-/** Whether no answer is pending that would trigger the next append. */
+/**
+ * Whether the peer is replicating and has no append in flight, so no response will trigger the next
+ * append.
+ */
 function isIdle(progress: Progress): boolean {
   return progress.state === "replicate" && progress.inflight.length === 0;
 }
 
 /**
- * Sends the commit index to peers that no append has told since. Under load the next append comes first, which saves
- * half of all messages.
+ * Sends the commit index to the idle peers that have not received it yet. Under load the next
+ * append carries it first, which saves half of all messages.
  */
 function sendCommit(state: State): void {
   const role = leaderRole(state);
@@ -300,7 +319,10 @@ function sendCommit(state: State): void {
   }
 }
 
-/** What a peer gets to show where its log agrees. Until it has answered, it gets the same again and again. */
+/**
+ * The maximum size of a probe, the append that finds where a peer's log matches. It is small
+ * because it is resent until the peer responds.
+ */
 const PROBE_BYTES_MAX = 65_536;
 
 function sendAppend(state: State, to: NodeId, source: RaftLog | Backlog, withEntries: boolean): void {
@@ -316,9 +338,9 @@ function sendAppend(state: State, to: NodeId, source: RaftLog | Backlog, withEnt
     kind: "append",
     previous: {
       index: previous,
-      term: defined(source.termAt(previous), "replication: the log reaches back so far"),
+      term: defined(source.termAt(previous), "replication: the log contains the previous entry"),
     },
-    previousChain: defined(source.chainAt(previous), "replication: the log reaches back so far"),
+    previousChain: defined(source.chainAt(previous), "replication: the log contains the previous entry"),
     entries,
     commit: log.committed,
   });
@@ -335,7 +357,10 @@ function sendAppend(state: State, to: NodeId, source: RaftLog | Backlog, withEnt
   setProgress(state, to, probed);
 }
 
-/** The peer needs entries that were compacted away: it gets the snapshot, once it answers. */
+/**
+ * Starts sending the snapshot to a peer that needs compacted entries. Does nothing until the peer
+ * is responsive.
+ */
 function startSnapshot(state: State, to: NodeId, progress: Progress): void {
   if (!progress.active) return;
   const snapshot = defined(state.snapshot, "replication: a compacted log has a durable snapshot (P11)");
@@ -345,7 +370,10 @@ function startSnapshot(state: State, to: NodeId, progress: Progress): void {
   state.sendSnapshot.push({ to, snapshot });
 }
 
-/** Continues with entries from the disk. If they are gone, the peer loses its backlog and gets a snapshot. */
+/**
+ * Resumes replication with entries loaded from disk. If they are gone, the peer's backlog is
+ * dropped and it gets a snapshot.
+ */
 export function handleEntriesLoaded(state: State, event: Event & { kind: "entriesLoaded" }): void {
   const { role } = state;
   const { to, from, entries } = event;
@@ -372,12 +400,14 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
   assert(match <= state.log.last.index, "replication: a peer cannot match more than there is");
   const after = accepted(before, match);
   const known = after ?? before;
-  // A late answer to an earlier append does not answer the probe in flight. If it did, each would send the whole window
-  // again and cause as many late answers: a message storm.
+  // A late response to an earlier append must not count as the response to the current probe.
+  // Otherwise each one would resend the whole window and cause as many late responses again: a
+  // message storm.
   const answersProbe = after !== undefined || known.next > state.log.last.index;
   if (known.state === "probe") setProgress(state, from, answersProbe ? toReplicate(known) : known);
   else if (known.state === "snapshot" && sourceAfter(state, from, known.match) !== undefined) {
-    // Any answer from which this log can continue ends the wait, whichever snapshot brought the peer there (T50).
+    // Resume replication as soon as the peer reports a position that this log can continue from,
+    // whichever snapshot brought it there (T50).
     setProgress(state, from, toReplicate(known));
   } else setProgress(state, from, known);
   if (after !== undefined && maybeCommit(state)) replicateToAll(state);
@@ -397,16 +427,19 @@ function handleRefused(state: State, message: MessageOf<"appendResponse"> & { ok
   replicate(state, message.from, true);
 }
 
-/** The leader's own entries became durable: they count towards the quorum (P6). */
+/**
+ * Called when the leader's own entries become durable, so that they count towards the quorum (P6).
+ */
 export function handleOwnProgress(state: State): void {
   leaderRole(state).outpacedTicks = 0;
   if (maybeCommit(state)) replicateToAll(state);
 }
 
 /**
- * Advances the commit index to what a quorum holds, if that is an entry of this term. Entries of earlier terms are only
- * committed by a later one of this term (§5.4.2, figure 8; T15). The leader counts what its own disk holds (P6), and
- * the followers can commit without it (P7).
+ * Advances the commit index to the highest index stored on a quorum, if that entry is from the
+ * current term. Entries of earlier terms are committed only indirectly, by a later entry of this
+ * term (§5.4.2, figure 8; T15). The leader counts only its durable entries (P6), and the followers
+ * can form a quorum without it (P7).
  */
 function maybeCommit(state: State): boolean {
   const { log, durability, self } = state;
@@ -447,7 +480,8 @@ export function handleSnapshotSent(state: State, to: NodeId, ok: boolean): void 
   const progress = state.role.progress.get(to);
   if (progress?.state !== "snapshot") return;
   const probe = toProbe(progress);
-  // Even a complete snapshot is not installed yet. Pause until the peer answers: the answer says where its log is.
+  // Even a fully transferred snapshot is not installed yet. Pause until the peer responds with its
+  // log position.
   setProgress(
     state,
     to,
@@ -455,7 +489,7 @@ export function handleSnapshotSent(state: State, to: NodeId, ok: boolean): void 
   );
 }
 
-/** Only called on a leader. */
+/** Returns the leader state. Must be called only on a leader. */
 function leaderRole(state: State): Leader {
   assert(state.role.kind === "leader", "leader: only a leader does this");
   return state.role;
@@ -473,7 +507,7 @@ function setProgress(state: State, id: NodeId, progress: Progress): void {
   map.set(id, progress);
 }
 
-/** Queues a read. A round of heartbeats that starts later has to confirm it (thesis §6.4). */
+/** Queues a read, to be confirmed by a heartbeat round that starts after it (thesis §6.4). */
 export function addRead(state: State, read: { readonly id: ReadId; readonly origin: NodeId }): void {
   leaderRole(state).reads.add(read);
 }
@@ -519,7 +553,10 @@ function maybeFinishTransfer(state: State): boolean {
   return true;
 }
 
-/** The voter with the longest log among those that answer, or among all if none does. */
+/**
+ * Returns the responsive voter with the longest log. If no voter is responsive, all voters are
+ * considered.
+ */
 function mostUpToDatePeer(state: State): NodeId | undefined {
   let best: { readonly id: NodeId; readonly match: number; readonly active: boolean } | undefined;
   for (const [id, { match, active }] of leaderRole(state).progress) {
@@ -538,8 +575,8 @@ export function proposeConfiguration(
   const { role, log } = state;
   if (role.kind !== "leader") return "notLeader";
   if (isHandingOver(state)) return "transferring";
-  // Before it has committed an entry of its term, a leader may hold an outdated configuration, and could make a change
-  // whose quorums miss those of another one (R1, T34).
+  // Until it has committed an entry of its term, a leader may have an outdated configuration, and
+  // could start a change whose quorums do not overlap with those of another change (R1, T34).
   if (log.committed < role.opened) return "notOpened";
   if (!log.isConfigurationCommitted || log.configuration.outgoing.length > 0) return "changing";
   if (changeProblem(log.configuration, change) !== undefined) return "invalid";
@@ -556,7 +593,8 @@ export function hasCaughtUp({ progress, earlierCommit }: Leader, id: NodeId): bo
 }
 
 /**
- * The configuration is in force as soon as it is appended: the leader replicates to its members, and counts them (R2).
+ * Appends a configuration entry. It takes effect immediately: the leader replicates to its members
+ * and counts them in quorums (R2).
  */
 function appendConfiguration(
   state: State,

@@ -61,7 +61,9 @@ export class RaftLog {
     this.appliedTo(reached.applied);
   }
 
-  /** The position before the first entry, with all that is needed to continue from it. */
+  /**
+   * The position before the first entry, with the metadata needed to continue the log from there.
+   */
   get base(): SnapshotMeta {
     return this.#base;
   }
@@ -92,17 +94,20 @@ export class RaftLog {
     return this.#unappliedBytes;
   }
 
-  /** The configuration in force: the last one appended. */
+  /** The active configuration, which is the last one appended. */
   get configuration(): Configuration {
     return defined(this.#configurations.at(-1), "log: there is always a configuration").configuration;
   }
 
-  /** Where the configuration in force was appended; 0 for the initial one. */
+  /** The index of the active configuration's entry; 0 for the initial configuration. */
   get configurationIndex(): Index {
     return defined(this.#configurations.at(-1), "log: there is always a configuration").index;
   }
 
-  /** While the configuration in force is not committed, no other may follow it (R1). */
+  /**
+   * Whether the active configuration is committed. No other configuration may be appended until it
+   * is (R1).
+   */
   get isConfigurationCommitted(): boolean {
     return this.configurationIndex <= this.#committed;
   }
@@ -134,7 +139,7 @@ export class RaftLog {
     return this.entry(at)?.term;
   }
 
-  /** The chain hash at `at`; undefined where {@link termAt} is. */
+  /** The chain hash at `at`. Undefined if the entry was compacted away or does not exist yet. */
   chainAt(at: Index): Hash52 | undefined {
     if (at === this.#base.index) return this.#base.chain;
     return this.entry(at)?.chain;
@@ -146,8 +151,9 @@ export class RaftLog {
   }
 
   /**
-   * The latest position up to `from` whose term is at most `limit`: the last one where two logs may agree. This skips a
-   * whole conflicting term in each round trip (§5.3, last paragraph).
+   * Returns the latest position up to `from` whose term is at most `limit`, which is the last one
+   * where two logs may agree. This skips a whole conflicting term per round trip (§5.3, last
+   * paragraph).
    */
   findConflictByTerm(from: Index, limit: Term): EntryId {
     let at = from < this.last.index ? from : this.last.index;
@@ -159,13 +165,13 @@ export class RaftLog {
     return { index: this.#base.index, term: this.#base.term };
   }
 
-  /** As many entries from `from` on as fit into `bytesMax`, and at least one. */
+  /** Returns as many entries from `from` on as fit in `bytesMax`, but at least one. */
   slice(from: Index, bytesMax: number): readonly Entry[] {
     assert(from > this.#base.index, "log: entries asked for are not compacted away");
     return sliceByBytes(this.#entries, from - this.#base.index - 1, bytesMax);
   }
 
-  /** The chain hash of each entry is recomputed and must match. */
+  /** Appends entries, and verifies each one's chain hash. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const last = this.last;
@@ -187,7 +193,7 @@ export class RaftLog {
     return this.#entries.at(-1)?.chain ?? this.#base.chain;
   }
 
-  /** Appends a new entry of a leader. */
+  /** Creates and appends a new entry, on a leader. */
   extend(at: Term, body: EntryBody): Entry {
     const id = { index: next(this.last.index), term: at };
     const entry: Entry = { ...body, ...id, chain: chainHash(this.#lastChain(), id, body) };
@@ -207,7 +213,7 @@ export class RaftLog {
     assert(this.#configurations.length > 0, "log: the base configuration survives truncation");
   }
 
-  /** The commit index never goes back. */
+  /** Advances the commit index. A lower value is ignored. */
   commitTo(to: Index): void {
     if (to <= this.#committed) return;
     assert(to <= this.last.index, "log: committed entries exist - was the log of this node lost or cut?");
@@ -221,7 +227,7 @@ export class RaftLog {
     const entries: Entry[] = [];
     let bytes = 0;
     while (this.#applying < limit && bytes < bytesMax) {
-      const entry = defined(this.entry(next(this.#applying)), "log: what is not handed out is still held");
+      const entry = defined(this.entry(next(this.#applying)), "log: an unapplied entry is still in memory");
       entries.push(entry);
       bytes += entryBytes(entry);
       this.#applying = entry.index;
@@ -236,7 +242,9 @@ export class RaftLog {
     // `install` has already reset the bytes of the entries that a snapshot replaced.
     const from = this.#applied > this.#base.index ? this.#applied : this.#base.index;
     for (let at = from; at < to; at = next(at)) {
-      this.#unappliedBytes -= entryBytes(defined(this.entry(next(at)), "log: what is applied is still held"));
+      this.#unappliedBytes -= entryBytes(
+        defined(this.entry(next(at)), "log: an entry being applied is still in memory"),
+      );
     }
     this.#applied = to;
   }
@@ -295,7 +303,7 @@ export class RaftLog {
   }
 }
 
-/** As many entries from position `start` on as fit into `bytesMax`, and at least one. */
+/** Returns as many entries from array index `start` on as fit in `bytesMax`, but at least one. */
 export function sliceByBytes(entries: readonly Entry[], start: number, bytesMax: number): readonly Entry[] {
   let end = start;
   let bytes = 0;

@@ -25,7 +25,7 @@ interface Common {
   readonly sentCommit: Index;
 }
 
-/** One append that was not answered yet. */
+/** An append that the peer has not acknowledged yet. */
 interface Inflight {
   readonly last: Index;
   readonly bytes: number;
@@ -54,7 +54,10 @@ export function isPaused(progress: Progress, max: { messages: number; bytes: num
   }
 }
 
-/** Summed each time: a stored sum could go wrong when the state changes (T23). */
+/**
+ * Recomputed on each call, because a stored total could go stale when the peer's state changes
+ * (T23).
+ */
 export function inflightBytes(inflight: readonly Inflight[]): number {
   let bytes = 0;
   for (const one of inflight) bytes += one.bytes;
@@ -79,7 +82,10 @@ export function sent(progress: Progress, inflight: Inflight, commit: Index): Pro
   }
 }
 
-/** The peer has accepted everything up to `match`. Returns undefined if that was known. */
+/**
+ * Records that the peer has accepted all entries up to `match`. Returns undefined if that was
+ * already known.
+ */
 export function accepted(progress: Progress, match: Index): Progress | undefined {
   if (match <= progress.match) return undefined;
   const nextIndex = progress.next > match ? progress.next : next(match);

@@ -1,11 +1,13 @@
 /**
- * Proposals without an outcome yet. Each gets exactly one (I19):
+ * Tracks the proposals that have no outcome yet. Each gets exactly one (I19):
  *
- * - committed or superseded, when the commit index reaches its place in the log
- * - superseded, when an entry of a later term is committed before that place: terms never decrease in a log
- * - unknown, when a snapshot has replaced the log at that place
+ * - committed or superseded, when the commit index reaches the proposal's index
+ * - superseded, when an entry of a later term is committed at a lower index, because terms never
+ *   decrease in a log
+ * - unknown, when a snapshot has replaced the log at the proposal's index
  *
- * Losing leadership or truncating the entry settles nothing: another node may still hold the entry and commit it.
+ * Losing leadership or truncating the entry decides nothing, because another node may still have
+ * the entry and commit it.
  */
 
 import type { ProposalOutcome } from "./events.ts";
@@ -24,7 +26,9 @@ export class Proposals {
     this.#pending.push({ id, at });
   }
 
-  /** Returns the proposals that `committed` settles. */
+  /**
+   * Removes the proposals that the commit index `committed` decides, and returns their outcomes.
+   */
   takeSettled(log: RaftLog, committed: Index): readonly ProposalOutcome[] {
     if (this.#pending.length === 0) return [];
     const settled: ProposalOutcome[] = [];

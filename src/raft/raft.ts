@@ -138,7 +138,7 @@ export class Raft {
     };
     this.#configuration = log.configuration;
     follower.timeout = randomTimeout(this.#state);
-    // A lone voter has nobody to wait for: it campaigns at its first tick.
+    // A single voter has no leader to wait for, so it campaigns at its first tick.
     const { voters, outgoing } = log.configuration;
     if (voters.length === 1 && voters[0] === options.self && outgoing.length === 0) follower.timeout = 1;
     checkInvariants(this.#state);
@@ -255,7 +255,10 @@ export class Raft {
     return this.#state.term;
   }
 
-  /** The tick at which it acts by itself, counted from now, if nothing happens before. */
+  /**
+   * The number of ticks until this node next acts on its own (a heartbeat or an election timeout),
+   * if no other event comes first.
+   */
   get nextTick(): number {
     const { role, settings } = this.#state;
     if (role.kind === "leader") return settings.heartbeatTicks - role.heartbeatTicks;
@@ -310,7 +313,7 @@ export class Raft {
     return isHandingOver(this.#state);
   }
 
-  /** Traces a change of the configuration in force, whatever caused it. */
+  /** Emits a trace event if the active configuration has changed, whatever the cause. */
   #traceConfiguration(): void {
     const { log, trace } = this.#state;
     if (this.#configuration === log.configuration) return;
@@ -325,7 +328,8 @@ export class Raft {
     state.durability.tick();
     if (state.support !== undefined) state.support.ticks++;
     if (role.kind === "leader") return tickLeader(state);
-    // A node that has voted waits for the result. Its clock stands still until the vote is on disk and can leave.
+    // A node that has voted waits for the result. Its election timer is paused until the vote is on
+    // disk and can be sent.
     const waits =
       role.kind === "candidate" || (role.kind === "follower" && role.hasVoted && role.leader === undefined);
     if (!waits || !isRecordingVote(state)) role.ticks++;
@@ -350,8 +354,9 @@ export class Raft {
   }
 
   /**
-   * The link to a peer broke. If that was the leader, this follower stops protecting it from pre-votes and campaigns
-   * within a few ticks instead of a full election timeout. If the leader is alive, the others refuse the pre-vote.
+   * Handles a broken link to a peer. If that peer is the leader, this follower stops ignoring
+   * pre-votes, and campaigns within a few ticks instead of a full election timeout. If the leader
+   * is still alive, the other nodes refuse the pre-vote.
    */
   #unreachable(peer: NodeId): void {
     const state = this.#state;
@@ -362,7 +367,7 @@ export class Raft {
     role.ticks = Math.max(role.ticks, soon, settings.electionTicks);
   }
 
-  /** The term gate (§5.1), then one handler for each kind. */
+  /** Checks the message's term (§5.1), then dispatches it by kind. */
   #receive(message: Message): void {
     const state = this.#state;
     assert(message.to === state.self, "raft: a message reaches the node it is meant for");
@@ -393,15 +398,17 @@ export class Raft {
   }
 
   /**
-   * A message of an earlier term changes nothing here. Some senders must learn of the higher term, so they get a reply.
+   * Handles a message from an earlier term. It changes no state, but some senders get a reply so
+   * that they learn of the higher term.
    */
   #handleStale(message: Message): void {
     const state = this.#state;
     switch (message.kind) {
       case "append":
       case "heartbeat": {
-        // A stale leader must learn of our term, or it could never be replaced (T07). The sender may lead our term by
-        // now: position 0 keeps it from reading this as a refusal of a current append.
+        // A stale leader must learn of our term, or it could never be replaced (T07). The sender
+        // may have become the leader of our term since, so reject index 0, which it cannot mistake
+        // for the rejection of a current append.
         return send(state, message.from, {
           kind: "appendResponse",
           ok: false,
@@ -474,17 +481,20 @@ export interface RaftStatus {
   readonly durable: Index;
   readonly snapshot: Index | undefined;
   readonly configuration: Configuration;
-  /** Where that configuration was appended; 0 for the initial one. */
+  /** The index of the configuration's entry; 0 for the initial configuration. */
   readonly configurationIndex: Index;
-  /** Learners that may be promoted (R7). Filled on a leader only. */
+  /** The learners that may be promoted (R7). Empty unless this node is the leader. */
   readonly caughtUp: readonly NodeId[];
   /** Whether this leader is handing over, for a transfer or because it leaves the cluster. */
   readonly transferring: boolean;
   /** Whether this leader has committed an entry of its term, and so may answer reads. */
   readonly opened: boolean;
-  /** The election timer of a voter that does not lead: ticks since it heard from a leader, and when it campaigns. */
+  /**
+   * The election timer: the ticks since the last contact with a leader, and the timeout at which
+   * this node campaigns. Undefined on a leader or learner.
+   */
   readonly election: { readonly ticks: number; readonly timeout: number } | undefined;
-  /** Filled on a leader only. */
+  /** The replication progress of each peer. Empty unless this node is the leader. */
   readonly progress: ReadonlyMap<NodeId, Progress>;
 }
 
@@ -534,8 +544,8 @@ function compact(state: State, snapshot: SnapshotMeta): void {
     bytes: settings.trailingBytesMax,
   });
   if (at <= log.base.index) return;
-  // The log of a node that joined begins without a configuration. Keep its first one in the log, or the node would not
-  // know any after a restart.
+  // The log of a joined node starts without a configuration. Do not compact before its first one,
+  // or the node would have none after a restart.
   if (isNoConfiguration(log.metaAt(at).configuration)) return;
   if (role.kind === "leader") retainForPeers(state, role, at);
   log.compactTo(at);
@@ -548,7 +558,8 @@ function compact(state: State, snapshot: SnapshotMeta): void {
  * @throws {InvariantViolation} if the state of the core contradicts itself.
  */
 function checkInvariants({ log, durability, role, term, vote, self, snapshot }: State): void {
-  // Not `applied`: between the install of a snapshot and its restore the state machine is behind the log's base.
+  // Compare with `applying`, not `applied`: between installing a snapshot and restoring it, the
+  // state machine is behind the log's base.
   assert(log.base.index <= log.applying, "invariant: only what was handed out is compacted away (I10)");
   assert(log.applied <= log.applying, "invariant: nothing is applied that was not handed out");
   assert(log.applying <= log.committed, "invariant: only committed entries are applied");

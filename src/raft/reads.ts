@@ -1,8 +1,7 @@
 /**
- * Linearizable reads by ReadIndex (thesis §6.4), on the leader and on followers.
- *
- * A round of heartbeats confirms that the leader still leads, for all reads that were waiting when it started. Answers
- * to earlier rounds prove nothing for them (T30).
+ * Linearizable reads with ReadIndex (thesis §6.4), on the leader and on followers. One round of
+ * heartbeats confirms the leadership for all reads that were waiting when the round started.
+ * Responses to earlier rounds do not count for those reads (T30).
  */
 
 import { isQuorum } from "./configuration.ts";
@@ -20,7 +19,7 @@ interface ReadRound {
   readonly reads: readonly PendingRead[];
 }
 
-/** The reads on a leader. */
+/** The pending reads on a leader, batched into heartbeat rounds. */
 export class ReadRounds {
   #waiting: PendingRead[] = [];
   #round: ReadRound | undefined;
@@ -65,7 +64,7 @@ export class ReadRounds {
     return round;
   }
 
-  /** For a leader that steps down. */
+  /** Removes and returns all pending reads, when the leader steps down. */
   takeAll(): readonly PendingRead[] {
     const all = [...(this.#round?.reads ?? []), ...this.#waiting];
     this.#round = undefined;
@@ -82,7 +81,9 @@ export class ForwardedReads {
     this.#ticks.set(id, 0);
   }
 
-  /** The leader answered. Returns false if the read has timed out before. */
+  /**
+   * Removes a read when the leader has responded. Returns false if the read has already timed out.
+   */
   take(id: ReadId): boolean {
     return this.#ticks.delete(id);
   }

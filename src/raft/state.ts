@@ -20,7 +20,7 @@ export interface State {
   readonly durability: DurabilityTracker;
   readonly outbox: Outbox;
   readonly proposals: Proposals;
-  /** How many ticks this node, as leader, waits for a disk that a voter's disk outpaces. */
+  /** How many ticks this node, as leader, tolerates its disk being much slower than a voter's. */
   readonly diskBackoff: Backoff;
   /** Ticks since this process started. */
   uptimeTicks: number;
@@ -34,8 +34,9 @@ export interface State {
   /** Bytes of this leader's proposals that are not committed. */
   uncommittedBytes: number;
   /**
-   * Added to the id of each forwarded read. Drawn at each start, because ids begin again then: a late answer to the
-   * process before must not match a read of this one (T30).
+   * An offset added to the id of each forwarded read. It is random for each process, because ids
+   * restart with the process, and a late response to the previous process must not match a new read
+   * (T30).
    */
   readonly forwardedBase: number;
   /** The contents of the next Ready. */
@@ -54,7 +55,7 @@ export interface Follower {
   /** Ticks since this node heard from `leader`, or since it entered the role. */
   ticks: number;
   timeout: number;
-  /** Whether it has voted in this role and waits for the result. */
+  /** Whether this node has voted since it became a follower, and is waiting for the result. */
   hasVoted: boolean;
   readonly forwarded: ForwardedReads;
 }
@@ -62,7 +63,10 @@ export interface Follower {
 interface PreCandidate {
   readonly kind: "preCandidate";
   readonly votes: Map<NodeId, boolean>;
-  /** Whether it yields to another pre-candidate. Grants in this round then no longer count. */
+  /**
+   * Whether this node has yielded to another pre-candidate. Grants in this round then no longer
+   * count.
+   */
   hasYielded: boolean;
   ticks: number;
   timeout: number;
@@ -71,9 +75,12 @@ interface PreCandidate {
 interface Candidate {
   readonly kind: "candidate";
   readonly votes: Map<NodeId, boolean>;
-  /** Voters that granted the pre-vote. All of them if the leader hands over, which skips the pre-vote. */
+  /**
+   * The voters that granted the pre-vote. In a leadership transfer, which skips the pre-vote, this
+   * is all voters.
+   */
   readonly supporters: Set<NodeId>;
-  /** How often it has requested votes in this term. */
+  /** The number of rounds of vote requests sent in this term. */
   rounds: number;
   ticks: number;
   timeout: number;
@@ -82,7 +89,10 @@ interface Candidate {
 export interface Leader {
   readonly kind: "leader";
   readonly progress: Map<NodeId, Progress>;
-  /** For the peers that lack compacted entries, or will after the snapshot that they are receiving. */
+  /**
+   * The backlogs of the peers that lack compacted entries, or will lack them after the snapshot
+   * that they are receiving.
+   */
   readonly backlogs: Map<NodeId, Backlog>;
   readonly reads: ReadRounds;
   /** The first entry of the term. No read is answered before it is committed (§8). */
@@ -90,9 +100,15 @@ export interface Leader {
   heartbeatTicks: number;
   quorumTicks: number;
   commitTicks: number;
-  /** The commit index at the latest quorum check. A learner that holds it has caught up (R7). */
+  /**
+   * The commit index at the latest quorum check. A learner whose log reaches it counts as caught up
+   * (R7).
+   */
   earlierCommit: Index;
-  /** Ticks for which a voter's disk has been ahead while this leader's own disk did not answer. */
+  /**
+   * The number of ticks for which a voter's log has been ahead of this leader's disk, with no local
+   * write completing.
+   */
   outpacedTicks: number;
   transfer: Transfer | undefined;
 }
@@ -125,7 +141,7 @@ export function becomeFollower(
   state.trace.push({ kind: "leader", leader: into.leader, term: state.term });
 }
 
-/** Fails all reads that depend on the current role. Their owners retry them. */
+/** Fails all reads that depend on the current role. The callers retry them. */
 export function leaveRole(state: State): void {
   const { role } = state;
   if (role.kind === "follower") state.readsFailed.push(...role.forwarded.takeAll());
@@ -163,7 +179,7 @@ export function isHandingOver({ role, log, self }: State): boolean {
   return role.kind === "leader" && (role.transfer !== undefined || !isVoter(log.configuration, self));
 }
 
-/** Draws an election timeout, a new one each time, so that split votes resolve (§5.2, T13). */
+/** Picks a new random election timeout each time, so that split votes resolve (§5.2, T13). */
 export function randomTimeout({ prng, settings }: State): number {
   return prng.between(settings.electionTicks, 2 * settings.electionTicks - 1);
 }
@@ -174,7 +190,10 @@ export function send(state: State, to: NodeId, body: Body<Message>): void {
   sendInTerm(state, to, { term: state.term, body });
 }
 
-/** For pre-votes and their grants, which carry the term that would be campaigned for. */
+/**
+ * Sends a message with an explicit term. Pre-votes and their grants need this, because they carry
+ * the term of the proposed election.
+ */
 export function sendInTerm(state: State, to: NodeId, what: { term: Term; body: Body<Message> }): void {
   state.outbox.push({ ...what.body, from: state.self, to, term: what.term } as Message);
 }
@@ -184,8 +203,9 @@ export function traceRole(state: State, why: string): void {
 }
 
 /**
- * A disk has stalled after this many election timeouts without an answer: 3 s by default. Many disks need a second for
- * a sync now and then, and a write that just missed it waits for the next one as well.
+ * A disk counts as stalled after a write has been pending for this many election timeouts (3 s by
+ * default). Many disks occasionally take a second to sync, and a write that just misses one sync
+ * also waits for the next.
  */
 const STALL_TIMEOUTS = 10;
 

@@ -11,7 +11,7 @@ declare const brand: unique symbol;
 export type Term = number & { readonly [brand]: "Term" };
 /** A position in the log, a safe integer. The first entry is at 1. */
 export type Index = number & { readonly [brand]: "Index" };
-/** The name of a node: 1 to 32 of `a-z 0-9 -`. A cluster never uses an id twice. */
+/** The name of a node: 1 to 32 characters from `a-z 0-9 -`. A cluster never reuses an id. */
 export type NodeId = string & { readonly [brand]: "NodeId" };
 /** Chosen by the caller of the core, unique within a process. */
 export type ProposalId = number;
@@ -25,7 +25,10 @@ export interface EntryId {
 }
 
 interface EntryBase extends EntryId {
-  /** Hash of this entry chained to the one before ({@link chainHash}): equal chains mean equal logs. */
+  /**
+   * The hash of this entry, chained to the previous entry's hash ({@link chainHash}). Equal hashes
+   * mean equal logs up to this entry.
+   */
   readonly chain: Hash52;
 }
 
@@ -41,7 +44,7 @@ export type EntryBody =
   | { readonly kind: "command"; readonly data: Uint8Array; readonly crc: number }
   | { readonly kind: "configuration"; readonly configuration: Configuration };
 
-/** The persistent state of figure 2, besides the log. */
+/** The persistent state from figure 2 of the paper, apart from the log. */
 export interface HardState {
   readonly term: Term;
   readonly vote: NodeId | undefined;
@@ -55,15 +58,15 @@ export interface SnapshotMeta extends EntryId {
   readonly chain: Hash52;
   /** The configuration in force at `index`. */
   readonly configuration: Configuration;
-  /** Where that configuration was appended; 0 for the initial one. */
+  /** The index of the configuration's entry; 0 for the initial configuration. */
   readonly configurationIndex: Index;
 }
 
 export interface Member {
   readonly id: NodeId;
-  /** The random identity of its data directory: 32 hex digits. */
+  /** The random id of the member's data directory: 32 hex digits. */
   readonly incarnation: string;
-  /** host:port for its peers. */
+  /** The host:port at which peers reach the member. */
   readonly peer: string;
   /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
@@ -85,8 +88,9 @@ export interface Configuration {
   /** All former members, sorted by id. */
   readonly removed: readonly RemovedMember[];
   /**
-   * What every member understands, and so what may be in the log: see `src/base/versions.ts`. Left out for the first
-   * version, which does not know this field. Never lowered.
+   * The cluster version, which every member supports and which determines what the log may contain
+   * (see `src/base/versions.ts`). Absent in the first version, which predates this field. It never
+   * decreases.
    */
   readonly version?: number;
 }
@@ -100,7 +104,7 @@ export interface ConfigurationChange {
   readonly add: readonly Member[];
   /** Learners to make voters. They must have caught up (R7). */
   readonly promote: readonly NodeId[];
-  /** Voters or learners to remove for good. */
+  /** Voters or learners to remove permanently. */
   readonly remove: readonly NodeId[];
   /** Members with new addresses. Id and incarnation stay the same. */
   readonly move: readonly Member[];
@@ -119,7 +123,10 @@ export interface Envelope {
 type RequestPreVote = Envelope & { readonly kind: "requestPreVote"; readonly last: EntryId };
 type PreVoteResponse = Envelope & { readonly kind: "preVoteResponse"; readonly granted: boolean };
 
-/** RequestVote (§5.2). With `transfer` the leader itself asked for the election, and is not protected from it. */
+/**
+ * RequestVote (§5.2). `transfer` means that the leader asked for this election, so voters do not
+ * ignore the request even though the leader is alive.
+ */
 type RequestVote = Envelope & {
   readonly kind: "requestVote";
   readonly last: EntryId;
@@ -149,7 +156,10 @@ type AppendResponse = Envelope & { readonly kind: "appendResponse" } & (
 /** Keeps followers from campaigning, and confirms reads by the number of their round (thesis §6.4). */
 type Heartbeat = Envelope & {
   readonly kind: "heartbeat";
-  /** What the receiver may commit: at most what it is known to hold. */
+  /**
+   * The index up to which the receiver may commit. It never exceeds what the receiver is known to
+   * have.
+   */
   readonly commit: Index;
   /** The leader's commit index. It only tells a follower how far it lags, and commits nothing (T16). */
   readonly leaderCommit: Index;
@@ -160,13 +170,19 @@ type HeartbeatResponse = Envelope & { readonly kind: "heartbeatResponse"; readon
 /** Leadership transfer (thesis §3.10): campaign now, without a pre-vote. */
 type TimeoutNow = Envelope & { readonly kind: "timeoutNow" };
 
-/** A follower asks for a read index. The answer repeats `id`, which no earlier process of the follower has used. */
+/**
+ * A follower's request for a read index. The response echoes `id`, which must differ from the ids
+ * used before the follower's last restart.
+ */
 type ReadIndexRequest = Envelope & { readonly kind: "readIndex"; readonly id: ReadId };
 type ReadIndexResponse = Envelope & { readonly kind: "readIndexResponse"; readonly id: ReadId } & (
     | {
         readonly ok: true;
         readonly index: Index;
-        /** The owner's time on the leader, when it was sent. Raft only passes it on. */
+        /**
+         * The application's time on the leader when the response was sent. The Raft core only
+         * passes it on.
+         */
         readonly time?: number;
       }
     | { readonly ok: false }

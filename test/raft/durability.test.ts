@@ -84,7 +84,7 @@ describe("what is durable", () => {
     expect([durability.durable, durability.durableTerm, durability.persistedSeq]).toEqual([3, 2, 2]);
     durability.persisted(1);
     expect([durability.durable, durability.durableTerm, durability.persistedSeq]).toEqual([3, 2, 2]);
-    expect(() => durability.persisted(3)).toThrow("only writes that have left");
+    expect(() => durability.persisted(3)).toThrow("only a write that was issued");
   });
 
   it("includes a term only with the write that contains it", () => {
