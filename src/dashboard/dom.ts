@@ -1,11 +1,11 @@
-/** Creates and changes elements. It never parses markup from text. */
+/** Helpers that create and update DOM elements. None of them parses HTML from a string. */
 
 export type Child = Node | string | number | undefined | false;
 
 /**
- * Attributes by name. A function is a listener (`onclick`), true is an attribute without a value, and undefined or
- * false omits the attribute. There is no `style`, because the page's security policy forbids it. Use {@link setCssVariables}
- * instead.
+ * HTML attributes by name. A function is added as an event listener (`onclick`), true sets an attribute without a
+ * value, and undefined or false omits it. The page's Content Security Policy forbids `style`: use {@link
+ * setCssVariables}.
  */
 export type Attributes = Readonly<
   Record<string, string | number | boolean | undefined | ((event: Event) => void)>
@@ -61,13 +61,13 @@ function append(element: Element, children: readonly Child[]): void {
   }
 }
 
-/** Changes the document only if the text differs, so that screen readers announce only real changes. */
+/** Sets the text only if it differs, so that screen readers announce only real changes. */
 export function setText(node: Node, text: string): void {
   if (node.textContent !== text) node.textContent = text;
 }
 
 /**
- * Sets custom properties (`--name`) of an element. The page's security policy allows this, unlike a `style` attribute.
+ * Sets CSS variables (`--name`) on an element. The Content Security Policy allows this, unlike a `style` attribute.
  */
 export function setCssVariables(
   element: HTMLElement | SVGElement,

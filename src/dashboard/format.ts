@@ -3,28 +3,28 @@
 const INTEGER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 
-/** "n1", "n1 and n2", "n1, n2 and n3". */
+/** Joins names as in a sentence: "n1", "n1 and n2", "n1, n2 and n3". */
 export function formatList(names: readonly string[]): string {
   if (names.length < 2) return names.join("");
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
-/** All digits, grouped: 12,345. */
+/** Formats a number with all digits and thousands separators: "12,345". */
 export function formatInteger(value: number | bigint): string {
   return INTEGER.format(value);
 }
 
-/** 12.3K */
+/** Abbreviates a large number: "12.3K". */
 export function formatCompact(value: number): string {
   return COMPACT.format(value);
 }
 
-/** "just now", "4 s ago". */
+/** Formats an age: "just now", "4 s ago". */
 export function formatAgo(ms: number): string {
   return ms < 1_000 ? "just now" : `${formatTimeSpan(ms)} ago`;
 }
 
-/** 4 s, 3 min, 2 h 5 min, 3 d 4 h. */
+/** Formats a long duration, rounded down: "4 s", "3 min", "2 h 5 min", "3 d 4 h". */
 export function formatTimeSpan(ms: number): string {
   const seconds = Math.floor(ms / 1_000);
   if (seconds < 120) return `${seconds} s`;
@@ -35,7 +35,7 @@ export function formatTimeSpan(ms: number): string {
   return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
-/** 3.2 ms, 850 ms, 1.4 s, 3 min. */
+/** Formats a duration that may be below a second: "3.2 ms", "850 ms", "1.4 s", "3 min". */
 export function formatDuration(ms: number | undefined): string {
   if (ms === undefined) return "–";
   if (ms < 10) return `${ms.toFixed(1)} ms`;
@@ -50,12 +50,15 @@ export function formatBytes(count: number): string {
     : `${(count / 1_073_741_824).toFixed(1)} GiB`;
 }
 
-/** The time of day by the browser's clock: 14:03:27. */
+/** Formats the time of day in the browser's time zone: "14:03:27". */
 export function formatTime(atMs: number): string {
   return new Date(atMs).toLocaleTimeString("en-GB");
 }
 
-/** The number of a node's colour, `--node-0` to `--node-6`, by its position among all nodes. */
+/**
+ * Picks a node's colour, `--node-0` to `--node-6`, from the number at the end of its ID, or else from a hash of the
+ * ID.
+ */
 export function nodeHue(id: string): number {
   const digits = /(\d+)$/.exec(id)?.[1];
   if (digits !== undefined) return (Number(digits) + 6) % 7;

@@ -1,21 +1,20 @@
 /**
- * The page that every node serves at `/`. It uses plain TypeScript and no framework.
+ * The dashboard, which every node serves at `/`. It uses plain TypeScript and no framework.
  *
- * The browser starts at this file, which listens to the nodes (live/), which update the model (model/), and mounts the
- * panels (panels/). The model uses neither the document nor a clock, so its tests need no browser.
+ * This file is the entry point. It subscribes to the nodes' event streams (live/), which update the model (model/),
+ * and it mounts the panels (panels/). The model uses neither the DOM nor a clock, so its tests need no browser.
  *
- * A panel is a function
+ * The main input is the status snapshot (`NodePicture`) that every node sends four times a second.
  *
- *     mountThing(root: HTMLElement, store: Store): () => void
+ * A panel is a function `mountThing(root: HTMLElement, store: ClusterStore): () => void`.
  *
- * - `root` is an empty element in a section whose heading exists already.
- * - The panel creates its elements once (`h` and `svg` in dom.ts) and subscribes to the store. After that it changes
- *   only what differs (`setText`, `setAttribute`, `keyed`), which preserves focus and selection.
- * - It returns a function that removes it.
- * - It has its own style sheet, imported by `style.css`. Colours and sizes are custom properties in `tokens.css`. The
- *   page's security policy forbids `style` attributes, so numbers are passed to the styles as custom properties
- *   (`vars`).
- * - Before it animates anything, it asks `motionIsWelcome`.
+ * - `root` is an empty element in a section that already has its heading.
+ * - The panel creates its elements once (`h` and `svg` in dom.ts) and subscribes to the store. After that it updates
+ *   only what differs (`setText`, `setAttribute`, `updateKeyedChildren`), which preserves focus and selection.
+ * - The returned function unmounts the panel.
+ * - Each panel has its own style sheet, imported by `style.css`. Colours and sizes are CSS variables in `tokens.css`.
+ *   The Content Security Policy forbids `style` attributes, so panels pass numbers to CSS with `setCssVariables`.
+ * - A panel checks `isMotionAllowed` before it animates anything.
  */
 
 import { Access } from "./live/access.ts";

@@ -1,8 +1,8 @@
-/** Whether animations are allowed. */
+/** Reads the user's preference for reduced motion. */
 
 const query: MediaQueryList = matchMedia("(prefers-reduced-motion: reduce)");
 
-/** False if the user has asked the system for reduced motion. The setting can change, so ask each time. */
+/** False if the user prefers reduced motion. The setting can change at any time, so do not cache the result. */
 export function isMotionAllowed(): boolean {
   return !query.matches;
 }

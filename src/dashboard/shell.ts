@@ -23,7 +23,7 @@ interface Shortcut {
   readonly run: () => void;
 }
 
-/** Shortcuts work unless the user is typing. */
+/** Installs the keyboard shortcuts and their help dialog. Shortcuts are ignored while the user types in a field. */
 export function mountShortcuts(button: HTMLElement, counter: CounterPanel): void {
   const keys: readonly Shortcut[] = [
     { key: "i", description: "add 1", run: () => counter.click(1n) },
@@ -82,7 +82,7 @@ function focusField(selector: string): void {
   field?.scrollIntoView({ block: "center" });
 }
 
-/** Links to the documentation on a node that answers, because the one that served the page may be gone. */
+/** Points the API link at a node that responds, because the node that served the page may be down. */
 export function mountApiLink(link: HTMLElement, store: ClusterStore): () => void {
   return store.subscribe(({ home, nodes }) => {
     const other = home.responds ? undefined : nodes.find(({ fresh }) => fresh);
@@ -90,7 +90,7 @@ export function mountApiLink(link: HTMLElement, store: ClusterStore): () => void
   });
 }
 
-/** Shows the name of the cluster and the age of the data. */
+/** Shows the cluster's ID and version, and the age of the displayed data. */
 export function mountFooter(foot: HTMLElement, store: ClusterStore): () => void {
   const cluster = h("span", {});
   const fresh = h("span", {});

@@ -3,8 +3,8 @@
 import type { ClusterView } from "./model/view.ts";
 
 /**
- * The interface for panels. Listeners are called at most once a frame, and only while the page is visible. A panel that
- * animates something requests its own frames, and stops when nothing moves.
+ * The panels' read-only access to the view. Listeners are called at most once per animation frame, and only while the
+ * page is visible. A panel that animates something requests its own frames, and stops when nothing moves.
  */
 export interface ClusterStore {
   get(): ClusterView;
@@ -12,7 +12,7 @@ export interface ClusterStore {
   subscribe(listener: (view: ClusterView) => void): () => void;
 }
 
-/** A store that can be updated. */
+/** The writable implementation of {@link ClusterStore}. */
 export class ViewStore implements ClusterStore {
   #view: ClusterView;
   readonly #listeners = new Set<(view: ClusterView) => void>();

@@ -26,7 +26,7 @@ function applyTheme(theme: Theme): void {
   for (const listener of listeners) listener();
 }
 
-/** Calls the listener when the colours have changed. Needed for canvas drawings. */
+/** Calls the listener after the theme has changed. A canvas needs this to redraw in the new colours. */
 export function onThemeChange(listener: () => void): () => void {
   listeners.add(listener);
   return () => listeners.delete(listener);
@@ -38,18 +38,18 @@ export function toggleTheme(): void {
   try {
     localStorage.setItem(STORAGE_KEY, next);
   } catch {
-    // Without local storage the choice holds until the page is closed.
+    // Without local storage, the choice lasts until the page is closed.
   }
 }
 
-/** Call this before anything is drawn. */
+/** Applies the saved theme, or else the system's theme. Call this before anything is drawn. */
 export function startTheme(): void {
   const follow = (): void => applyTheme(savedTheme() ?? (prefersDark.matches ? "dark" : "light"));
   follow();
   prefersDark.addEventListener("change", follow);
 }
 
-/** The current value of a custom property, such as a colour for a canvas. */
+/** The current value of a CSS variable, such as a colour for a canvas. */
 export function cssVariable(name: string): string {
   return getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 }

@@ -3,10 +3,16 @@
  * hidden page should close its own.
  */
 
-/** A page counts as hidden after this time, ms. Short visits to another tab therefore leave no gaps in the charts. */
+/**
+ * The page counts as hidden only after this many ms, so that a short visit to another tab leaves no gap in the
+ * charts.
+ */
 const HIDDEN_MS = 30_000;
 
-/** Calls `tell` with true when the page has been hidden for a while, and with false when it is visible again. */
+/**
+ * Calls `listener` with true when the page has been hidden for {@link HIDDEN_MS}, and with false when it is visible
+ * again.
+ */
 export function onHiddenChange(listener: (isHidden: boolean) => void): () => void {
   let timer: ReturnType<typeof setTimeout> | undefined;
   let isHidden = false;

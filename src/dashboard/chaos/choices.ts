@@ -1,4 +1,4 @@
-/** The faults that can be applied to each node, and the node's state in words. Does not use the document. */
+/** Computes the fault buttons and the status text for each node of a local cluster. It does not use the DOM. */
 
 import type { Cut, LocalNode, LocalState, NodeVerb } from "./control.ts";
 
@@ -8,7 +8,7 @@ export interface Choice {
   readonly enabled: boolean;
 }
 
-/** There are always four choices, so that buttons keep their places. */
+/** The buttons for a node. There are always four, so that their positions do not change. */
 export function nodeChoices({ state }: LocalNode): readonly Choice[] {
   const alive = state === "running" || state === "paused";
   const exists = state !== "gone";
@@ -24,7 +24,7 @@ export function nodeChoices({ state }: LocalNode): readonly Choice[] {
   ];
 }
 
-/** The state of a node's process and its cut links, for example "stopped, comes back in 8 s". */
+/** Describes a node's process and its cut links, for example "stopped, back by itself in 8 s". */
 export function stateText(node: LocalNode, { links }: LocalState): string {
   const parts: string[] = [node.state === "gone" ? "replaced" : node.state];
   if (node.pid !== undefined && (node.state === "running" || node.state === "paused"))
@@ -40,7 +40,7 @@ export function stateText(node: LocalNode, { links }: LocalState): string {
   return parts.join(", ");
 }
 
-/** The direction in which links between the selected nodes and the others are cut. */
+/** Which traffic of the selected nodes is dropped: all of it, outgoing only (`mute`), or incoming only (`deaf`). */
 export type Direction = "both" | "mute" | "deaf";
 
 export const DIRECTIONS: readonly { readonly direction: Direction; readonly text: string }[] = [

@@ -21,7 +21,9 @@ export interface LocalState {
   /** Pairs of nodes whose link is cut. */
   readonly links: {
     readonly cut: readonly (readonly [string, string])[];
-    /** Messages from the first node do not reach the second. The other direction works. */
+    /**
+     * One-way cuts: messages from the first node of a pair do not reach the second, but the other direction works.
+     */
     readonly oneWay?: readonly (readonly [string, string])[];
   };
 }
@@ -34,21 +36,21 @@ export type ChaosAction =
   | ({ readonly kind: "links" } & Cut);
 
 /**
- * Cuts the links between groups. Without groups it restores all links. If it is one-way, messages from the first group
- * do not reach the second.
+ * A network partition between groups of nodes. An empty list of groups restores all links. With `oneWay`, only the
+ * messages from the first group to the second are dropped.
  */
 export interface Cut {
   readonly groups: readonly (readonly string[])[];
   readonly oneWay: boolean;
 }
 
-/** The result of a fault. */
+/** The control server's response to an action. */
 export interface ActionResult {
-  /** The command line that does the same. */
+  /** The equivalent CLI command. */
   readonly command: string;
-  /** What happens next, or how to undo the fault, in the server's words. May be empty. */
+  /** The server's hint on what happens next, or on how to undo the fault. It may be empty. */
   readonly next: string;
-  /** The affected node. After a wipe, its replacement. */
+  /** The ID of the affected node. After a wipe, this is the ID of its replacement. */
   readonly node: string | undefined;
 }
 
@@ -57,7 +59,7 @@ export interface ControlAddress {
   readonly token: string;
 }
 
-/** The HTTP request for a fault. */
+/** The request to the control server that performs an action. */
 export function toRequest(action: ChaosAction): {
   readonly method: string;
   readonly path: string;
@@ -86,7 +88,7 @@ const DONE: Readonly<Record<NodeVerb, (id: string) => string>> = {
   wipe: (id) => `Wiped ${id}`,
 };
 
-/** Describes what was done. */
+/** Describes a completed action for the user, for example "Killed n2". */
 export function describeAction(action: ChaosAction, done: Pick<ActionResult, "node">): string {
   switch (action.kind) {
     case "node":
@@ -103,10 +105,10 @@ export function describeAction(action: ChaosAction, done: Pick<ActionResult, "no
   }
 }
 
-/** The control server did not answer, or refused. The message is meant for users. */
+/** The control server did not respond, or rejected the request. The message is shown to the user. */
 export class ControlError extends Error {}
 
-/** Maximum duration of a request, ms. */
+/** The timeouts of requests to the control server, ms. */
 const ACTION_TIMEOUT_MS = 60_000;
 const STATE_TIMEOUT_MS = 3_000;
 

@@ -1,29 +1,35 @@
 /**
- * The token of this page and what the nodes say to it. The token is kept in the page's memory only: a reload asks for it
- * again.
+ * Holds the page's API token and tracks what the nodes allow with it. The token is kept only in memory, so the user
+ * has to enter it again after a reload.
  */
 
 import { Refused } from "../../client/index.ts";
 import type { ControlAddress } from "../chaos/control.ts";
 
 export interface AccessView {
-  /** Undefined until a node has answered. `open`: nobody needs a token to change the cluster. */
+  /** Undefined until a node has responded. `open` means that anyone may change the cluster without a token. */
   readonly state: "open" | "required" | "signedIn" | undefined;
-  /** Whether a node has refused something that the page wants, because there is no token or it is not known. */
+  /** Whether a node has rejected a request because the token is missing or unknown. */
   readonly refused: boolean;
-  /** Whether the token that was used last has ended, or was revoked. */
+  /** Whether the last token has expired or was revoked. */
   readonly tokenExpired: boolean;
-  /** Whether the nodes do not show themselves to this page. */
+  /** Whether the page lacks the permission to read the nodes' status. */
   readonly statusDenied: boolean;
   /** Whether some counters may be read without a token. */
   readonly canReadCounters: boolean;
-  /** Whether other machines may reach the node. Known only to operators, and to everybody while access is open. */
+  /**
+   * Whether the node is reachable from other machines. Nodes report this only to operators, or to everyone while
+   * access is open.
+   */
   readonly beyondLoopback: boolean;
-  /** Where a local cluster is broken, if this page may do that. */
+  /**
+   * The control server that injects faults into a local cluster. Undefined if there is none, or the page may not use
+   * it.
+   */
   readonly control: ControlAddress | undefined;
 }
 
-/** How a node answers the question what this page may do. */
+/** The response to `GET /v1/control`, which shows what the page is allowed to do. */
 interface ControlResponse {
   readonly status: number;
   readonly beyondLoopback: boolean;
@@ -33,7 +39,7 @@ interface ControlResponse {
 const REQUEST_TIMEOUT_MS = 3_000;
 const RETRY_MS = 1_000;
 const REFUSED_RETRY_MS = 2_000;
-/** What RFC 6750, section 2.1, takes for a token. */
+/** The syntax of a bearer token (RFC 6750, section 2.1). */
 const TOKEN = /^[A-Za-z0-9._~+/-]+=*$/;
 
 export class Access {
@@ -53,7 +59,10 @@ export class Access {
     control: undefined,
   };
 
-  /** @param urls of the nodes, the one to ask first at the front. @param send replaces the browser's `fetch`, for tests. */
+  /**
+   * @param urls returns the URLs of the nodes, in the order in which to try them.
+   * @param send replaces the browser's `fetch` in tests.
+   */
   constructor(urls: () => readonly string[], send: typeof fetch = (input, init) => fetch(input, init)) {
     this.#urls = urls;
     this.#send = send;
@@ -66,12 +75,15 @@ export class Access {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves when the page has another token. */
+  /** Resolves when the user next signs in with a token. */
   nextToken(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Resolves when what was refused may be asked for again. A node that is cut off may not know the token yet. */
+  /**
+   * Resolves when a rejected request should be retried. If the node did not know the page's token, that is after a
+   * short delay, because a partitioned node may not have the token yet. Otherwise it is after the next sign-in.
+   */
   afterRefusal({ code }: Refused): Promise<void> {
     return code === "TOKEN_REQUIRED" && this.#token !== undefined
       ? sleep(REFUSED_RETRY_MS)
@@ -88,7 +100,10 @@ export class Access {
     }
   }
 
-  /** @returns what is wrong with the token, or undefined. */
+  /**
+   * Checks the token with a node and starts using it.
+   * @returns an error message for the user, or undefined on success.
+   */
   async signIn(text: string): Promise<string | undefined> {
     const token = text.trim();
     if (token === "") return "Enter a token.";
@@ -105,7 +120,7 @@ export class Access {
     return undefined;
   }
 
-  /** The browser's `fetch`, with the token. */
+  /** The browser's `fetch`, with the token in the Authorization header. */
   readonly fetch: typeof fetch = async (input, init) => {
     const token = this.#token;
     const response = await this.#send(input, withToken(init, token));
@@ -113,12 +128,15 @@ export class Access {
     return response;
   };
 
-  /** A node has refused to show itself. */
+  /** Records that a node has denied access to its status. */
   markStatusDenied(): void {
     this.#update({ statusDenied: true });
   }
 
-  /** A node that is cut off may not know the token yet, so another one is asked before the page gives it up. */
+  /**
+   * Handles a 401 response. A partitioned node may not know the token yet, so the token is checked again, preferably
+   * with the leader, before it is discarded.
+   */
   async #onUnauthorized(token: string | undefined): Promise<void> {
     if (token === undefined) {
       if (this.#view.refused) return;
@@ -159,7 +177,7 @@ export class Access {
     return reply?.status === 200 || prefixes.length > 0;
   }
 
-  /** The answer of the first node that gives one. */
+  /** Tries the nodes in turn, and returns the first response that is neither a 5xx nor a 429. */
   async #fetchFromAnyNode(
     path: string,
     token: string | undefined,
@@ -173,7 +191,7 @@ export class Access {
         const { status } = response;
         if (status < 500 && status !== 429) return { status, json: await response.json() };
       } catch {
-        // Ask the next one.
+        // This node is unreachable. Try the next node.
       }
     }
     return undefined;
@@ -184,7 +202,7 @@ function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Whether another token may help. */
+/** Whether the error is an authentication or permission failure, which a different token may fix. */
 export function isDenied(error: unknown): error is Refused {
   return error instanceof Refused && (error.code === "TOKEN_REQUIRED" || error.code === "NOT_ALLOWED");
 }

@@ -6,19 +6,19 @@ import { type ClusterStore, ViewStore } from "../store.ts";
 import { onHiddenChange } from "../visibility.ts";
 import { type Access, isDenied } from "./access.ts";
 
-/** The interval at which a node sends its state, ms. */
+/** The interval at which each node sends a status snapshot, ms. */
 const SNAPSHOT_INTERVAL_MS = 250;
-/** Maximum time between two updates of the view, ms. It contains ages, which change constantly. */
+/** The view is rebuilt at least this often, ms, because the ages in it change even when no event arrives. */
 const REFRESH_MS = 500;
-/** Updates within this time are shown together, ms. It is one frame of the screen. */
+/** Events that arrive within this many ms are batched into one update of the view. This is one frame at 60 Hz. */
 const BATCH_DELAY_MS = 16;
 /** The delay before reconnecting a broken stream, ms. It doubles up to the maximum. */
 const RECONNECT_MS_MIN = 250;
 const RECONNECT_MS_MAX = 2_000;
-/** A stream that has been silent for this long is reopened, ms. The sockets of a paused process stay open. */
+/** A stream is reopened after this many ms without an event, because the sockets of a paused process stay open. */
 const SILENT_MS = 5_000;
 
-/** The stream from one node. */
+/** The event stream of one node. It reconnects until it is closed. */
 class NodeStream {
   readonly #url: string;
   readonly #model: ClusterModel;
@@ -48,7 +48,7 @@ class NodeStream {
     const client = new RaftallyClient({
       urls: [this.#url],
       fetch: (input, init) => this.#fetch(input, init),
-      // Other nodes have their own streams.
+      // Do not discover other nodes: each has its own stream.
       discoverMs: 0,
       backoffMsMin: RECONNECT_MS_MIN,
       backoffMsMax: RECONNECT_MS_MAX,
@@ -59,9 +59,9 @@ class NodeStream {
           pictures: SNAPSHOT_INTERVAL_MS,
           signal,
           silenceMs: SILENT_MS,
-          // Each attempt waits longer than the one before, so that none may wait for ever.
+          // The client waits longer with each attempt. Give up and start over, so that no attempt waits indefinitely.
           giveUpMs: SILENT_MS,
-          // This page itself ends a connection that is silent. A paused node is not a dead one.
+          // Ignore the disconnect that the silence timeout causes, so that a paused node is not shown as dead.
           onConnection: ({ kind }) => {
             if (kind === "lost" && Date.now() - this.#lastEventAtMs < SILENT_MS) this.#onDisconnect();
           },
@@ -99,7 +99,8 @@ class NodeStream {
   }
 
   /**
-   * Stops for good, because the page's security policy forbids this URL. The policy was fixed when the page was loaded.
+   * Closes the stream permanently, because the Content Security Policy forbids its URL. The policy was fixed when the
+   * page was loaded, so it does not list nodes that joined later.
    */
   block(): void {
     this.close();
@@ -113,7 +114,10 @@ class NodeStream {
   }
 }
 
-/** Begins to listen. @param homeUrl the origin that the page was loaded from. */
+/**
+ * Opens the event streams, and returns the store that they update.
+ * @param homeUrl the origin that served the page.
+ */
 export function listen(homeUrl: string, access: Access): ClusterStore {
   const model = new ClusterModel(homeUrl, Date.now());
   const store = new ViewStore(model.view(Date.now()));
@@ -126,7 +130,7 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
     if (paused) model.resetWait(Date.now());
     store.set(model.view(Date.now()));
   };
-  // A new node first sends hundreds of events, so the view is not updated for each of them.
+  // A new stream begins with hundreds of past events, so updates of the view are batched.
   const changed = (): void => {
     if (timer === undefined) timer = setTimeout(update, BATCH_DELAY_MS);
   };
@@ -149,7 +153,7 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
   });
   onHiddenChange((isHidden) => {
     paused = isHidden;
-    // The timers of a hidden page hardly run.
+    // Browsers throttle the timers of a hidden page, so `update` may not have reset the wait recently.
     model.resetWait(Date.now());
     changed();
   });

@@ -1,4 +1,4 @@
-/** Keeps a watch open through elections and failures, on a node with current data. */
+/** Keeps a watch on counters open through elections and failures, moving it to a node that has current data. */
 
 import type { RaftallyClient, Refused, WatchEvent, WatchOptions } from "../../client/index.ts";
 import type { ClusterView } from "../model/view.ts";
@@ -13,25 +13,28 @@ export type WatchState = "live" | "waiting";
 export interface WatchListener {
   event(event: WatchEvent): void;
   state(state: WatchState): void;
-  /** The page needs another token for this, and continues when it has one. */
+  /**
+   * Called when the token does not permit this watch. The watch resumes after the user signs in with another token.
+   */
   denied(error: Refused): void;
 }
 
 /** The delay before a failed watch is reopened, ms. */
 const RETRY_MS = 400;
-/** The watch moves away from a node that has been unfit for this long, ms. */
+/** The watch switches to another node when its node has been unusable for this many ms. */
 const SWITCH_NODE_MS = 400;
 
 export interface WatchContext {
   readonly store: ClusterStore;
   readonly writer: Writer;
-  /** The leader sends changes first, and followers a moment later. */
+  /** The kind of node to watch. The leader sends changes slightly sooner than a follower. */
   readonly prefer: Preference;
 }
 
 /**
- * Watches until it is ended. It moves to another fit node if the current one is silent or cut off, or, if the leader is
- * preferred, no longer leads. The connection to such a node may stay open without any data.
+ * Watches a key or a prefix until the returned function is called. The watch switches to another node if its node is
+ * silent or partitioned, or has lost the leadership while the leader is preferred. The connection to such a node may
+ * stay open without delivering any data.
  */
 export function keepWatching(
   { store, writer, prefer }: WatchContext,
@@ -41,9 +44,9 @@ export function keepWatching(
   const stopped = new AbortController();
   let current = new AbortController();
   let nodeUrl: string | undefined;
-  /** The client in use. It may know fewer nodes than the page does by now. */
+  /** The client of the current watch. It may not know the nodes that the page has discovered since it was created. */
   let client: RaftallyClient | undefined;
-  /** Whether everything that the node at `at` knows has arrived. */
+  /** Whether the watch has caught up with the node at `nodeUrl`. */
   let upToDate = false;
   let reportedState: WatchState | undefined;
   let unusableSinceMs: number | undefined;
@@ -93,7 +96,7 @@ export function keepWatching(
           signal,
           onConnection: (connection) => {
             nodeUrl = connection.kind === "connected" ? connection.url : undefined;
-            // A watch that continues after a revision gets no event until something changes.
+            // A resumed watch gets no event until something changes, so it counts as caught up once it is connected.
             upToDate = nodeUrl !== undefined && after !== undefined;
             reportState();
           },
@@ -122,7 +125,10 @@ export function keepWatching(
   };
 }
 
-/** After any other error, the watch was aborted or no node could serve it, and it starts again. */
+/**
+ * If the watch was denied, waits until it is worth retrying. Any other error means that the watch was aborted or that
+ * no node could serve it, and the caller simply restarts it.
+ */
 async function waitForToken(error: unknown, listener: WatchListener, writer: Writer): Promise<void> {
   if (!isDenied(error)) return;
   listener.denied(error);
@@ -133,7 +139,7 @@ function hasUsableNode(view: ClusterView, prefer: Preference): boolean {
   return view.nodes.some(({ url, fresh }) => fresh && isUsable(view, url, prefer));
 }
 
-/** Whether the node at `url` has current data. A node that the view does not know counts as fit. */
+/** Whether the node at `url` has current data. A node that is missing from the view counts as usable. */
 function isUsable({ nodes, leader }: ClusterView, url: string, prefer: Preference): boolean {
   const node = nodes.find((candidate) => candidate.url === url);
   if (node === undefined) return true;

@@ -19,7 +19,7 @@ export type ClickResult =
       readonly retries: number;
       /** Whether an earlier attempt had already counted. */
       readonly replayed: boolean;
-      /** The node that answered, if its address is known. */
+      /** The ID of the node that responded, if its URL is known. */
       readonly node: string | undefined;
     }
   | { readonly kind: "failed"; readonly key: string; readonly text: string; readonly unknown: boolean };
@@ -29,26 +29,29 @@ export interface ClickTotals {
   readonly sent: number;
   readonly counted: number;
   readonly refused: number;
-  /** Clicks without a definite answer. They may have counted. */
+  /** Clicks whose outcome is unknown: they may or may not have been counted. */
   readonly unknown: number;
   /** Clicks that were sent more than once and counted once. */
   readonly retried: number;
   /** Retried clicks whose first attempt had counted. Without an idempotency key they would have counted twice. */
   readonly replayed: number;
-  /** Answers with the same revision as another answer of this page. Each would be a lost count, so this is always 0. */
+  /**
+   * Responses that had the same revision as an earlier response. Each would mean a lost increment, so this must stay
+   * 0.
+   */
   readonly sameRevision: number;
 }
 
-/** Maximum time for a click, ms. Long enough for an election, and for repairing a cluster by hand. */
+/** The timeout of an increment, ms. It is long enough for an election, and for the user to restart nodes by hand. */
 const CLICK_TIMEOUT_MS = 30_000;
 /** The number of retries while the outcome is unknown. */
 const RETRIES_MAX = 4;
-/** The number of revisions to remember for finding duplicates. Two such answers would arrive close together. */
+/** The number of recent revisions kept to detect duplicates. Duplicates would arrive close together. */
 const REVISIONS_MAX = 20_000;
 
 /** The attempts of one click. */
 interface Attempts {
-  /** The number of attempts, without those that were redirected. */
+  /** The number of requests sent, not counting redirected requests. */
   count: number;
   responderUrl: string | undefined;
 }
@@ -58,7 +61,9 @@ export class Writer {
   readonly access: Access;
   readonly #clients = new Map<Preference, { readonly order: string; readonly client: RaftallyClient }>();
   readonly #attempts = new Map<string, Attempts>();
-  /** Each with its cluster. */
+  /**
+   * The revisions of recent responses, each combined with the cluster ID, because another cluster reuses the numbers.
+   */
   readonly #revisions = new Set<string>();
   readonly #listeners = new Set<(result: ClickResult) => void>();
   #totals: ClickTotals = {
@@ -81,7 +86,7 @@ export class Writer {
     return this.#totals;
   }
 
-  /** Clicks that have not been answered yet. */
+  /** The number of clicks that are waiting for a response. */
   get waiting(): number {
     return this.#waiting;
   }
@@ -92,8 +97,9 @@ export class Writer {
   }
 
   /**
-   * A client that tries the leader or a follower first. The order of the nodes is fixed, so a change of roles needs a
-   * new client. It cannot rely on redirects, because browsers do not follow them from one origin to another for a page.
+   * Returns a client that tries the leader or a follower first. A client's order of nodes is fixed, so a new client
+   * is created when the roles change. The page cannot rely on redirects, because it cannot follow them to another
+   * origin.
    */
   client(prefer: Preference = "leader"): RaftallyClient {
     const urls = rankUrls(this.#store.get(), prefer);
@@ -127,7 +133,9 @@ export class Writer {
     return result;
   }
 
-  /** Retries with the same key while the outcome is unknown. The retry finds out the outcome and never counts twice. */
+  /**
+   * Retries with the same idempotency key while the outcome is unknown, so that the increment is never counted twice.
+   */
   async #incrementWithRetries(key: string, by: bigint, idempotencyKey: string): Promise<Incremented> {
     for (let retry = 0; ; retry++) {
       try {
@@ -147,7 +155,7 @@ export class Writer {
       attempts,
     }: { readonly key: string; readonly by: bigint; readonly ms: number; readonly attempts: Attempts },
   ): ClickResult {
-    // A forwarding node may have repeated the write too. The answer then says that it was a repeat.
+    // A node that forwards the write may have retried it too. The page sees that only in `replayed`.
     const retries = Math.max(attempts.count - 1, done.replayed ? 1 : 0);
     const change = `${done.revision} ${currentClusterId(this.#store.get())}`;
     const isDuplicate = this.#revisions.has(change);
@@ -181,7 +189,7 @@ export class Writer {
     return { kind: "failed", key, text, unknown };
   }
 
-  /** The page's `fetch`, which also records the result of each attempt. */
+  /** Sends a request, and records the attempt and the responding node for the click that it belongs to. */
   async #fetch(input: RequestInfo | URL, init?: RequestInit): Promise<Response> {
     const header = new Headers(init?.headers).get("idempotency-key");
     const attempts = header === null ? undefined : this.#attempts.get(header.replace(/^"|"$/g, ""));
@@ -196,12 +204,12 @@ export class Writer {
 }
 
 /**
- * The node to try first. Streams that may lag a little use a follower, because writes need the connections to the
- * leader.
+ * The kind of node to try first. Streams that may lag a little use a follower, to leave the browser's few connections
+ * to the leader free for writes.
  */
 export type Preference = "leader" | "follower";
 
-/** The URLs of all nodes. Live ones come first, beginning with the preferred one. */
+/** The URLs of all nodes: first the preferred kind of node, then other live nodes, then silent nodes. */
 export function rankUrls({ nodes, home }: ClusterView, prefer: Preference): readonly string[] {
   const rank = (node: ClusterView["nodes"][number]): number => {
     const alone = node.reachedBy.length === 0;
@@ -216,7 +224,9 @@ export function rankUrls({ nodes, home }: ClusterView, prefer: Preference): read
   return [...new Set([...known, home.url])];
 }
 
-/** 128 random bits. `crypto.randomUUID` exists only on pages loaded by HTTPS or from this machine. */
+/**
+ * Returns 128 random bits in hex. `crypto.randomUUID` is available only on pages served over HTTPS or from localhost.
+ */
 function randomKey(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");

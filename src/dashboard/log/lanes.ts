@@ -8,12 +8,15 @@ export type EntryState = "appended" | "stable" | "committed" | "applied";
 
 export interface LogCell {
   readonly index: number;
-  /** The position from the left edge of the window, from 0. */
+  /** The cell's column in the displayed range of indexes, starting at 0. */
   readonly column: number;
   readonly term: number;
   readonly kind: "command" | "noop" | "configuration";
   readonly state: EntryState;
-  /** Another node has committed an entry of a different term at this index, so this one will be overwritten. */
+  /**
+   * Whether another node has committed an entry of a different term at this index, so that this entry will be
+   * overwritten.
+   */
   readonly conflict: boolean;
 }
 
@@ -28,18 +31,17 @@ export interface Lane {
   readonly id: string;
   readonly fresh: boolean;
   readonly leads: boolean;
-  /** Whether the page has no data of this node. */
+  /** Whether the page has never received a status snapshot from this node. */
   readonly noData: boolean;
   readonly cells: readonly LogCell[];
   readonly runs: readonly TermRun[];
-  /** The number of columns on the left whose entries exist only in the snapshot. */
+  /** The number of columns on the left whose entries were compacted into a Raft snapshot. */
   readonly compacted: number;
-  /** The last column that the newest snapshot covers. Undefined if it is outside the window. */
-  readonly snapshotColumn: number | undefined;
   /**
-   * The number of entries between the end of this log and the left edge of the window. 0 if the window shows any part
-   * of the log.
+   * The last column that the newest Raft snapshot covers. Undefined if that column is outside the displayed range.
    */
+  readonly snapshotColumn: number | undefined;
+  /** How many entries before the displayed range this log ends. It is 0 if any part of the log is displayed. */
   readonly offLeft: number;
   /** The number of entries that the longest log has and this one lacks. */
   readonly behind: number;
@@ -48,7 +50,7 @@ export interface Lane {
   readonly commit: number;
   readonly applied: number;
   readonly snapshot: number;
-  /** A description of the lane in one sentence. */
+  /** Describes the lane for screen readers. */
   readonly description: string;
 }
 
@@ -59,7 +61,10 @@ export interface Lanes {
   readonly lanes: readonly Lane[];
 }
 
-/** Lays out the last `columns` indexes of the longest log. Only live nodes count, unless there are none. */
+/**
+ * Builds one lane per node for the last `columns` indexes of the longest log. Only responding nodes determine that
+ * range, unless no node responds.
+ */
 export function buildLanes(view: ClusterView, columns: number): Lanes {
   const responding = view.nodes.filter(({ fresh }) => fresh);
   const reference = responding.length > 0 ? responding : view.nodes;
@@ -69,7 +74,7 @@ export function buildLanes(view: ClusterView, columns: number): Lanes {
   return { from, to, lanes: view.nodes.map((node) => buildLane(node, { from, to, committed })) };
 }
 
-/** The term of each index that some node has committed. There can be only one. */
+/** The term of each committed index. Raft guarantees that all nodes agree on it. */
 function committedTerms(nodes: readonly ViewedNode[]): ReadonlyMap<number, number> {
   const terms = new Map<number, number>();
   for (const { statusSnapshot } of nodes) {

@@ -1,4 +1,4 @@
-/** Combines the reports of all nodes: the members, the leader and the links. Uses neither a clock nor the document. */
+/** Combines the status snapshots of all nodes into one view of the cluster. It uses neither a clock nor the DOM. */
 
 import { judgeHealth } from "../../base/index.ts";
 import type { ClusterEvent, NodePicture, PictureConfiguration } from "../../client/index.ts";
@@ -14,44 +14,44 @@ import {
   type ViewedNode,
 } from "./view.ts";
 
-/** The data of one node. */
+/** The latest data received from one node. */
 interface KnownNode {
   readonly id: string;
   readonly url: string;
   readonly statusSnapshot: NodePicture;
   readonly receivedAtMs: number;
   readonly snapshotCount: number;
-  /** Recent fsync times. */
+  /** The p99 fsync durations of recent status snapshots. */
   readonly fsync: readonly { readonly atMs: number; readonly ms: number }[];
 }
 
 /** The state of the page's connection to one URL. */
 interface Connection {
   readonly state: LinkState;
-  /** The time of the first attempt, Unix ms. */
+  /** When the page first tried to connect, Unix ms. */
   readonly firstAttemptAtMs: number;
   /** When the connection broke, Unix ms. Undefined if it is open or was never established. */
   readonly brokeAtMs: number | undefined;
 }
 
-/** A slow fsync is reported for this long, ms. */
+/** An fsync duration is kept for this many ms, which is how long the page reports a slow fsync. */
 const FSYNC_MEMORY_MS = 5_000;
-/** A node that is neither a member nor heard from is dropped after this time, ms. */
+/** A node that is no longer a member is forgotten after it has been silent for this many ms. */
 const FORMER_NODE_MS = 60_000;
-/** A node that lacks entries committed this long ago is behind, ms. */
+/** A node counts as lagging if it has not applied the entries that were committed this many ms ago. */
 const BEHIND_MS = 1_000;
 
-/** Everything that the page has received. Each method takes the current time, Unix ms by the browser's clock. */
+/** Accumulates the status snapshots and events of all nodes. `nowMs` is always the browser's time, Unix ms. */
 export class ClusterModel {
   readonly #homeUrl: string;
-  /** Since when nodes are asked. */
+  /** When the page started or resumed listening to the nodes, Unix ms. */
   #listeningSinceMs: number;
   #homeId: string | undefined;
   #clusterId: string | undefined;
   readonly #known = new Map<string, KnownNode>();
   readonly #connections = new Map<string, Connection>();
   #configuration: PictureConfiguration | undefined;
-  /** The recent commit indexes, newest last: those within {@link BEHIND_MS} and the one before. */
+  /** The commit indexes seen in the last {@link BEHIND_MS}, and the last index before that. The newest comes last. */
   #commits: { readonly atMs: number; readonly commit: number }[] = [];
   #promiseTracker: PromiseTracker = new PromiseTracker();
   #events: readonly FeedEvent[] = [];
@@ -77,7 +77,10 @@ export class ClusterModel {
     this.#connections.set(url, { state, firstAttemptAtMs: before?.firstAttemptAtMs ?? nowMs, brokeAtMs });
   }
 
-  /** Nobody is asked at this moment, so that silence says nothing about the nodes. */
+  /**
+   * Restarts the wait for a first response. Call it while the streams are closed, when silence does not mean that
+   * nodes are down.
+   */
   resetWait(nowMs: number): void {
     this.#listeningSinceMs = nowMs;
   }
@@ -107,12 +110,12 @@ export class ClusterModel {
   }
 
   addEvent(event: ClusterEvent, nowMs: number): void {
-    // A process that is started again numbers its events anew.
+    // A restarted node reuses sequence numbers, so the key includes the timestamp.
     const key = `${event.node}/${event.atMs}/${event.seq}`;
     if (this.#eventKeys.has(key)) return;
     this.#eventKeys.add(key);
     const all = [...this.#events, { ...event, key, heardAtMs: nowMs }];
-    // A new node first sends old events, and clocks may differ, so events can arrive out of order.
+    // Events can arrive out of order, because a new stream begins with past events and the nodes' clocks may differ.
     if (all.length > 1 && event.atMs < (all.at(-2)?.atMs ?? 0)) all.sort((a, b) => a.atMs - b.atMs);
     for (const gone of all.slice(0, -EVENTS_MAX)) this.#eventKeys.delete(gone.key);
     this.#events = all.slice(-EVENTS_MAX);
@@ -161,7 +164,8 @@ export class ClusterModel {
     const fresh = known !== undefined && this.#isFresh(known, nowMs);
     const others = present.filter((other) => other.id !== id);
     const setLinkState = this.#connections.get(url);
-    // If the page's connection broke after this picture, the picture does not prove that the node is alive.
+    // A peer's report that this node is reachable is ignored if the page lost its own connection to the node after
+    // that report.
     const lostAtMs = fresh ? 0 : (setLinkState?.brokeAtMs ?? 0);
     const reportsReachable = (other: KnownNode): boolean | undefined => {
       const reachable = other.statusSnapshot.status.peers.find((peer) => peer.id === id)?.reachable;
@@ -205,7 +209,10 @@ export class ClusterModel {
     return this.#configuration?.members.find((member) => member.id === id)?.api;
   }
 
-  /** All members, and any other node that answers: one that is joining, or one that does not know of its removal. */
+  /**
+   * The IDs of all members, and of any other node that responds, such as a joining node or a node unaware of its
+   * removal.
+   */
   #ids(nowMs: number): readonly string[] {
     const members = (this.#configuration?.members ?? []).map(({ id }) => id);
     const unknownPeers = [...this.#known.values()]
@@ -218,7 +225,10 @@ export class ClusterModel {
     return nowMs - receivedAtMs < STALE_MS && this.#connections.get(url)?.state === "live";
   }
 
-  /** Drops replaced nodes that have been silent for long, because a page may be open for days. */
+  /**
+   * Forgets former members that have long been silent, so that memory does not grow while the page stays open for
+   * days.
+   */
   #forgetFormer(nowMs: number): void {
     const members = this.#configuration?.members ?? [];
     for (const [id, { receivedAtMs }] of this.#known) {
@@ -227,7 +237,10 @@ export class ClusterModel {
     }
   }
 
-  /** The configuration of the leader, or else that of the longest log in the highest term. */
+  /**
+   * The leader's configuration. Without a leader, it is taken from the node with the highest term and the longest
+   * log.
+   */
   #newestConfiguration(nowMs: number): PictureConfiguration | undefined {
     const rank = ({ statusSnapshot: { status } }: KnownNode): readonly number[] => [
       status.role === "leader" ? 1 : 0,
@@ -241,7 +254,10 @@ export class ClusterModel {
     return running[0]?.statusSnapshot.status.configuration;
   }
 
-  /** If a different cluster answers at the same addresses, everything known so far is invalid. */
+  /**
+   * Records the cluster ID. If a different cluster now responds at the same URLs, the old cluster's data is
+   * discarded.
+   */
   #switchCluster(clusterId: string): void {
     if (this.#clusterId !== undefined) {
       this.#known.clear();
@@ -259,7 +275,7 @@ export class ClusterModel {
     if (old > 0) this.#commits = this.#commits.slice(old);
   }
 
-  /** The commit index that was known at that time. */
+  /** The highest commit index that the page had seen by `atMs`. */
   #commitAt(atMs: number): number {
     return this.#commits.findLast((record) => record.atMs <= atMs)?.commit ?? 0;
   }

@@ -4,17 +4,17 @@ import { type ClusterView, currentClusterId } from "./view.ts";
 
 export const SAMPLES_MAX = 900;
 
-/** Columns of equal length. null stands for missing data. */
+/** The chart data, as arrays of equal length with one element per sample. null means that data is missing. */
 export interface ChartSeries {
-  /** Unix seconds. */
+  /** The time of each sample, Unix seconds. */
   readonly times: readonly number[];
   readonly increments: readonly (number | null)[];
   readonly commitP50: readonly (number | null)[];
   readonly commitP99: readonly (number | null)[];
-  /** The values of each node that existed in this time, by id. */
+  /** One series for each node that existed in this time range, by node ID. */
   readonly fsync: ReadonlyMap<string, readonly (number | null)[]>;
   readonly lag: ReadonlyMap<string, readonly (number | null)[]>;
-  /** Changes of leader, with Unix seconds. */
+  /** The leader changes in this time range. `time` is in Unix seconds. */
   readonly leaders: readonly { readonly time: number; readonly id: string; readonly term: number }[];
 }
 
@@ -34,13 +34,16 @@ export class History {
     | { readonly cluster: string | undefined; readonly revision: number; readonly atMs: number }
     | undefined;
   #leader: { readonly id: string; readonly term: number } | undefined;
-  /** The highest values since the last sample, because each picture covers only a quarter of a second. */
+  /** The highest latencies since the last sample. Each sample covers about four status snapshots. */
   #p50: number | undefined;
   #p99: number | undefined;
   readonly #fsync = new Map<string, number>();
   readonly #seen = new Map<string, number>();
 
-  /** Call this for every view. It records values that the next picture will not contain. */
+  /**
+   * Records latencies and leader changes. Call this for every view, because each status snapshot covers only its own
+   * interval.
+   */
   observe({ nodes, leader, nowMs }: ClusterView): void {
     for (const { id, statusSnapshot, snapshotCount, fresh } of nodes) {
       if (!fresh || statusSnapshot === undefined || this.#seen.get(id) === snapshotCount) continue;
@@ -60,7 +63,7 @@ export class History {
     this.#leader = { id: leader.id, term };
   }
 
-  /** Call this once a second. */
+  /** Appends one sample to every series. Call this once a second. */
   sample(view: ClusterView): void {
     const { nodes, nowMs } = view;
     const fresh = nodes.filter((node) => node.fresh);
@@ -91,7 +94,7 @@ export class History {
     for (const id of this.#seen.keys()) if (!nodes.some((node) => node.id === id)) this.#seen.delete(id);
   }
 
-  /** The series for this many seconds up to now. */
+  /** Returns the samples of the last `seconds` seconds. */
   series(seconds: number): ChartSeries {
     const newest = this.#samples.at(-1)?.time ?? 0;
     const chosen = this.#samples.filter(({ time }) => time > newest - seconds);

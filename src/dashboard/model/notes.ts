@@ -1,4 +1,4 @@
-/** Notes of the verdict on single nodes, on links between them, and on changes of the membership. */
+/** The notes below the health summary, about individual nodes, cut links and membership changes. */
 
 import { areLinked, isUp, reaches } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
@@ -13,12 +13,14 @@ export interface Note {
 
 type NotedView = Pick<ClusterView, "nodes" | "configuration" | "leader">;
 
-/** A node may take this long to answer for the first time, unless another node misses it, ms. */
+/**
+ * A node has this many ms for its first response before it is reported as down, unless a peer cannot reach it either.
+ */
 const FIRST_RESPONSE_MS = 4_000;
 /** A disk is slow if its recent fsyncs took longer than this, ms. */
 const FSYNC_SLOW_MS = 250;
 
-/** Most urgent first. */
+/** Returns all notes, the most urgent first. */
 export function collectNotes(view: NotedView): readonly Note[] {
   const { nodes } = view;
   return [
@@ -50,11 +52,11 @@ function absenceNotes(node: ViewedNode, nodes: readonly ViewedNode[]): readonly 
     servedPage && rest.length > 0
       ? `${id}, which served this page, does not answer${since}. The page continues with ${formatList(rest)}.`
       : `${id} does not answer${since}.`;
-  // A node that leaves may stop as soon as it knows.
+  // A node that is being removed may shut down as soon as it learns of that, so its absence is not serious.
   return [{ text, serious: membership !== "leaving", concerns }];
 }
 
-/** The page was just loaded, or the node has just joined. */
+/** Whether it is too early to report a silent node, because the page has just loaded or the node has just joined. */
 function isStillConnecting({
   statusSnapshot,
   sinceFirstAttemptMs,
@@ -64,11 +66,11 @@ function isStillConnecting({
 }: ViewedNode): boolean {
   if (statusSnapshot !== undefined || sinceFirstAttemptMs >= FIRST_RESPONSE_MS || link === "blocked")
     return false;
-  // Others know a learner before they have links to it.
+  // Peers list a new learner before they have connected to it, so their reports that it is unreachable are ignored.
   return missedBy.length === 0 || membership === "learner";
 }
 
-/** Whether the node runs, but has no link to any other node that answers. */
+/** Whether the node is running, but has no link to any other responding node. */
 function isCutOff(node: ViewedNode, nodes: readonly ViewedNode[]): boolean {
   if (node.report?.state !== "running") return false;
   const links = nodes.filter((other) => other.id !== node.id).map((other) => areLinked(node, other));
@@ -83,7 +85,7 @@ function isolationNotes(nodes: readonly ViewedNode[]): readonly Note[] {
     const text = `${formatList(ids)} run and answer this page, but the links between them are cut.`;
     return [{ text, serious: true, concerns: ids }];
   }
-  // If only one node answers, other notes say already that the others do not.
+  // If only one node responds, other notes already report that the rest are down.
   const reportable = cut.filter(({ servedPage }) => servedPage || responding.length > 1);
   return reportable.map((node) => ({
     text: describeIsolation(node, nodes, responding.length > 1),
@@ -92,7 +94,7 @@ function isolationNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   }));
 }
 
-/** @param othersRespond whether any other node answers the page. */
+/** @param othersRespond whether any other node responds to the page. */
 function describeIsolation(node: ViewedNode, nodes: readonly ViewedNode[], othersRespond: boolean): string {
   const { id, servedPage } = node;
   if (servedPage && !othersRespond) {
@@ -110,7 +112,10 @@ function describeIsolation(node: ViewedNode, nodes: readonly ViewedNode[], other
     : `${id} runs, but is cut off: it reaches no other node.`;
 }
 
-/** Links that are cut between nodes that reach others: one note for two groups, or one for each link. */
+/**
+ * Reports cut links between nodes that are not completely isolated. A clean partition into two groups gets one note.
+ * Otherwise each link gets its own note.
+ */
 function cutLinkNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   const whole = nodes.filter((node) => node.fresh && !isCutOff(node, nodes));
   const missed = (node: ViewedNode): readonly ViewedNode[] =>
@@ -161,7 +166,7 @@ function lagNotes({ id, behind, lag = 0, membership }: ViewedNode): readonly Not
   return [{ text: `${id} is ${formatEntries(lag)} behind.`, serious: true, concerns: [id] }];
 }
 
-/** One note for all, because nodes that share a disk are slow together. */
+/** Reports all slow disks in one note, because nodes that share a disk are slow together. */
 function slowDiskNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   const slow = nodes.filter(({ fresh, fsyncWorstMs = 0 }) => fresh && fsyncWorstMs > FSYNC_SLOW_MS);
   if (slow.length === 0) return [];
@@ -174,7 +179,7 @@ function slowDiskNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   return [{ text, serious: true, concerns: ids }];
 }
 
-/** Readiness checks that other sentences of the verdict cover. */
+/** Readiness checks that get no note of their own, because other parts of the summary already report them. */
 const COVERED: ReadonlySet<string> = new Set(["leader", "lag", "digest", "caught-up", "applied", "quorum"]);
 
 function readinessNotes({ id, fresh, statusSnapshot }: ViewedNode): readonly Note[] {
@@ -187,7 +192,7 @@ function readinessNotes({ id, fresh, statusSnapshot }: ViewedNode): readonly Not
   }));
 }
 
-/** Learners, and voters that join and leave. */
+/** Reports learners, and voters that are being added or removed. */
 function membershipNotes({ nodes, configuration, leader }: NotedView): readonly Note[] {
   const { voters = [], outgoing = [], learners = [] } = configuration ?? {};
   const notes: Note[] = [];
@@ -217,7 +222,10 @@ function membershipNotes({ nodes, configuration, leader }: NotedView): readonly 
   return notes;
 }
 
-/** As the learner reports, or else the leader. */
+/**
+ * The number of entries that a learner is behind, according to the learner, or to the leader if the learner is
+ * silent.
+ */
 function learnerLag(
   id: string,
   nodes: readonly ViewedNode[],

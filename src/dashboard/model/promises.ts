@@ -1,4 +1,4 @@
-/** Compares the acknowledged changes with the applied ones, to find lost counts. */
+/** Detects lost writes by comparing the number of acknowledged changes with the number of applied changes. */
 
 import type { NodePicture } from "../../client/index.ts";
 
@@ -7,7 +7,7 @@ export interface NodeTotals {
   readonly id: string;
   /** Changes that the node acknowledged. */
   readonly acknowledged: number;
-  /** Those acknowledged long enough ago that the node's state must include them. */
+  /** The changes that were acknowledged long enough ago that the node must have applied them. */
   readonly settled: number;
   /**
    * How far the node's revision has advanced. It advances by one for each change of a counter, whichever node
@@ -17,44 +17,44 @@ export interface NodeTotals {
 }
 
 export interface Promises {
-  /** The latest process of each node, in order of id. */
+  /** The totals of each node's latest process, sorted by node ID. */
   readonly perNode: readonly NodeTotals[];
-  /** Changes acknowledged by all processes that the page has heard since it was loaded. */
+  /** The changes acknowledged by all node processes that the page has seen since it was loaded. */
   readonly acknowledged: number;
   /**
-   * How many of these are missing from the applied changes. Above 0 only if a count was lost or two answers were for
-   * the same change.
+   * The number of acknowledged changes that were not applied. It exceeds 0 only if a write was lost, or if one change
+   * was acknowledged twice.
    */
   readonly lost: number;
-  /** Repeated writes that did not count again. */
+  /** Retried writes that were recognised as duplicates, and not counted again. */
   readonly replays: number;
   /** Writes whose outcome is unknown to their callers. */
   readonly unknown: number;
 }
 
 /**
- * An acknowledged change may be missing from a node's state for this long, ms. Plain adds are acknowledged just before
- * they are applied, and a new leader first has to apply its log.
+ * The grace period for applying an acknowledged change, ms. Plain adds are acknowledged just before they are applied,
+ * and a new leader first has to apply its log.
  */
 const SETTLE_MS = 3_000;
 
-/** The counts of one process. */
+/** The latest counts reported by one node process. */
 interface ProcessCounts {
-  /** Identifies a process of a node. */
+  /** Identifies the process. A node gets a new value with every restart. */
   readonly process: string;
   readonly uptimeMs: number;
   readonly revision: number;
   readonly tally: NodePicture["tally"];
 }
 
-/** The totals of all processes that have ended. */
+/** The totals of all node processes that have exited. */
 interface ExitedTotals {
   readonly acknowledged: number;
   readonly replays: number;
   readonly unknown: number;
 }
 
-/** What was acknowledged at one moment. */
+/** The numbers of acknowledged changes at one point in time. */
 interface AckRecord {
   readonly atMs: number;
   readonly total: number;
@@ -73,10 +73,10 @@ export class PromiseTracker {
   readonly #latest = new Map<string, ProcessCounts>();
   #processes = 0;
   #exited: ExitedTotals = { acknowledged: 0, replays: 0, unknown: 0 };
-  /** The lowest revision at which any of these processes started. */
+  /** The lowest revision at which any tracked process started. */
   #startRevision: number | undefined;
   #missingSinceMs: number | undefined;
-  /** Oldest first. Only the first may be older than `SETTLE_MS`. */
+  /** Past acknowledgement counts, oldest first. Only the first record may be older than `SETTLE_MS`. */
   #records: AckRecord[] = [];
 
   addSnapshot({ status, tally }: NodePicture): void {
@@ -122,8 +122,8 @@ export class PromiseTracker {
   }
 
   /**
-   * The latest record that is at least `SETTLE_MS` old. Everything in it must have been applied. Undefined if there is
-   * none.
+   * Adds a record, and returns the newest record that is at least `SETTLE_MS` old, if there is one. All changes in
+   * the returned record must have been applied by now.
    */
   #settledRecord(record: AckRecord): AckRecord | undefined {
     const cutoffMs = record.atMs - SETTLE_MS;
@@ -133,7 +133,10 @@ export class PromiseTracker {
     return first !== undefined && first.atMs <= cutoffMs ? first : undefined;
   }
 
-  /** Counts changes as lost only if they stay missing, because the pictures of two nodes differ slightly in age. */
+  /**
+   * The number of acknowledged changes that the leader's revision does not account for. They count only after being
+   * missing for `SETTLE_MS`, because the status snapshots of different nodes are not taken at the same time.
+   */
   #missing(acknowledged: number, leaderRevision: number | undefined, nowMs: number): number {
     const missing =
       leaderRevision === undefined ? 0 : acknowledged - (leaderRevision - (this.#startRevision ?? 0));
@@ -146,7 +149,10 @@ export class PromiseTracker {
   }
 }
 
-/** After a while without pictures a new process may have run for longer than the one before had. */
+/**
+ * Returns false if the node has restarted. The uptime alone does not show that: after a gap in the status snapshots,
+ * a new process may have run for longer than the old process had.
+ */
 function isSameProcess(
   before: ProcessCounts,
   { uptimeMs, tally }: Pick<ProcessCounts, "uptimeMs" | "tally">,
@@ -159,9 +165,9 @@ function isSameProcess(
 }
 
 /**
- * The number of changes that the process must have applied by its last picture, because it had acknowledged them in the
- * picture `before`. 0 if the process fell silent in between. Its changes are then checked against the leader's revision
- * only.
+ * The number of changes that the process must have applied by now, because it had already acknowledged them in the
+ * earlier snapshot `before`. Returns 0 if the process went silent in between. Its changes are then checked only
+ * against the leader's revision.
  */
 function settledChanges(counts: ProcessCounts, before: ProcessCounts | undefined): number {
   if (before === undefined || counts.uptimeMs - before.uptimeMs < SETTLE_MS / 2) return 0;

@@ -1,17 +1,19 @@
-/** The counters as a tree, by the segments of their keys. It contains only groups that were opened. */
+/**
+ * Arranges the counters as a tree, by the colon-separated segments of their keys. Only expanded groups are loaded.
+ */
 
 /** A group of counters, or a single counter whose key is the prefix. */
 export interface TreeGroup {
   readonly prefix: string;
   readonly sum: bigint;
   readonly counters: number;
-  /** When a single counter ends. */
+  /** The expiry time, if this is a single counter with a TTL. */
   readonly expiresAt?: string | undefined;
 }
 
 export interface Level {
   readonly groups: readonly TreeGroup[];
-  /** Whether there are more groups than listed. */
+  /** Whether the list of groups is truncated. */
   readonly more: boolean;
 }
 
@@ -21,21 +23,21 @@ export interface TreeRow {
   readonly id: string;
   readonly kind: "group" | "counter" | "more" | "wait";
   readonly prefix: string;
-  /** The last segment only. */
+  /** The last segment of the key. */
   readonly name: string;
   readonly depth: number;
   readonly value: bigint | undefined;
   readonly counters: number;
-  /** Of a counter that ends. */
+  /** The expiry time, if this is a counter with a TTL. */
   readonly expiresAt?: string | undefined;
   readonly open: boolean;
 }
 
 /**
- * The visible rows, in order. If a group has a counter of the same name (`items` beside `items:acme`), it gets its own
- * row.
- * @param levels the known groups by prefix; "" is the top level.
- * @param live newer values of single counters.
+ * Returns the visible rows, in order. A counter with the same name as a group (`items` beside `items:acme`) gets its
+ * own row.
+ * @param levels the loaded groups by prefix; "" is the top level.
+ * @param live counter values from the watch, which are newer than the values in `levels`.
  */
 export function treeRows(
   levels: ReadonlyMap<string, Level>,
@@ -76,7 +78,7 @@ function placeholderRow(kind: "more" | "wait", prefix: string, depth: number): T
   return { id: `${kind}${prefix}`, kind, prefix, name, depth, value: undefined, counters: 0, open: false };
 }
 
-/** The pattern for a search. Text without wildcards matches anywhere in the key. */
+/** Converts search text to a glob pattern. Text without wildcards matches anywhere in the key. */
 export function toSearchPattern(text: string): string {
   return /[*?[]/.test(text) ? text : `*${text.replace(/\\/g, "\\\\")}*`;
 }

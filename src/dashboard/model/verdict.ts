@@ -1,4 +1,4 @@
-/** The health of the cluster in words: one sentence that is right in every state, and notes on the rest. */
+/** Summarises the cluster's health for the user: one sentence on the overall state, and notes on the details. */
 
 import { compareDigests } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
@@ -6,14 +6,14 @@ import { collectNotes, type Note } from "./notes.ts";
 import type { ClusterView, Tone, Verdict, VerdictKind, ViewedNode } from "./view.ts";
 
 export interface Facts extends Omit<ClusterView, "verdict"> {
-  /** Since the page asks the nodes, ms. */
+  /** How long the page has been listening to the nodes, ms. */
   readonly waitedMs: number;
 }
 
-/** Maximum time until the first node answers, ms. */
+/** The page shows "Connecting" for this many ms before it reports that no node responds. */
 const FIRST_RESPONSE_MS = 4_000;
 
-/** The most serious problem first. */
+/** Returns the health summary. If there are several problems, the sentence describes the most serious. */
 export function judge(facts: Facts): Verdict {
   if (facts.health.state === "silent") return silent(facts);
   const diverged = divergence(facts);
@@ -30,7 +30,7 @@ export function judge(facts: Facts): Verdict {
   }
 }
 
-/** A verdict whose notes still refer to their nodes. */
+/** A verdict under construction, in which each note still lists the nodes that it is about. */
 interface Draft {
   readonly kind: VerdictKind;
   readonly tone: Tone;
@@ -48,7 +48,7 @@ function advice(text: string): Note {
   return { text, serious: true, concerns: [] };
 }
 
-/** No node answers: not yet, not at all, or not any more. */
+/** The verdict when no node responds: the page is still connecting, never got a response, or has lost all nodes. */
 function silent({ nodes, home, waitedMs }: Facts): Verdict {
   const host = URL.canParse(home.url) ? new URL(home.url).host : home.url;
   if (waitedMs < FIRST_RESPONSE_MS) {
@@ -88,7 +88,7 @@ function divergence({ nodes }: Facts): Verdict | undefined {
   return verdict({ kind: "digests", tone: "bad", sentence, notes: [...alarms, warning], concerns });
 }
 
-/** Nodes answer, but none of them belongs to a cluster yet. */
+/** The verdict when nodes respond, but none of them belongs to a cluster yet. */
 function forming({ nodes }: Facts): Verdict {
   const ids = nodes.filter(({ fresh }) => fresh).map(({ id }) => id);
   const joining = nodes.filter(({ report }) => report?.state === "joining").map(({ id }) => id);

@@ -1,4 +1,4 @@
-/** The state of the cluster as the page knows it at one moment. It is plain data, recreated after every update. */
+/** The page's current view of the cluster. It is plain data, and is rebuilt after every update. */
 
 import type { ClusterHealth, ObservedNode } from "../../base/index.ts";
 import type { ClusterEvent, NodePicture, PictureConfiguration, PictureStatus } from "../../client/index.ts";
@@ -6,23 +6,23 @@ import type { Promises } from "./promises.ts";
 
 /** The state of the page's connection to a node. */
 export type LinkState =
-  /** Pictures arrive. */
+  /** Status snapshots are arriving. */
   | "live"
   /** Not connected yet, or reconnecting. */
   | "connecting"
-  /** No picture for {@link STALE_MS}, although the connection may be open. */
+  /** No status snapshot has arrived for {@link STALE_MS}, although the connection may be open. */
   | "silent"
-  /** The page's security policy forbids the connection, because the node joined after the page was loaded. */
+  /** The Content Security Policy forbids the connection, because the node joined after the page was loaded. */
   | "blocked";
 
-/** A picture older than this is out of date, ms. Pictures arrive every 250 ms. */
+/** A status snapshot is stale after this many ms. Nodes send one every 250 ms. */
 export const STALE_MS = 1_500;
 
 export type MemberRole = "voter" | "learner" | "joining" | "leaving" | "outside";
 
 /** One node, as reported by itself and by the other nodes. */
 export interface ViewedNode extends ObservedNode {
-  /** From the last picture, if that is current. */
+  /** The node's status from its last snapshot. Undefined if that snapshot is stale. */
   readonly report: PictureStatus | undefined;
   /** The URL that the page uses for this node, without a trailing slash. */
   readonly url: string;
@@ -31,25 +31,25 @@ export interface ViewedNode extends ObservedNode {
    */
   readonly membership: MemberRole;
   readonly link: LinkState;
-  /** The last picture, of any age. Undefined if there was none. */
+  /** The last status snapshot, even if it is stale. Undefined if none has arrived. */
   readonly statusSnapshot: NodePicture | undefined;
-  /** The number of pictures received from this node. It changes with every new picture. */
+  /** The number of status snapshots received from this node. Panels compare it to detect a new snapshot. */
   readonly snapshotCount: number;
-  /** The time since the page first tried to reach the node, ms. 0 before that. */
+  /** The time since the page first tried to connect to the node, ms. It is 0 before the first attempt. */
   readonly sinceFirstAttemptMs: number;
-  /** The age of the last picture, ms. Undefined if there was none. */
+  /** The age of the last status snapshot, ms. Undefined if none has arrived. */
   readonly ageMs: number | undefined;
-  /** Whether the picture is current. Otherwise the role, the term and other values may be out of date. */
+  /** Whether the last status snapshot is current. If not, the role, the term and other values may be out of date. */
   readonly fresh: boolean;
-  /** The nodes that answer the page and have no link to this one. */
+  /** The IDs of the responding nodes that report this node as unreachable. */
   readonly missedBy: readonly string[];
   /** Whether this is the leader, as far as the page knows. */
   readonly leads: boolean;
   /** The number of committed entries that the node has not applied. Undefined if it is not known. */
   readonly lag: number | undefined;
-  /** Whether the node lacks entries that were committed a second ago. */
+  /** Whether the node has not yet applied entries that were committed a second ago. */
   readonly behind: boolean;
-  /** The highest 99th percentile of its recent fsync times, ms. Undefined if there was no fsync. */
+  /** The node's highest recent p99 fsync duration, ms. Undefined if it did no fsync recently. */
   readonly fsyncWorstMs: number | undefined;
   /** Whether the page was loaded from this node. */
   readonly servedPage: boolean;
@@ -57,16 +57,16 @@ export interface ViewedNode extends ObservedNode {
 
 /** An event with a key that is unique on this page. */
 export interface FeedEvent extends ClusterEvent {
-  /** Made of the node, the event's time, and its number. */
+  /** Combines the node ID with the event's timestamp and sequence number. */
   readonly key: string;
-  /** When the page received it, Unix ms. */
+  /** When the page received the event, Unix ms. */
   readonly heardAtMs: number;
 }
 
 export interface ClusterView {
-  /** By the browser's clock, Unix ms. */
+  /** When this view was built, Unix ms by the browser's clock. */
   readonly nowMs: number;
-  /** The members of the newest known configuration, and any other node of this cluster that answers. In order of id. */
+  /** The members of the newest known configuration, and any other responding node of this cluster, sorted by ID. */
   readonly nodes: readonly ViewedNode[];
   /** The newest configuration that any node reports. */
   readonly configuration: PictureConfiguration | undefined;
@@ -79,9 +79,9 @@ export interface ClusterView {
   readonly health: ClusterHealth;
   readonly verdict: Verdict;
   readonly promises: Promises;
-  /** Oldest first; at most {@link EVENTS_MAX}. */
+  /** The last {@link EVENTS_MAX} events, oldest first. */
   readonly events: readonly FeedEvent[];
-  /** The node that the page was loaded from, and whether it still answers. */
+  /** The node that served the page, and whether it still responds. */
   readonly home: { readonly id: string | undefined; readonly url: string; readonly responds: boolean };
 }
 
@@ -93,7 +93,7 @@ export const EVENTS_MAX = 500;
  */
 export type Tone = "good" | "busy" | "warn" | "bad" | "none";
 
-/** The health of the cluster in words. */
+/** A summary of the cluster's health for the user. */
 export interface Verdict {
   readonly kind: VerdictKind;
   readonly tone: Tone;
@@ -117,7 +117,7 @@ export type VerdictKind =
   | "degraded"
   | "changing";
 
-/** The cluster that answers. Another one at the same addresses counts its revisions anew. */
+/** The ID of the responding cluster. Revisions are comparable only while this ID stays the same. */
 export function currentClusterId({ nodes }: ClusterView): string | undefined {
   return nodes.find(({ statusSnapshot }) => statusSnapshot !== undefined)?.statusSnapshot?.status.clusterId;
 }

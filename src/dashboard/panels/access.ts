@@ -1,4 +1,4 @@
-/** Asks for a token where the nodes want one, and says so where anybody may change the cluster. */
+/** Shows the sign-in form if the cluster requires a token, and a warning if anyone may change the counters. */
 
 import { h, setAttribute, setText } from "../dom.ts";
 import type { Access, AccessView } from "../live/access.ts";
@@ -6,8 +6,8 @@ import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
 /**
- * @param root at the top of the page.
- * @param button signs in and out. It is hidden while no token is needed.
+ * @param root the container at the top of the page.
+ * @param button the sign-in and sign-out button. It is hidden while no token is needed.
  */
 export function mountAccess(
   root: HTMLElement,
@@ -45,7 +45,7 @@ export function mountAccess(
     if (shows === "nothing" && document.activeElement === document.body) form.focus();
   };
   button.addEventListener("click", () => {
-    // Nothing that this token has shown stays on the page.
+    // Sign out by reloading, so that no data read with the token stays on the page.
     if (view?.state === "signedIn") return location.reload();
     formRequested = true;
     draw(store.get());
@@ -117,7 +117,7 @@ class SignIn {
       this.#showProblem(problem ?? "");
       if (problem !== undefined) return this.#field.select();
       this.#field.value = "";
-      // The field is gone, and with it the place of those who use the keyboard.
+      // The form is hidden now, so move the keyboard focus to a visible element.
       document.getElementById("verdict")?.focus();
     });
   }

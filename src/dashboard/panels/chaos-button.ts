@@ -1,4 +1,4 @@
-/** Buttons that keep their place and the focus while they are disabled. */
+/** Buttons that stay focusable while they are disabled. */
 
 import { h, setAttribute } from "../dom.ts";
 

@@ -1,4 +1,4 @@
-/** Cuts the links of the selected nodes, in one or both directions. */
+/** The form that cuts the network links of the selected nodes, in one or both directions. */
 
 import { cutForSelection, DIRECTIONS } from "../chaos/choices.ts";
 import type { Cut, LocalState } from "../chaos/control.ts";

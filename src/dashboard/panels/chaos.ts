@@ -21,7 +21,10 @@ import { CutForm } from "./chaos-cut.ts";
 const POLL_MS = 1_000;
 const HISTORY_MAX = 8;
 
-/** Shows the card while the page may break nodes: on a local cluster, and only to an operator where access is required. */
+/**
+ * Shows the chaos card while the page may inject faults. That needs a local cluster, and an operator token if tokens
+ * are required.
+ */
 export function mountChaos(root: HTMLElement, store: ClusterStore, access: Access): void {
   let shown: ControlAddress | undefined;
   let remove: () => void = () => undefined;
@@ -33,7 +36,7 @@ export function mountChaos(root: HTMLElement, store: ClusterStore, access: Acces
   });
 }
 
-/** @returns a function that removes it. */
+/** Shows the panel and polls the control server. @returns a function that removes the panel. */
 function show(root: HTMLElement, store: ClusterStore, address: ControlAddress): () => void {
   const panel = new ChaosPanel(root, new Control(address));
   const card = root.closest("section");
@@ -51,7 +54,7 @@ function show(root: HTMLElement, store: ClusterStore, address: ControlAddress): 
   };
 }
 
-/** An entry in the list of faults. */
+/** An entry in the list of recent actions. */
 interface HistoryEntry {
   readonly key: string;
   readonly atMs: number;
@@ -153,8 +156,7 @@ class ChaosPanel {
     if (state !== undefined) setText(state, stateText(node, local));
     setAttribute(element, "data-state", node.state);
     if (buttons === undefined) return;
-    // The key is the position and not the action. So the button that paused a node becomes the one that resumes it, and
-    // keeps the focus.
+    // Buttons are keyed by position, not by action, so that "Pause" turns into "Resume" and keeps the focus.
     updateKeyedChildren(
       buttons,
       nodeChoices(node).map((choice, index) => ({ choice, index })),
@@ -184,7 +186,7 @@ class ChaosPanel {
     }
   }
 
-  /** @param busy the controls to disable until this one has finished. */
+  /** @param busy the group of controls to disable until the action has finished: a node ID, "leader" or "links". */
   #perform(action: ChaosAction, busy: string): void {
     if (this.#busy.has(busy)) return;
     this.#busy.add(busy);

@@ -1,4 +1,4 @@
-/** Charts of the last minutes: throughput, latency, disks and lag. Each change of leader is marked. */
+/** Charts of throughput, commit latency, fsync duration and lag over the last minutes. Leader changes are marked. */
 
 import uPlot from "uplot";
 import { h } from "../dom.ts";
@@ -152,7 +152,7 @@ class Chart {
     this.#showLatest(lines);
   }
 
-  /** Describes the newest value of each line in words, for users who cannot see the chart. */
+  /** Shows the latest value of each line as text, which also serves users who cannot see the chart. */
   #showLatest(lines: readonly ChartLine[]): void {
     const parts = lines.map(({ label, colour, values }) => {
       const last = values.findLast((value) => value !== null) ?? null;
@@ -224,7 +224,7 @@ class Chart {
     };
   }
 
-  /** Draws a line with the name of the new leader. */
+  /** Draws a vertical line at each leader change, labelled with the new leader's ID. */
   #markLeaderChanges({ ctx, bbox, valToPos }: uPlot): void {
     ctx.save();
     ctx.strokeStyle = cssVariable("--ink-faint");
@@ -245,7 +245,7 @@ class Chart {
   }
 }
 
-/** Whether the time label at `x`, px, fits into the picture. */
+/** Whether a time label at `x` px fits inside the chart. */
 function labelFits(x: number, { bbox }: uPlot): boolean {
   return x >= 0 && x <= bbox.width / devicePixelRatio - CLOCK_WIDTH / 2;
 }

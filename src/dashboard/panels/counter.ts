@@ -10,17 +10,23 @@ import type { ClusterStore } from "../store.ts";
 
 const DEFAULT_KEY = "visits";
 const STORAGE_KEY = "raftally-counter";
-/** The number of concurrent writes. A browser opens six connections to a node, and three of them are streams. */
+/**
+ * The number of concurrent writes in "Hammer" mode. A browser opens at most six connections to a node, and streams
+ * use three.
+ */
 const HAMMERS = 3;
-/** Rapid counting stops by itself after this time, ms. */
+/** "Hammer" mode, which increments continuously, stops automatically after this many ms. */
 const HAMMER_MS = 120_000;
-/** The number of bars for the latencies of the last clicks. */
+/** The number of bars in the chart of recent click latencies. */
 const BARS = 48;
 /** The latencies at the lowest and the highest bar, ms. The scale between them is logarithmic. */
 const BAR_MS_MIN = 0.5;
 const BAR_MS_MAX = 5_000;
 const RATE_MS = 3_000;
-/** The value still counts as current for this long while a watch moves to another node, ms. */
+/**
+ * The value is shown as stale after this many ms without a live watch. The delay hides a quick switch to another
+ * node.
+ */
 const STALE_MS = 800;
 
 /** The functions that other parts of the page use. */
@@ -51,9 +57,9 @@ class Panel implements CounterPanel {
   #value: bigint | undefined;
   #revision = 0;
   #state: WatchState = "waiting";
-  /** Why the page may not read this counter. */
+  /** The error message if the page may not read this counter, or else "". */
   #denied = "";
-  /** When the value was last known to be current, in terms of `performance.now()`. */
+  /** The `performance.now()` at which the value was last known to be current. */
   #freshAtMs = 0;
   #stopWatch: () => void = () => {};
   #stopHammer: (() => void) | undefined;
@@ -190,7 +196,7 @@ class Panel implements CounterPanel {
     this.#last = result;
     if (result.kind === "counted") {
       this.#addBar(result);
-      // The answer often arrives before the event of the watch.
+      // The write's response often arrives before the watch event, so show its value immediately.
       if (result.key === this.#key && result.revision > this.#revision)
         this.#setValue(result.value, result.revision);
     }
@@ -221,7 +227,10 @@ class Panel implements CounterPanel {
     this.#scheduleDraw();
   }
 
-  /** Some changes are not known. The counter may be gone by now, or the cluster may be another one. */
+  /**
+   * Reads the counter again after the watch has missed changes. The counter may have been deleted, or a different
+   * cluster may be responding.
+   */
   async #reread(key: string, at: { readonly revision: number; readonly index: number }): Promise<void> {
     const reading = await this.#writer
       .client()
@@ -234,7 +243,7 @@ class Panel implements CounterPanel {
     this.#setValue(reading.value, reading.revision);
   }
 
-  /** Schedules drawing, at most once a frame. */
+  /** Schedules a redraw, at most one per animation frame. */
   #scheduleDraw(): void {
     if (this.#frame !== 0) return;
     this.#frame = requestAnimationFrame(() => {
@@ -278,7 +287,9 @@ class Panel implements CounterPanel {
     );
   }
 
-  /** A page that may not see the nodes does not know, and assumes the best. */
+  /**
+   * Returns false if the page may not read the nodes' status, because it then cannot know whether there is a leader.
+   */
   #isLeaderless(): boolean {
     const { nodes, leader } = this.#store.get();
     return nodes.length > 0 && leader === undefined;
@@ -309,7 +320,7 @@ class Panel implements CounterPanel {
     setText(this.#result, parts.join(" · "));
   }
 
-  /** The rate per second over the last few seconds. */
+  /** The change of the counter per second, averaged over the last {@link RATE_MS}. */
   #rate(): number {
     const nowMs = performance.now();
     if (this.#value !== undefined) {
@@ -373,6 +384,6 @@ function saveKey(key: string): void {
   try {
     localStorage.setItem(STORAGE_KEY, key);
   } catch {
-    // A browser may refuse local storage. Then the page starts with the first counter again.
+    // The browser may refuse local storage. The next visit then starts with the default counter.
   }
 }

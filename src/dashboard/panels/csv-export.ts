@@ -1,20 +1,20 @@
-/** A button that saves the counters of a search as a table, as `raftally export` writes it. */
+/** A button that downloads the counters of the current search as CSV, in the format of `raftally export`. */
 
 import { TABLE_HEAD, tableRow } from "../../base/index.ts";
 import type { Counter, ListOptions, RaftallyClient } from "../../client/index.ts";
 import { h, setText } from "../dom.ts";
 import { formatInteger } from "../format.ts";
 
-/** Beyond this the page would need too much memory. */
+/** A larger export would need too much memory in the browser. */
 const ROWS_MAX = 100_000;
 const READ_TIMEOUT_MS = 10_000;
 
 export interface Search {
   readonly client: RaftallyClient;
-  /** How the keys begin that the page may read. */
+  /** The key prefixes that the page may read. */
   readonly prefixes: readonly string[];
   readonly options: Pick<ListOptions, "match">;
-  /** Whether the largest come first, and not the first by key. */
+  /** Whether to sort by descending value instead of by key. */
   readonly isByValue: boolean;
 }
 
@@ -37,7 +37,7 @@ export function saveButton(search: () => Search): HTMLElement {
   return h("div", { class: "chips" }, button, status);
 }
 
-/** Undefined if there are too many. */
+/** Fetches all matching counters. Returns undefined if there are more than {@link ROWS_MAX}. */
 async function fetchMatches({
   client,
   prefixes,
@@ -66,6 +66,6 @@ function save(rows: readonly Counter[]): void {
   const text = [TABLE_HEAD.join(","), ...lines, ""].join("\n");
   const url = URL.createObjectURL(new Blob([text], { type: "text/csv" }));
   h("a", { href: url, download: "counters.csv" }).click();
-  // The browser begins to read it after the click.
+  // The browser reads the blob only after the click, so the URL must stay valid for a while.
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }

@@ -1,6 +1,6 @@
 /**
- * Lists all counters: as a tree with sums, by size, or by a pattern. Values update live, and each counter can be
- * incremented.
+ * Lists the counters as a tree with sums, sorted by value, or filtered by a pattern. Values update live, and each
+ * counter can be incremented.
  */
 
 import { visible } from "../../base/index.ts";
@@ -14,16 +14,16 @@ import { type Level, type TreeRow, toSearchPattern, treeRows } from "../model/tr
 import type { ClusterStore } from "../store.ts";
 import { saveButton } from "./csv-export.ts";
 
-/** The minimum time between two readings of the sums while counters change, ms. */
+/** While counters change, the list and its sums are reloaded at most once in this many ms. */
 const REFRESH_MS = 2_000;
 const ROWS_MAX = 50;
-/** Maximum number of newer values to keep until the next reading. */
+/** The maximum number of values from the watch that are kept until the next reload. */
 const LIVE_MAX = 2_000;
 const READ_TIMEOUT_MS = 4_000;
 
 type Mode = "tree" | "top";
 
-/** @param choose shows a counter in the large panel. */
+/** @param choose shows a counter in the main counter panel. */
 export function mountExplorer(
   root: HTMLElement,
   {
@@ -61,7 +61,7 @@ export function mountExplorer(
 interface ExplorerParts {
   readonly writer: Writer;
   readonly choose: (key: string) => void;
-  /** Reports changes of the counters whose keys begin like this, until the returned function is called. */
+  /** Watches the counters with this key prefix, until the returned function is called. */
   readonly watch: (prefix: string) => () => void;
 }
 
@@ -70,7 +70,7 @@ class Explorer {
   readonly #choose: (key: string) => void;
   readonly #watch: (prefix: string) => () => void;
   #stopWatch: (() => void) | undefined;
-  /** How the keys begin that the page may read. */
+  /** The key prefixes that the page may read. */
   #roots: readonly string[] = [""];
   readonly #body: HTMLElement = h("tbody");
   readonly #empty: HTMLElement = h("p", { class: "faint" });
@@ -86,7 +86,7 @@ class Explorer {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #countdownTimer: ReturnType<typeof setTimeout> | undefined;
   #frame = 0;
-  /** The number of the latest request. Answers to earlier requests are ignored. */
+  /** The sequence number of the latest request. Responses to earlier requests are ignored. */
   #requestNumber = 0;
   #problem = "";
 
@@ -174,7 +174,8 @@ class Explorer {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     clearTimeout(this.#countdownTimer);
-    // An invisible stream would still cost the node some work, and the browser one of its few connections.
+    // Close the watch while the panel is off screen. It costs the node some work, and the browser one of its few
+    // connections.
     this.#stopWatch?.();
     this.#stopWatch = undefined;
   }
@@ -234,12 +235,12 @@ class Explorer {
     this.#problem = "";
     const [only = "", ...others] = this.#roots;
     if (!this.#awake) return;
-    // A browser has too few connections for a stream for each prefix.
+    // With several prefixes, poll instead of watching: a browser has too few connections for one stream per prefix.
     if (others.length > 0) this.scheduleRead(REFRESH_MS);
     else this.#stopWatch ??= this.#watch(only);
   }
 
-  /** Begins where the token allows it, until the page gets another one. */
+  /** Restricts the list to the prefixes that the token may read, until the user signs in with another token. */
   #restrictToPrefixes(prefixes: readonly string[]): void {
     if (this.#roots[0] === "") {
       void this.#writer.access.nextToken().then(() => {
@@ -305,7 +306,10 @@ class Explorer {
     );
   }
 
-  /** Whether all groups above this one are open. Those above a root are not shown. */
+  /**
+   * Whether all ancestors of this group are expanded. Ancestors above a permitted prefix are not displayed, and do
+   * not count.
+   */
   #isShown(prefix: string): boolean {
     const root = this.#roots.find((start) => prefix.startsWith(start));
     if (root === undefined) return false;
@@ -344,7 +348,10 @@ class Explorer {
     this.#empty.hidden = this.#problem === "" && !none;
   }
 
-  /** Draws again each second while a counter has time left, and reads again now and then: what has ended goes. */
+  /**
+   * While a listed counter has a TTL, redraws its countdown every second, and reloads periodically to drop expired
+   * counters.
+   */
   #scheduleCountdown(isNeeded: boolean): void {
     clearTimeout(this.#countdownTimer);
     if (!isNeeded || !this.#awake) return;
@@ -399,7 +406,7 @@ class Explorer {
   }
 }
 
-/** By this browser's clock. */
+/** Formats the time until a counter expires, according to the browser's clock. */
 function timeLeft(expiresAt: string | undefined): string {
   if (expiresAt === undefined) return "";
   return `ends in ${formatTimeSpan(Math.max(0, Date.parse(expiresAt) - Date.now()))}`;

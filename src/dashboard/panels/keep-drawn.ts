@@ -1,9 +1,12 @@
-/** For panels whose drawing depends on their width. */
+/** A helper for panels that must redraw when their width changes. */
 
 import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
-/** Draws whenever the view or the size of `root` changes. @returns a function that ends this and empties `root`. */
+/**
+ * Calls `draw` whenever the view or the size of `root` changes.
+ * @returns a function that stops this and empties `root`.
+ */
 export function keepDrawn(
   root: HTMLElement,
   store: ClusterStore,

@@ -15,12 +15,12 @@ const COLUMN_WIDTH_MAX = 34;
 const CELL_HEIGHT = 24;
 /** The height of the term labels below the cells, px. */
 const RUN_HEIGHT = 17;
-/** In a run of fewer columns, only the number of the term fits. */
+/** A term that spans fewer columns than this is labelled "7" instead of "term 7". */
 const RUN_LABEL_COLUMNS = 4;
-/** The number of colours that terms use in turn. */
+/** The number of colours that successive terms cycle through. */
 const TINTS = 6;
 
-/** Fills `root` and keeps it up to date. @returns a function that removes it. */
+/** Mounts the log panel in `root`. @returns a function that unmounts it. */
 export function mountLog(root: HTMLElement, store: ClusterStore): () => void {
   const range = h("p", { class: "log-range" });
   const lanes = h("ul", { class: "log-lanes" });
@@ -148,7 +148,7 @@ function markPath(cell: LogCell, step: number): string {
   return "";
 }
 
-/** A bar marks the entry with which a leader begins its term, and a diamond a change of the members. */
+/** A bar marks the no-op entry that begins a leader's term, and a diamond marks a configuration change. */
 function kindPath(cell: LogCell, step: number): string {
   const x = step / 2;
   if (cell.kind === "noop") return `M${x - 3},7 h6`;

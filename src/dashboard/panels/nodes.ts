@@ -5,7 +5,7 @@ import { formatBytes, formatDuration, formatInteger, formatTimeSpan, nodeHue } f
 import type { ClusterView, ViewedNode } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
-/** A clock that is off by less is not worth a word, ms. */
+/** A clock skew below this many ms is not shown. */
 const CLOCK_SKEW_MIN_MS = 2_000;
 
 interface NodeColumn {
@@ -15,7 +15,7 @@ interface NodeColumn {
   readonly text: (node: ViewedNode) => string;
 }
 
-/** Shows a value only while the node answers, because an old one would be misleading. */
+/** Shows a value only while the node responds, because a stale value would be misleading. */
 function whileFresh(text: (node: ViewedNode) => string): (node: ViewedNode) => string {
   return (node) => (node.fresh ? text(node) : "–");
 }
@@ -148,13 +148,13 @@ function showRow(row: HTMLTableRowElement, node: ViewedNode): void {
   setAttribute(link, "aria-label", `Checks of ${node.id}: ${node.fresh ? label : "ask it"}`);
 }
 
-/** A clock that is off harms no count, but its owner should know. */
+/** Describes a node's clock skew. Skew does not affect the counts, but the operator should know about it. */
 function describeClockSkew(aheadMs: number = 0): string {
   if (Math.abs(aheadMs) < CLOCK_SKEW_MIN_MS) return "";
   return `, clock ${formatTimeSpan(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead" : "behind"}`;
 }
 
-/** The round-trip time from the row's node to the column's node. */
+/** Updates the matrix of round-trip times. Each cell has the time from the row's node to the column's node. */
 function showMatrix(matrix: HTMLTableElement, { nodes }: ClusterView): void {
   const ids = nodes.map(({ id }) => id);
   const shape = ids.join(" ");

@@ -1,4 +1,6 @@
-/** The panel "What we promised": three promises with their evidence. A broken one is shown in red. */
+/**
+ * The "What we promised" panel, which shows each guarantee with its evidence. A violated guarantee is shown in red.
+ */
 
 import { compareDigests } from "../../base/index.ts";
 import { h, setAttribute, setText } from "../dom.ts";

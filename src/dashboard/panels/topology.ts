@@ -19,12 +19,12 @@ import { type MessageDot, MessageTraffic } from "../topology/message-dots.ts";
 import { buildScene, type Scene, type SceneEdge, type SceneNode } from "../topology/scene.ts";
 import { keepDrawn } from "./keep-drawn.ts";
 
-/** In a larger cluster only the leader's links have labels. */
+/** In a cluster with more nodes than this, only the leader's links and cut links have labels. */
 const LABELLED_NODES_MAX = 4;
-/** The distance between the two directions of a link, px. */
+/** Dots travel this many px to the right of a link, so that the two directions do not overlap. */
 const DIRECTION_OFFSET = 5;
 
-/** Fills `root` and keeps it up to date. @returns a function that removes it. */
+/** Mounts the cluster diagram in `root`. @returns a function that unmounts it. */
 export function mountTopology(root: HTMLElement, store: ClusterStore): () => void {
   const diagram = new TopologyDiagram(root);
   const traffic = new MessageTraffic();
@@ -52,7 +52,10 @@ class TopologyDiagram {
     "aria-label": "The nodes and their links",
   });
   readonly #edges = svg("g", { "aria-hidden": "true" });
-  /** This lies behind the SVG and not in it, because movement inside an SVG repaints all of it in every frame. */
+  /**
+   * The dots are on a canvas behind the SVG, because an animation inside an SVG repaints the whole SVG in every
+   * frame.
+   */
   readonly #dots = new DotCanvas();
   readonly #labels = svg("g", { "aria-hidden": "true" });
   readonly #nodes = svg("g");
@@ -168,7 +171,7 @@ class TopologyDiagram {
     return element;
   }
 
-  /** Shows the description of the selected node below the picture. */
+  /** Shows the description of the hovered or focused node below the diagram. */
   #showHoverText(): void {
     const hovered = this.#hovered === undefined ? undefined : this.#placed.get(this.#hovered);
     setText(
@@ -203,7 +206,7 @@ const LEGEND: readonly { readonly category: MessageDot["category"]; readonly tex
   { category: "snapshot", text: "snapshot" },
 ];
 
-/** Explains the dots and the ring. The shapes of the dots are shared with the picture. */
+/** Creates the legend for the message dots and the election timer ring. */
 function legend(): HTMLElement {
   const list = h("ul", { class: "topology-legend" });
   for (const { category, text } of LEGEND) {

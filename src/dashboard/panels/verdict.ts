@@ -1,11 +1,11 @@
-/** The bar at the top with the health of the cluster in words. Screen readers announce its changes. */
+/** The bar at the top of the page that summarises the cluster's health. Screen readers announce its changes. */
 
 import { h, setAttribute, setText, svg, updateKeyedChildren } from "../dom.ts";
 import { formatList } from "../format.ts";
 import type { ClusterView, Tone } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
-/** A shape for each tone, so that colour is never the only distinction. Drawn on a grid of 24 by 24. */
+/** An icon for each tone, so that colour is never the only distinction. The paths use a 24 by 24 grid. */
 const SHAPES: Readonly<Record<Tone, string>> = {
   good: "M5 12.5 10 17.5 19.5 7",
   busy: "M12 3.5a8.5 8.5 0 1 1-8.5 8.5",
@@ -48,7 +48,8 @@ export function mountVerdict(root: HTMLElement, store: ClusterStore): () => void
     setAttribute(path, "d", SHAPES[verdict.tone]);
     setText(sentence, verdict.sentence);
     updateKeyedChildren(notes, verdict.notes.slice(0, 5), {
-      // A changed number in a note does not make it a new note. A changed node id, such as n2 and n3, does.
+      // Leave numbers out of the key, so that a note keeps its element when an age or a count changes. Node IDs stay
+      // in the key.
       key: (note) => note.replace(/(?<=\s)[\d,]+/g, "#"),
       make: () => h("li"),
       update: setText,
@@ -62,7 +63,9 @@ export function mountVerdict(root: HTMLElement, store: ClusterStore): () => void
   });
 }
 
-/** One segment for each voter, filled while the voter is up, with a mark at the majority. */
+/**
+ * Updates the quorum meter. It has one segment per voter, filled while the voter is up, and a mark at the majority.
+ */
 function showMeter(
   { meter, voters, needed: caption }: Readonly<Record<"meter" | "voters" | "needed", HTMLElement>>,
   { health: { leader, quorum } }: ClusterView,
@@ -88,8 +91,8 @@ function showMeter(
 }
 
 /**
- * Announced when the node that served the page dies. The visible notes also have the time since then, which would be
- * announced every second.
+ * The screen reader announcement for when the node that served the page goes down. Unlike the visible note, it omits
+ * the elapsed time, which would be announced every second.
  */
 function awayText({ home, nodes }: ClusterView): string {
   const others = nodes.filter(({ fresh, servedPage }) => fresh && !servedPage).map(({ id }) => id);

@@ -1,48 +1,51 @@
-/** The dots on their way between the nodes: where each of them is at a moment. */
+/** Computes the positions of the message dots as they travel between nodes. */
 
 import type { Point } from "./layout.ts";
 import type { MessageCategory } from "./message-dots.ts";
 
 /** Maximum number of moving dots. */
 export const DOTS_MAX = 64;
-/** The time for which a message is shown moving, ms. Real messages take about a thousandth of it. */
+/** The time that a dot takes to reach its recipient, ms. A real message is about a thousand times faster. */
 const TRAVEL_MS = 650;
-/** The share of its way in which a dot appears, and in which it disappears. */
+/** A dot fades in over this fraction of its route, and fades out over the same fraction. */
 const FADE = 0.15;
 
-/** One dot before it starts. */
+/** The start and end points of a dot, in px. */
 export interface DotRoute {
   readonly from: Point;
   readonly to: Point;
   readonly category: MessageCategory;
   /** A lost message disappears halfway. */
   readonly lost: boolean;
-  /** The time until it starts, ms. */
+  /** The delay before the dot starts moving, ms. */
   readonly delayMs: number;
 }
 
 interface VisibleDot extends Point {
   readonly category: MessageCategory;
-  /** 1 is opaque. */
+  /** From 0 (invisible) to 1 (opaque). */
   readonly opacity: number;
 }
 
 export class DotAnimation {
   #dots: readonly (DotRoute & { readonly startMs: number })[] = [];
 
-  /** Takes as many dots as fit, in the order of their start, so that no node's messages displace those of another. */
+  /**
+   * Adds dots up to {@link DOTS_MAX}. The earliest dots are taken first, so that one node's messages do not crowd out
+   * the others.
+   */
   add(routes: readonly DotRoute[], nowMs: number): void {
     const sorted = routes.toSorted((a, b) => a.delayMs - b.delayMs);
     const added = sorted.slice(0, Math.max(0, DOTS_MAX - this.#dots.length));
     this.#dots = [...this.#dots, ...added.map((dot) => ({ ...dot, startMs: nowMs + dot.delayMs }))];
   }
 
-  /** Whether nothing is on its way, or will be. */
+  /** Whether no dot is moving or waiting to start. */
   get isOver(): boolean {
     return this.#dots.length === 0;
   }
 
-  /** The dots that can be seen now. Forgets those that have arrived. */
+  /** Returns the dots that are visible at `nowMs`, and removes the dots that have arrived. */
   advanceTo(nowMs: number): readonly VisibleDot[] {
     const progressOf = ({ startMs }: { readonly startMs: number }): number => (nowMs - startMs) / TRAVEL_MS;
     this.#dots = this.#dots.filter((dot) => progressOf(dot) < (dot.lost ? 0.5 : 1));

@@ -1,5 +1,5 @@
 /**
- * Draws moving dots on one canvas: as elements of their own, they would keep half of a processor core busy for as long as the
+ * Draws the message dots on one canvas. As separate DOM elements, they would use half a CPU core for as long as the
  * page is open.
  */
 
@@ -8,17 +8,17 @@ import { cssVariable, onThemeChange } from "../theme.ts";
 import { DotAnimation, type DotRoute } from "./dot-animation.ts";
 import type { MessageCategory } from "./message-dots.ts";
 
-/** Time between two drawings, ms: every second frame of most screens. */
+/** The minimum time between redraws, ms. At 60 Hz, every second frame is drawn. */
 const DRAW_MS = 25;
 
 interface Marker {
-  /** A path around 0, 0, px. */
+  /** An SVG path centred on the origin, in px. */
   readonly shape: string;
-  /** A colour of tokens.css. */
+  /** The name of a colour variable in tokens.css. */
   readonly colour: string;
 }
 
-/** Each subject has its own shape, the same in the picture and in the legend. */
+/** The shape and colour of each message category, used in both the diagram and the legend. */
 const MARKERS: Readonly<Record<MessageCategory, Marker>> = {
   append: { shape: circle(5.5), colour: "--vermillion" },
   heartbeat: { shape: circle(2.5), colour: "--ink-faint" },
@@ -33,7 +33,7 @@ function circle(radius: number): string {
   return `M${-radius},0 ${half} ${2 * radius},0 ${half} ${-2 * radius},0 Z`;
 }
 
-/** The shape of a subject, for the legend. */
+/** Creates the legend's icon for a message category. */
 export function legendMarker(category: MessageCategory): SVGElement {
   const { shape, colour } = MARKERS[category];
   const path = svg("path", { d: shape, "fill-rule": "evenodd" });
@@ -56,7 +56,7 @@ export class DotCanvas {
     onThemeChange(() => this.#pens.clear());
   }
 
-  /** @param size in px; the canvas has the pixels of the screen. */
+  /** @param size in CSS pixels. The canvas is scaled to device pixels. */
   resize(size: { readonly width: number; readonly height: number }): void {
     setAttribute(this.element, "width", Math.round(size.width * devicePixelRatio));
     setAttribute(this.element, "height", Math.round(size.height * devicePixelRatio));

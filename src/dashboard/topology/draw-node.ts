@@ -1,11 +1,11 @@
-/** Draws one node: a shape for its role, its name, its role in words, and a ring for the election timer. */
+/** Draws one node of the diagram: a shape for its role, its ID, a label, and a ring for its election timer. */
 
 import { setAttribute, setCssVariables, setText, svg } from "../dom.ts";
 import { nodeHue } from "../format.ts";
 import { type NodePosition, polygon, RING_GAP } from "./layout.ts";
 import type { Appearance, SceneNode } from "./scene.ts";
 
-/** Longer names are cut in the picture. The description beside it has the full name. */
+/** Longer node IDs are truncated in the diagram. The node's text description has the full ID. */
 const NAME_LENGTH_MAX = 9;
 
 export function makeNode(): SVGGElement {

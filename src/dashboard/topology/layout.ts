@@ -14,11 +14,11 @@ export interface Layout {
 }
 
 export interface NodePosition extends Point {
-  /** Whether the label stands above the node, where no edge runs. */
+  /** Whether the label goes above the node, to keep it clear of the edges. */
   readonly labelAbove: boolean;
 }
 
-/** The gap between a node's shape and its election timer. */
+/** The gap between a node's shape and the ring that shows its election timer. */
 export const RING_GAP = 6;
 /** The height of a node's two lines of text. */
 export const LABEL_HEIGHT = 38;
@@ -26,8 +26,8 @@ const NARROW = 480;
 const WIDTH_MIN = 240;
 
 /**
- * Places `count` nodes in a picture of width `available`. Two stand side by side. Three or more stand on an ellipse,
- * with the first at the top.
+ * Positions `count` nodes in a diagram of width `available`. Two nodes go side by side. Three or more go on an
+ * ellipse, with the first at the top.
  */
 export function layOut(count: number, available: number): Layout {
   const width = Math.max(WIDTH_MIN, Math.floor(available));
@@ -59,16 +59,16 @@ function heightOf(count: number, width: number): number {
 }
 
 /**
- * The position of a label along its edge, 0 to 1. With four nodes the diagonals cross in the middle, so their labels
- * stand elsewhere.
+ * The position of a label along its edge, from 0 to 1. With four nodes the diagonals cross in the middle, so their
+ * labels are moved off-centre.
  */
 export function labelPosition(from: number, to: number, count: number): number {
   return count === 4 && Math.abs(from - to) === 2 ? 0.3 : 0.5;
 }
 
 /**
- * The visible part of an edge, from ring to ring. It is shifted `aside` pixels to the right of its direction, so that
- * the two directions do not overlap.
+ * The visible part of an edge, which ends `gap` pixels from the centre of each node. It is shifted `offset` pixels to
+ * the right of its direction, so that the two directions do not overlap.
  */
 export function edgeSegment(from: Point, to: Point, gap: number, offset = 0): readonly [Point, Point] {
   const [dx, dy] = [to.x - from.x, to.y - from.y];

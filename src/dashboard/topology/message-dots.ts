@@ -1,27 +1,27 @@
-/** Converts messages between nodes to moving dots. It shows a limited sample of the messages in the pictures. */
+/** Converts the message counts in status snapshots to animated dots. Only a small sample of the messages is shown. */
 
 import type { ClusterView, ViewedNode } from "../model/view.ts";
 
-/** The subject of a message. Several kinds of Raft messages share one. */
+/** Determines the shape and colour of a dot. Several kinds of Raft messages share one category. */
 export type MessageCategory = "append" | "response" | "heartbeat" | "vote" | "read" | "snapshot";
 
-/** One moving dot. */
+/** A dot that represents one message from one node to another. */
 export interface MessageDot {
   readonly from: string;
   readonly to: string;
   readonly category: MessageCategory;
-  /** Whether the message is lost, as far as the sender knows. */
+  /** Whether the sender considers the recipient unreachable, so that the message is presumably lost. */
   readonly lost: boolean;
-  /** The time until it starts, ms. */
+  /** The delay before the dot starts moving, ms. */
   readonly delayMs: number;
 }
 
-/** Messages per second between two nodes, both directions together, for users without animations. */
+/** Messages per second, keyed by "sender recipient". The rates replace the dots when animations are off. */
 export type Rates = ReadonlyMap<string, number>;
 
-/** Maximum number of dots for each kind, direction and picture. */
+/** The maximum number of dots for each message kind and direction in one status snapshot. */
 const PER_KIND_MAX = 3;
-/** The messages of a picture are spread over this time, ms. */
+/** The dots of one status snapshot start evenly over this many ms. */
 const WINDOW_MS = 250;
 
 const CATEGORIES: Readonly<Record<string, MessageCategory>> = {
@@ -53,7 +53,10 @@ export class MessageTraffic {
   readonly #seen = new Map<string, SeenSnapshot>();
   readonly #rates = new Map<string, number>();
 
-  /** The dots for the new messages in `view`. None for a node whose picture is its first, or out of date. */
+  /**
+   * Returns the dots for the messages that are new in `view`. A node's first snapshot and a stale snapshot produce no
+   * dots.
+   */
   dots(view: ClusterView): readonly MessageDot[] {
     const ids = new Set(view.nodes.map(({ id }) => id));
     const dots = view.nodes.flatMap((node) => this.#newDotsFrom(node, ids));
@@ -61,7 +64,6 @@ export class MessageTraffic {
     return dots;
   }
 
-  /** Keyed by "from to". */
   rates(): Rates {
     return this.#rates;
   }
@@ -91,8 +93,8 @@ export class MessageTraffic {
 }
 
 /**
- * At most {@link PER_KIND_MAX} dots, spread evenly over the time of the picture. Answers start half a step later. So do
- * heartbeats, which would otherwise cover the entries sent at the same time.
+ * Creates at most {@link PER_KIND_MAX} dots, spread evenly over {@link WINDOW_MS}. Responses start half a step later.
+ * So do heartbeats, which would otherwise hide the appends sent at the same time.
  */
 function sample(
   route: Pick<MessageDot, "from" | "to" | "lost">,

@@ -1,12 +1,12 @@
-/** Computes what the picture shows: the look of each node and the state of each link, also in words. */
+/** Computes the content of the cluster diagram: each node's appearance and description, and each link's state. */
 
 import { formatInteger, formatList } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";
 
 /**
- * How a node is drawn. Each look has its own shape. `down`: the process does not answer at all. `silent`: the node was
- * connected but sends nothing, because it is paused, hangs, or is cut off from this page. `unheard`: there has never
- * been a picture of it.
+ * Selects the shape of a node. `down`: the page cannot connect to the node. `silent`: the node was connected but
+ * sends nothing, because it is paused, hung, or cut off from this page. `unheard`: the node has never sent a status
+ * snapshot.
  */
 export type Appearance =
   | "leader"
@@ -22,21 +22,21 @@ export type Appearance =
 export interface SceneNode {
   readonly id: string;
   readonly appearance: Appearance;
-  /** The role in words. */
+  /** The first line of the label, which names the role. */
   readonly role: string;
-  /** "term 7", or the time since the last picture. */
+  /** The second line of the label: "term 7", or the age of the last status snapshot if that is stale. */
   readonly secondLine: string;
-  /** The remaining part of the election timer, 0 to 1. Undefined if none is running. */
+  /** The remaining fraction of the election timeout, from 0 to 1. Undefined if the timer is not running. */
   readonly timer: number | undefined;
-  /** The node's data cannot be trusted. */
+  /** Whether the node has raised an alarm, which means that its data cannot be trusted. */
   readonly alarm: boolean;
-  /** A description of the node in one sentence. */
+  /** Describes the node and its links, for screen readers and on hover. */
   readonly description: string;
 }
 
 /**
- * `cut`: both nodes answer, and neither has a link to the other. `halfCut`: only one of them reports a broken link.
- * `gone`: one node is silent, and the other has no link to it. `unknown`: no node reports on the link.
+ * `cut`: both nodes respond to the page, and neither reaches the other. `halfCut`: only one of them reports a broken
+ * link. `gone`: one node is silent, and the other cannot reach it. `unknown`: neither node reports on the link.
  */
 export type EdgeState = "open" | "cut" | "halfCut" | "gone" | "unknown";
 
@@ -49,7 +49,7 @@ export interface SceneEdge {
   readonly blockedSender: string | undefined;
   /** The shorter of the two measured round-trip times, ms. */
   readonly roundTripMs: number | undefined;
-  /** Whether one of the nodes leads. In a large cluster only these edges have labels. */
+  /** Whether one end is the leader. In a large cluster, only these edges and cut edges have labels. */
   readonly touchesLeader: boolean;
 }
 
@@ -58,7 +58,7 @@ export interface Scene {
   readonly edges: readonly SceneEdge[];
 }
 
-/** The time until the next picture, ms, by which the timer is advanced. */
+/** The interval between status snapshots, ms. */
 const SNAPSHOT_INTERVAL_MS = 250;
 
 export function buildScene(view: ClusterView): Scene {
@@ -123,11 +123,11 @@ function roleText(node: ViewedNode, appearance: Appearance): string {
   }
 }
 
-/** The remaining part of the election timer at the time of the next picture. */
+/** Predicts the fraction of the election timeout that will remain when the next status snapshot arrives. */
 function timerFraction({ statusSnapshot }: ViewedNode): number | undefined {
   const election = statusSnapshot?.election;
   if (election === undefined || election.timeoutMs <= 0) return undefined;
-  // If no heartbeat arrived since the last picture, assume that none will arrive before the next one.
+  // If no heartbeat arrived since the previous snapshot, assume that none will arrive before the next snapshot.
   const runsDown = election.elapsedMs > SNAPSHOT_INTERVAL_MS;
   const elapsed = election.elapsedMs + (runsDown ? SNAPSHOT_INTERVAL_MS : 0);
   return Math.max(0, Math.min(1, 1 - elapsed / election.timeoutMs));
@@ -176,7 +176,7 @@ function edgeState(from: ViewedNode, to: ViewedNode, reports: readonly LinkRepor
   return missing === reports.length ? "cut" : "halfCut";
 }
 
-/** "3 s", "2 min", "1 h". There are no fractions, so the text changes at most once a second. */
+/** Formats an age: "3 s", "2 min", "1 h". It has no fractions, so the text changes at most once a second. */
 export function ageText(ms: number): string {
   const seconds = Math.max(1, Math.round(ms / 1_000));
   if (seconds < 120) return `${seconds} s`;
