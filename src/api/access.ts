@@ -1,4 +1,4 @@
-/** Lets callers do what they have the right to. `NEEDS` is the one table of what each route needs. */
+/** Lets callers do what they have the right to. */
 
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -8,77 +8,16 @@ import {
   EVERYTHING,
   type Identified,
   type Need,
-  type Permission,
   refusalText,
   unmet,
 } from "../access/index.ts";
-import { defined, type ErrorCode } from "../base/index.ts";
+import type { ErrorCode } from "../base/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
-import { type ApiContext, type ApiHandler, Call, type Route } from "./call.ts";
+import { type ApiContext, type ApiHandler, Call, type Route, type RouteNeed } from "./call.ts";
 import { FORWARDED_BY } from "./forward.ts";
 import { ProblemError } from "./problem.ts";
 import { endStreamOf } from "./sse.ts";
 import { pathOf } from "./target.ts";
-
-/**
- * What a caller needs before the request is parsed. `nothing`: the route is public. `known`: any token, or none while
- * access is open. `operator`: a token with the permission to operate, even while access is open. A permission: that
- * permission for at least one key; `permit` checks the keys of the request later.
- */
-export type RouteNeed = "nothing" | "known" | "operator" | Permission;
-
-export const NEEDS: Readonly<Record<string, RouteNeed>> = {
-  "GET /v1/counters/:key": "read",
-  "GET /v1/counters": "read",
-  "GET /v1/sum": "read",
-  "GET /v1/query": "read",
-  "GET /v1/watch": "read",
-  "POST /v1/counters/:key/increment": "count",
-  "POST /v1/counters/:key/allocate": "count",
-  "POST /v1/counters/:key/confirm": "count",
-  "POST /v1/counters/:key/release": "count",
-  "PUT /v1/counters/:key": "write",
-  "DELETE /v1/counters/:key": "write",
-  "PUT /v1/counters/:key/expiry": "write",
-  "POST /v1/batch": "count",
-  "POST /v1/sessions": "count",
-  "POST /v1/operations": "count",
-  "GET /v1/cluster": "known",
-  "GET /v1/cluster/events": "known",
-  "GET /v1/cluster/members": "known",
-  "POST /v1/cluster/members": "operate",
-  "PATCH /v1/cluster/members/:id": "operate",
-  "DELETE /v1/cluster/members/:id": "operate",
-  "POST /v1/cluster/members/:id/promote": "operate",
-  "POST /v1/cluster/members/:id/replace": "operate",
-  "POST /v1/cluster/transfer": "operate",
-  "GET /v1/backup": "operate",
-  "PUT /v1/backup": "operate",
-  "GET /v1/control": "operate",
-  "GET /v1/tokens": "operator",
-  "POST /v1/tokens": "operator",
-  "DELETE /v1/tokens/:name": "operator",
-  "PUT /v1/access": "operator",
-  "GET /metrics": "known",
-  "POST /increment": "count",
-  "POST /api/v1/increment": "count",
-  "GET /api/v1/increment/:key": "read",
-  "POST /items": "count",
-  "GET /items/:tenant/count": "read",
-  "POST /metrics": "count",
-  "GET /metrics/query": "read",
-  "GET /hit/:key.svg": "count",
-  "GET /": "nothing",
-  "GET /assets/:name": "nothing",
-  "GET /livez": "nothing",
-  "GET /readyz": "nothing",
-  "GET /openapi.json": "nothing",
-};
-
-export function needOf({ method, path }: Pick<Route, "method" | "path">): RouteNeed {
-  if (path === "/docs" || path.startsWith("/docs/")) return "nothing";
-  return defined(NEEDS[`${method} ${path}`], `access: the table says what ${method} ${path} needs`);
-}
 
 /** How often it is looked whether those who read a stream may go on, ms. */
 const STREAMS_MS = 500;
@@ -107,29 +46,29 @@ export class AccessGate {
 
   /** The route's handler for those who may use it. */
   guard(route: Route): ApiHandler {
-    const need = needOf(route);
+    const need = route.permission;
     const isTold = route.method !== "GET" && (need === "operate" || need === "operator");
     const handler = isTold ? this.#telling(route.handler) : route.handler;
     if (need === "nothing") return handler;
     return (context) => {
       const token = tokenOf(context);
-      const known = this.#identify(context, need, token);
+      const known = this.#identify(context, route, token);
       // Not async: another promise for each increment is measurable.
-      if (!(known instanceof Promise)) return this.#serve(context, { need, handler, token }, known);
-      return known.then((caller) => this.#serve(context, { need, handler, token }, caller));
+      if (!(known instanceof Promise)) return this.#serve(context, { route, handler, token }, known);
+      return known.then((caller) => this.#serve(context, { route, handler, token }, caller));
     };
   }
 
   #identify(
     context: ApiContext,
-    need: RouteNeed,
+    { permission: need, stream }: Route,
     token: string | undefined,
   ): Identified | Promise<Identified> {
     if (need === "operator" && token !== undefined) return this.#desk.find(token);
     if (need !== "read") return this.#desk.identify(token, "latest");
     const target = context.env?.incoming?.url ?? context.req.url;
     // Streams are looked at again while they are read.
-    if (context.req.routePath === "/v1/watch") return this.#readerOf(context, target, token);
+    if (stream) return this.#readerOf(context, target, token);
     return this.#desk.identify(token, target.includes("consistency=stale") ? "latest" : "current");
   }
 
@@ -147,10 +86,10 @@ export class AccessGate {
   #serve(
     context: ApiContext,
     {
-      need,
+      route: { permission: need, stream },
       handler,
       token,
-    }: { readonly need: RouteNeed; readonly handler: ApiHandler; readonly token: string | undefined },
+    }: { readonly route: Route; readonly handler: ApiHandler; readonly token: string | undefined },
     caller: Identified,
   ): Response | Promise<Response> {
     if (caller === "unknown") {
@@ -166,8 +105,7 @@ export class AccessGate {
     if ("kind" in caller || caller.permissions !== EVERYTHING || caller.token !== undefined)
       context.set("caller", caller);
     const outgoing = context.env?.outgoing;
-    if (outgoing !== undefined && STREAMS.has(context.req.routePath))
-      this.#follow(outgoing, { context, token, caller });
+    if (outgoing !== undefined && stream) this.#follow(outgoing, { context, token, caller });
     return handler(context);
   }
 
@@ -233,8 +171,6 @@ interface Reader {
 function errorOf({ code, detail, retryAfterMs }: NodeRefusal): ProblemError {
   return new ProblemError(code, detail, { retryAfterMs });
 }
-
-const STREAMS: ReadonlySet<string> = new Set(["/v1/watch", "/v1/cluster/events"]);
 
 function areEqual(a: Caller, b: Caller): boolean {
   return a === b || JSON.stringify([a.permissions, a.token]) === JSON.stringify([b.permissions, b.token]);

@@ -5,29 +5,21 @@ import { Authenticator } from "../access/index.ts";
 import { InvariantViolation } from "../base/index.ts";
 import { type NodeLimits, type NodeService, OwnLimits, type RateLimit } from "../service/index.ts";
 import { AccessGate, type OperatorRequest } from "./access.ts";
-import { type BackupWriter, backupRoutes, writeBackupFile } from "./backup.ts";
-import { badgeRoutes } from "./badge.ts";
-import { type Api, type ApiContext, type ApiEnv, Call, type Route, targetOf } from "./call.ts";
-import { compatRoutes } from "./compat.ts";
-import { controlRoutes } from "./control.ts";
-import { eventRoutes } from "./events.ts";
-import { forwarding, passOnForPages, redirectWithinScheme, type ToLeader } from "./forward.ts";
+import { type BackupWriter, writeBackupFile } from "./backup.ts";
+import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./call.ts";
+import { forwarding, passOnForPages, redirectWithinScheme } from "./forward.ts";
 import { Gate, Origins, preflightResponse } from "./gate.ts";
-import { healthRoutes, helpHandler } from "./health.ts";
 import { MemberAddresses } from "./member-addresses.ts";
-import { MEMBERS_PATH, memberIdOf, memberRoutes } from "./members.ts";
 import { Metrics } from "./metrics.ts";
-import { operationRoutes } from "./operations.ts";
-import { type PageOptions, pageRoutes } from "./page.ts";
+import type { PageOptions } from "./page.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
 import { RateLimiter } from "./rate-limit.ts";
-import { readRoutes } from "./reads.ts";
-import { docsRoutes } from "./reference/docs.ts";
 import { type AnsweredRequest, tellRequests } from "./request-log.ts";
-import { COUNTERS_PATH, keyOf, pathOf } from "./target.ts";
-import { tokenRoutes } from "./tokens.ts";
-import { type WatchLimits, watchRoutes } from "./watch.ts";
-import { writeRoutes } from "./writes.ts";
+import { mount, type RouteDeclaration, type RouteServices } from "./route.ts";
+import { ROUTES } from "./routes/all.ts";
+import { READ_ROUTES } from "./routes/reads.ts";
+import { pathOf } from "./target.ts";
+import type { WatchLimits } from "./watch.ts";
 
 export interface ApiOptions {
   /** An invariant was violated. The process must stop. */
@@ -73,48 +65,6 @@ export interface ApiOptions {
   readonly writeBackup?: BackupWriter;
 }
 
-/** If two routes match a request, the first one serves it. */
-function routesOf({
-  service,
-  limits,
-  toLeader,
-  passOn,
-  options,
-  onError,
-  metrics,
-  authenticator,
-}: RouteParts): readonly Route[] {
-  const write = options.writeBackup ?? writeBackupFile;
-  return [
-    ...readRoutes(service, authenticator),
-    ...writeRoutes({ service, toLeader }),
-    ...operationRoutes({ service, toLeader }),
-    ...compatRoutes({ service, toLeader: passOn }, (withCounters) => metrics.text(withCounters)),
-    ...badgeRoutes({ service, toLeader }, options.badges),
-    ...memberRoutes({ service, toLeader }),
-    ...tokenRoutes({ service, toLeader }, authenticator),
-    ...backupRoutes({ service, toLeader }, { write, onError }),
-    ...pageRoutes(service, options.page, helpHandler()),
-    ...controlRoutes(options.page),
-    ...eventRoutes(service, limits),
-    ...healthRoutes(service),
-    ...docsRoutes(service),
-    ...watchRoutes(service, limits, options.watch),
-  ];
-}
-
-interface RouteParts {
-  readonly service: NodeService;
-  readonly limits: NodeLimits;
-  readonly toLeader: ToLeader;
-  /** Forwards always, for clients that cannot follow a redirect. */
-  readonly passOn: ToLeader;
-  readonly options: ApiOptions;
-  readonly onError: (error: unknown, requestId: string) => void;
-  readonly metrics: Metrics;
-  readonly authenticator: Authenticator;
-}
-
 /**
  * The HTTP API of the node behind `service`.
  *
@@ -132,13 +82,30 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const { rateLimit, limits = new OwnLimits(rateLimit) } = options;
   const authenticator = options.access ?? new Authenticator(service, []);
   const access = new AccessGate(authenticator, options.onOperated);
-  const routes = routesOf({ service, limits, toLeader, passOn, options, onError, metrics, authenticator });
+  const services: RouteServices = {
+    service,
+    toLeader,
+    forward: passOn,
+    limits,
+    authenticator,
+    metrics,
+    onError,
+    writeBackup: options.writeBackup ?? writeBackupFile,
+    badges: options.badges ?? false,
+    page: options.page,
+    watchLimits: options.watch,
+    routes: ROUTES,
+  };
+  // Reads come first, so that the Allow header of a counter begins with GET.
+  const routes = [...new Set([...READ_ROUTES, ...ROUTES])].filter(
+    ({ enabled }) => enabled?.(services) ?? true,
+  );
   const limiter =
     rateLimit === undefined
       ? undefined
       : new RateLimiter(rateLimit, limits, new MemberAddresses(service), authenticator);
   const gate = new Gate(new Origins(service, options.origins), limiter);
-  for (const route of routes)
+  for (const route of routes.map((declaration) => mount(declaration, services)))
     api.on(
       route.method,
       route.path,
@@ -160,7 +127,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
 }
 
 /** 404, 405 with the allowed methods, or 400 if the key in the path is empty. */
-function refuseRoute(context: ApiContext, routes: readonly Route[], gate: Gate): Response {
+function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], gate: Gate): Response {
   const call = new Call(context);
   const path = pathOf(call.target);
   const fitting = routes.filter((route) => matches(route.path, path));
@@ -179,10 +146,10 @@ function refuseRoute(context: ApiContext, routes: readonly Route[], gate: Gate):
     );
   }
   const asked = context.req.method === "HEAD" ? "GET" : context.req.method;
-  // The route matches, but the router refused it: the key or the id is empty, and these functions say so.
-  if (fitting.some(({ method }) => method === asked)) {
-    if (path.startsWith(COUNTERS_PATH)) keyOf(path);
-    if (path.startsWith(MEMBERS_PATH)) memberIdOf(path);
+  const matching = fitting.find(({ method }) => method === asked);
+  if (matching !== undefined) {
+    // The router refused the path because its parameter is empty. Routes below /v1 have their own error for that.
+    if (path.startsWith("/v1/")) matching.param?.parse(call);
     const detail = `there is no ${path.slice(0, 200)}: a part of it is empty`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
   }
@@ -199,7 +166,7 @@ function isPreflight(call: Call): boolean {
   );
 }
 
-function allowed(routes: readonly Route[]): string {
+function allowed(routes: readonly RouteDeclaration[]): string {
   return routes.map(({ method, noHead }) => (method === "GET" && !noHead ? "GET, HEAD" : method)).join(", ");
 }
 
@@ -213,7 +180,7 @@ function matches(route: string, path: string): boolean {
 }
 
 /** Whether `path` would match `route` if the key may contain slashes. */
-function fitsWithSlashes({ method, path: route }: Route, asked: string, path: string): boolean {
+function fitsWithSlashes({ method, path: route }: RouteDeclaration, asked: string, path: string): boolean {
   const [before, after] = route.split(/:(?:key|tenant)/);
   if (before === undefined || after === undefined || method !== (asked === "HEAD" ? "GET" : asked))
     return false;

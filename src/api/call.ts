@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { IncomingMessage } from "node:http";
 import type { HttpBindings } from "@hono/node-server";
 import type { Context, Hono } from "hono";
-import type { Identified } from "../access/index.ts";
+import type { Identified, Permission } from "../access/index.ts";
 import { encodingOf } from "../base/index.ts";
 import { ProblemError } from "./problem.ts";
 import { originForm } from "./target.ts";
@@ -273,11 +273,21 @@ async function readBounded(request: Request, bytesMax: number): Promise<Buffer> 
 /** Without `OPTIONS`, which app.ts answers for all routes. */
 export type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 
+/**
+ * What a caller needs before the request is parsed. `nothing`: the route is public. `known`: any token, or none while
+ * access is open. `operator`: a token with the permission to operate, even while access is open. A permission: that
+ * permission for at least one key; `permit` checks the keys of the request later.
+ */
+export type RouteNeed = "nothing" | "known" | "operator" | Permission;
+
 export interface Route {
   readonly method: Method;
   /** Still encoded. A segment that begins with `:` matches any segment that is not empty. */
   readonly path: string;
+  readonly permission: RouteNeed;
   readonly handler: ApiHandler;
+  /** Set for event streams. The caller's permission is checked again while the stream is open. */
+  readonly stream?: true;
   /** Set for routes without HEAD. */
   readonly noHead?: true;
   /** Set for routes without a rate limit, such as health checks. */

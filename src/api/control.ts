@@ -1,34 +1,12 @@
-/** `GET /v1/control`: what the dashboard of an operator needs besides the routes for everybody. */
+/** Decides which requests may learn about the control server of a local cluster. */
 
-import { type ApiContext, Call, type Route } from "./call.ts";
-import { refuseParameters } from "./target.ts";
+import type { ApiContext, Call } from "./call.ts";
 
 /** The control server of a local cluster, which breaks nodes and links. */
 export interface PageControl {
   /** `http://127.0.0.1:port`. */
   readonly url: string;
   readonly token: string;
-}
-
-interface ControlOptions {
-  readonly control?: PageControl;
-  readonly beyondLoopback?: boolean;
-}
-
-/** The token of the control server is only for pages on this machine. */
-export function controlRoutes({ control, beyondLoopback = false }: ControlOptions = {}): readonly Route[] {
-  const handler = (context: ApiContext): Response => {
-    const call = new Call(context);
-    refuseParameters(call.target);
-    const local = isFromHere(context, call) ? control : undefined;
-    const headers = {
-      "Content-Type": "application/json",
-      "Cache-Control": "no-store",
-      "X-Request-Id": call.requestId(),
-    };
-    return new Response(JSON.stringify({ beyondLoopback, local }), { status: 200, headers });
-  };
-  return [{ method: "GET", path: "/v1/control", handler }];
 }
 
 export const LOOPBACK: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "[::1]"]);

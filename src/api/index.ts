@@ -6,16 +6,13 @@
  *     …
  *     await server.close(3_000); // stop accepting, let requests in flight finish for up to 3 s, close
  *
- * docs/api.md describes every route, and reference/ is where it is described: docs/api.md, /docs and /openapi.json are
- * generated from there. A test compares the description with the routes, and every answer that a test gets with its schema.
+ * Each route is one declaration in routes/ (see route.ts). Its validation, its permission check, the help at `/`,
+ * /openapi.json, /docs and docs/api.md all follow from that declaration. To add a route, declare it in a file of routes/ and
+ * append it to the list at the end of that file.
  *
- * The way of a request: server.ts takes it from the socket; app.ts finds its route; gate.ts checks its origin and its rate;
- * a handler reads it (call.ts, target.ts, headers.ts, schemas.ts), asks the node, and answers. Handlers throw a
- * `ProblemError` for what is wrong with a request, and problem.ts turns it into the answer. Requests that need the leader go
- * through forward.ts.
- *
- * To add a route, write a handler, add it to the list of its file (`writeRoutes`, `readRoutes`, …), and describe it in
- * reference/openapi-*.ts.
+ * server.ts reads a request from the socket, and app.ts finds its route. gate.ts checks the origin and the rate limit, and
+ * access.ts checks the permission. route.ts parses the inputs (request/) and calls the handler. Requests that need the leader
+ * go through forward.ts. For an invalid request the code throws a `ProblemError`, which problem.ts turns into the response.
  */
 export type { OperatorRequest } from "./access.ts";
 export { type ApiOptions, createApi } from "./app.ts";
@@ -28,7 +25,7 @@ export { FORWARDED_BY } from "./forward.ts";
 export { Metrics } from "./metrics.ts";
 export type { HttpUse } from "./metrics-node.ts";
 export type { PageOptions } from "./page.ts";
-export { PAGE_MAX } from "./reads.ts";
+export { PAGE_MAX } from "./read.ts";
 export type { AnsweredRequest } from "./request-log.ts";
-export { type BatchBody, batchBody, type IncrementBody, incrementBody } from "./schemas.ts";
+export { type IncrementBody, incrementBody } from "./routes/increment.ts";
 export { type ApiServer, type ServeOptions, type ServerLimits, type ServerTls, serveApi } from "./server.ts";

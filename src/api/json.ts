@@ -133,3 +133,9 @@ export function describeJson(value: unknown): string {
 function shorten(text: string): string {
   return text.length <= 48 ? text : `${text.slice(0, 40)}… (${text.length} characters)`;
 }
+
+/** What `value` holds under `name`, if it holds it itself. */
+export function memberOf(value: unknown, name: PropertyKey): unknown {
+  if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
+  return (value as Readonly<Record<PropertyKey, unknown>>)[name];
+}

@@ -4,11 +4,9 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import { brotliCompressSync, gzipSync } from "node:zlib";
-import type { NodeService, NodeStatus } from "../service/index.ts";
-import { type ApiHandler, Call, type Route } from "./call.ts";
-import { isFromHere, LOOPBACK, type PageControl } from "./control.ts";
-import { problemResponse } from "./problem.ts";
-import { pathOf } from "./target.ts";
+import type { NodeStatus } from "../service/index.ts";
+import type { Call } from "./call.ts";
+import { LOOPBACK, type PageControl } from "./control.ts";
 
 export interface PageOptions {
   /** Where the build put `index.html` and `assets/`. If there is no page, `GET /` stays help for people. */
@@ -38,55 +36,19 @@ const TYPES: Readonly<Record<string, string>> = {
 /** Where the build leaves the forms of a file that it has compressed already. */
 const SUFFIXES: Readonly<Record<Encoding, string>> = { br: ".br", gzip: ".gz", identity: "" };
 
-/** The page, if it was built. `GET /` answers with `help` whoever does not ask for HTML. */
-export function pageRoutes(
-  service: NodeService,
-  page: PageOptions | undefined,
-  help: ApiHandler,
-): readonly Route[] {
-  const html = page === undefined ? undefined : readIfThere(join(page.directory, "index.html"));
-  const assets = page === undefined ? undefined : readAssets(join(page.directory, "assets"));
-  if (page === undefined || html === undefined || assets === undefined) return [];
-  const asset = assetOf(".html", html);
-  return [
-    {
-      method: "GET",
-      path: "/",
-      handler: async (context) => {
-        const call = new Call(context);
-        if (!acceptsHtml(call.header("accept"))) return help(context);
-        const control = isFromHere(context, call) ? page.control : undefined;
-        return give(call, asset, {
-          "Cache-Control": "no-cache",
-          "Content-Security-Policy": policy(originsOf(await service.status()), control),
-          "Referrer-Policy": "no-referrer",
-          "Cross-Origin-Opener-Policy": "same-origin",
-          Vary: "Accept, Accept-Encoding",
-        });
-      },
-    },
-    { method: "GET", path: "/assets/:name", handler: assetHandler(assets) },
-  ];
+interface Dashboard {
+  readonly index: Asset;
+  readonly assets: ReadonlyMap<string, Asset>;
 }
 
-/** A name holds the hash of what is in it, so that a browser never has to ask again. */
-function assetHandler(assets: ReadonlyMap<string, Asset>): ApiHandler {
-  return function giveAsset(context): Response {
-    const call = new Call(context);
-    const path = pathOf(call.target);
-    const asset = assets.get(path.slice(path.lastIndexOf("/") + 1));
-    if (asset === undefined) {
-      const detail = "there is no such file; a page that was loaded before an update has to be loaded again";
-      return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
-    }
-    return give(call, asset, {
-      "Cache-Control": "public, max-age=31536000, immutable",
-      Vary: "Accept-Encoding",
-    });
-  };
+/** Reads the built dashboard into memory. Returns undefined if it has not been built. */
+export function loadDashboard({ directory }: PageOptions): Dashboard | undefined {
+  const html = readIfThere(join(directory, "index.html"));
+  const assets = readAssets(join(directory, "assets"));
+  return html === undefined || assets === undefined ? undefined : { index: assetOf(".html", html), assets };
 }
 
-function give(call: Call, asset: Asset, headers: Readonly<Record<string, string>>): Response {
+export function give(call: Call, asset: Asset, headers: Readonly<Record<string, string>>): Response {
   const encoding = encodingOf(call.header("accept-encoding"));
   const etag = `"${asset.etag}-${encoding}"`;
   const all: Record<string, string> = {
@@ -148,8 +110,12 @@ function readIfThere(path: string): Buffer<ArrayBuffer> | undefined {
 }
 
 /** What the page may do: run and style itself, and talk to the nodes. */
-function policy(origins: readonly string[], control: PageControl | undefined): string {
-  const connect = ["'self'", ...origins, ...(control === undefined ? [] : [new URL(control.url).origin])];
+export function policy(status: NodeStatus, control: PageControl | undefined): string {
+  const connect = [
+    "'self'",
+    ...originsOf(status),
+    ...(control === undefined ? [] : [new URL(control.url).origin]),
+  ];
   return [
     "default-src 'none'",
     "script-src 'self'",
@@ -200,7 +166,7 @@ function named(list: string | undefined): readonly string[] {
 }
 
 /** Only who names it: `*\/*`, which is what curl sends, is answered in plain text. */
-function acceptsHtml(accept: string | undefined): boolean {
+export function acceptsHtml(accept: string | undefined): boolean {
   return preferences(accept).some(({ name, quality }) => name === "text/html" && quality > 0);
 }
 

@@ -1,129 +1,13 @@
-/** GET /v1/watch: changes of counters as they happen. */
-
-import { keyProblem } from "../counter/index.ts";
-import type { NodeLimits, NodeService, ReadResult } from "../service/index.ts";
-import { permit } from "./access.ts";
-import { type ApiHandler, Call, type Route } from "./call.ts";
-import { ProblemError } from "./problem.ts";
-import { type Answered, answerOf, type Freshness, freshnessOf, prefixOf, wholeOf } from "./reads.ts";
-import { eventText, HEARTBEAT_MS, refuseHead, SseStream } from "./sse.ts";
-import { parametersOf, queryOf, shown } from "./target.ts";
-
-/** Takes no HEAD: there is no answer that could be described without being begun. */
-export function watchRoutes(
-  service: NodeService,
-  node: NodeLimits,
-  limits: Partial<WatchLimits> | undefined = {},
-): readonly Route[] {
-  const hub = new WatchHub(service, { ...WATCH_LIMITS, ...limits });
-  return [{ method: "GET", path: "/v1/watch", handler: watchHandler(service, node, hub), noHead: true }];
-}
-
-function watchHandler(service: NodeService, node: NodeLimits, hub: WatchHub): ApiHandler {
-  return async function watch(context): Promise<Response> {
-    const call = new Call(context);
-    const refusal = refuseHead(call);
-    if (refusal !== undefined) return refusal;
-    const given = parametersOf(queryOf(call.target), ["key", "prefix", "after", "consistency"]);
-    const filter = filterOf(given);
-    const reading = freshnessOf(given);
-    permit(call, () => [{ permission: "read", start: filter.kind === "key" ? filter.key : filter.prefix }]);
-    const after = afterOf(call, given.after);
-    const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
-    if (!(await node.enter("watch", watchersMax))) {
-      const detail = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
-      throw new ProblemError("OVERLOADED", detail);
-    }
-    let forget = (): void => undefined;
-    const leave = (): void => {
-      forget();
-      node.leave("watch");
-    };
-    const begin = after === undefined ? opening(service, filter, reading) : undefined;
-    const first = await begin?.catch((error: unknown) => {
-      leave();
-      throw error;
-    });
-    const stream = new SseStream(context, { heartbeatMs, bufferBytesMax, onEnd: leave });
-    if (first !== undefined) stream.send(first.text);
-    // Gone while it was asked for.
-    if (stream.isOver) return stream.response;
-    const start = first?.revision ?? after ?? 0;
-    forget = hub.add(stream, { filter, after: start, isResumed: first === undefined });
-    return stream.response;
-  };
-}
-
-/** The first event: where the watcher begins, and what the counter is there if it is one. */
-async function opening(
-  service: NodeService,
-  filter: WatchFilter,
-  reading: Freshness,
-): Promise<{ readonly revision: number; readonly text: string }> {
-  const { read, row } = await revisionOf(service, filter, reading);
-  const { revision } = read.answer;
-  const counter = filter.kind === "key" ? `,"value":${row?.value ?? 0n},"exists":${row !== undefined}` : "";
-  const data = `{"revision":${revision},"index":${read.index},"term":${read.term}${counter}}`;
-  return { revision, text: eventText({ event: "open", id: String(revision), data }) };
-}
-
-/** Attempts to see a counter and the revision of the very state that it is of. */
-const ATTEMPTS_MAX = 5;
-
-interface WatchedCounter {
-  readonly read: Answered<"changes">;
-  readonly row: Answered<"get">["answer"]["row"];
-}
-
-async function revisionOf(
-  service: NodeService,
-  filter: WatchFilter,
-  reading: Freshness,
-): Promise<WatchedCounter> {
-  // After a revision that no state has: only where the state is, is asked for.
-  const latest = { kind: "changes", after: Number.MAX_SAFE_INTEGER, limit: 1 } as const;
-  if (filter.kind === "prefix") return { read: await answerOf(service, latest, reading), row: undefined };
-  const get = { kind: "get", key: filter.key } as const;
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // Asked for together they are answered together, by one state, but for a change of leader in between.
-    const both = await Promise.all([answerOf(service, latest, reading), answerOf(service, get, reading)]);
-    const [read, { index, answer }] = both;
-    if (index === read.index) return { read, row: answer.row };
-  }
-  throw new ProblemError("OVERLOADED", "the counter changed too fast to say where it is; retry");
-}
-
-/** @throws {ProblemError} INVALID_QUERY, INVALID_KEY. */
-function filterOf({
-  key,
-  prefix,
-}: {
-  readonly key?: string | undefined;
-  readonly prefix?: string | undefined;
-}): WatchFilter {
-  if (key === undefined) return { kind: "prefix", prefix: prefixOf(prefix) };
-  if (prefix !== undefined) throw new ProblemError("INVALID_QUERY", "give either key or prefix, not both");
-  const problem = keyProblem(key);
-  if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
-  return { kind: "key", key };
-}
-
-/** The header wins: a browser that connects again sends it to the URL with which it began. */
-function afterOf(call: Call, parameter: string | undefined): number | undefined {
-  const range = { from: 0, to: Number.MAX_SAFE_INTEGER - 1 };
-  const header = call.header("last-event-id")?.trim() ?? "";
-  if (header === "") return parameter === undefined ? undefined : wholeOf("after", parameter, range);
-  if (/^[0-9]{1,15}$/.test(header)) return Number(header);
-  throw new ProblemError("INVALID_HEADER", `Last-Event-ID must be the id of an event; got ${shown(header)}`);
-}
-
-/*
+/**
  * All who follow changes of counters on this node. Each flush asks the state once for what has changed, whoever many
  * they are, and makes each text once for all who watch the same from the same place. With nobody there, nothing is done.
  *
  * Each watcher has looked at everything up to its position. What it has been told ends at `told`: the next event that
  * concerns it covers the revisions from there on, so that ranges tile.
  */
+
+import type { NodeService, ReadResult } from "../service/index.ts";
+import { eventText, HEARTBEAT_MS, type SseStream } from "./sse.ts";
 
 export interface WatchLimits {
   /** Changes are sent at most this often, ms. */
@@ -138,7 +22,7 @@ export interface WatchLimits {
   readonly changesMax: number;
 }
 
-const WATCH_LIMITS: WatchLimits = {
+export const WATCH_LIMITS: WatchLimits = {
   flushMs: 50,
   heartbeatMs: HEARTBEAT_MS,
   bufferBytesMax: 1_048_576,
@@ -147,7 +31,7 @@ const WATCH_LIMITS: WatchLimits = {
 };
 
 /** One counter, or those whose key begins with `prefix`. */
-type WatchFilter =
+export type WatchFilter =
   | { readonly kind: "key"; readonly key: string }
   | { readonly kind: "prefix"; readonly prefix: string };
 
@@ -180,7 +64,7 @@ const BEYOND = Number.MAX_SAFE_INTEGER;
 /** Questions in one flush. More than one only while some watchers are far behind others. */
 const QUESTIONS_MAX = 3;
 
-class WatchHub {
+export class WatchHub {
   readonly #service: NodeService;
   readonly limits: WatchLimits;
   readonly #watchers: Set<Watcher> = new Set();

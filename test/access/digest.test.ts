@@ -3,12 +3,12 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { hashOfToken } from "../../src/access/index.ts";
 import { serveApi } from "../../src/api/index.ts";
-import { OPERATIONS } from "../../src/api/reference/openapi.ts";
 import type { NodePicture } from "../../src/client/index.ts";
 import { index } from "../../src/raft/index.ts";
 import type { Applied } from "../../src/store/index.ts";
 import { EventReader } from "../api/event-reader.ts";
 import { type Bench, type Headers, makeBench, OPERATOR } from "../api/kit.ts";
+import { OPERATIONS } from "../api/operations-list.ts";
 import { requestOf } from "../api/requests.ts";
 
 const EARLIER = { index: index(1_024), digest: 987_654_321_987 };

@@ -1,12 +1,12 @@
 import { describe, expect, it, vi } from "vitest";
 import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../src/access/index.ts";
-import { NEEDS, type RouteNeed } from "../../src/api/access.ts";
+import type { RouteNeed } from "../../src/api/call.ts";
 import { createApi } from "../../src/api/index.ts";
-import { OPERATIONS } from "../../src/api/reference/openapi.ts";
 import { type Operation, packOperation } from "../../src/counter/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { bodyOf, expectRefusal, get, INCREMENT, makeBench, OPERATOR, post } from "./kit.ts";
 import { MemoryService } from "./memory-service.ts";
+import { OPERATIONS } from "./operations-list.ts";
 import { requestOf, send } from "./requests.ts";
 
 const bearer = (token: string): Record<string, string> => ({ Authorization: `Bearer ${token}` });
@@ -27,8 +27,8 @@ async function closedBench(anyone: object = {}): Promise<Made> {
 }
 
 /** Who may use a route, by the table. */
-function usersOf(need: RouteNeed | undefined): readonly (Permission | undefined)[] {
-  if (need === undefined || need === "nothing") return [undefined, ...PERMISSIONS];
+function usersOf(need: RouteNeed): readonly (Permission | undefined)[] {
+  if (need === "nothing") return [undefined, ...PERMISSIONS];
   if (need === "known") return PERMISSIONS;
   if (need === "operator") return ["operate"];
   return need === "count" ? ["count", "write"] : [need];
@@ -40,8 +40,8 @@ const REFUSED = [401, 403];
 describe("the table of what routes need is what nodes do", () => {
   it.each(OPERATIONS.map((one) => [`${one.method} ${one.path}`, one] as const))(
     "%s",
-    async (name, operation) => {
-      const users = usersOf(NEEDS[name]);
+    async (_name, operation) => {
+      const users = usersOf(operation.permission);
       let bench = await closedBench();
       const before = bench.service.digest;
       for (const caller of [undefined, ...PERMISSIONS]) {
@@ -68,11 +68,6 @@ describe("the table of what routes need is what nodes do", () => {
       expect([anonymous.status, reader.status]).toEqual([401, 403]);
     },
   );
-
-  it("has no route that does not exist", () => {
-    const routes = new Set(OPERATIONS.map(({ method, path }) => `${method} ${path}`));
-    expect(Object.keys(NEEDS).filter((name) => !routes.has(name))).toEqual([]);
-  });
 });
 
 it.each<[string, Operation]>([

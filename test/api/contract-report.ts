@@ -7,11 +7,12 @@
 import { readFileSync } from "node:fs";
 import { answersOf } from "../../src/api/reference/docs-view.ts";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
-import { ANY_HEADERS } from "../../src/api/reference/openapi-shared.ts";
+import { ANY_HEADERS } from "../../src/api/reference/response-headers.ts";
+import { ROUTES } from "../../src/api/routes/all.ts";
 
 /** Every documented answer as route and status, and also each of its media types and headers. */
 export function describedAnswers(): readonly string[] {
-  const document = openApiDocument("");
+  const document = openApiDocument("", ROUTES);
   return Object.entries(document.paths).flatMap(([path, item]) =>
     Object.entries(item).flatMap(([method, operation]) =>
       answersOf(document, operation).flatMap(([status, { content = {}, headers }]) => {

@@ -6,8 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { hashOfToken } from "../../src/access/index.ts";
 import type { ApiOptions } from "../../src/api/index.ts";
-import { OPERATIONS } from "../../src/api/reference/openapi.ts";
-import type { RouteOperation } from "../../src/api/reference/openapi-form.ts";
+import type { RouteOperation } from "../../src/api/reference/operation.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { IS_QUICK } from "../support/cases.ts";
@@ -15,6 +14,7 @@ import { SEEN } from "./contract.ts";
 import { neverSeen } from "./contract-report.ts";
 import { type Bench, makeBench, post } from "./kit.ts";
 import { OWN } from "./memory-service.ts";
+import { OPERATIONS } from "./operations-list.ts";
 import { requestOf, type Sent, send } from "./requests.ts";
 
 /** The page has to be built and a backup to be there; both have tests of their own. */
@@ -39,7 +39,7 @@ describe.each(
       bench.service.known = [OWN, { ...OWN, id: nodeId("n4") }];
       if (EMPTY.includes(`${operation.method} ${operation.path}`)) await count(bench);
       if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
-      const promised = Object.keys(operation.answers).map(Number);
+      const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
       for (const sent of waysOf(operation, requestOf(operation, example))) {
         const { status } = await send(bench, sent);
@@ -51,7 +51,7 @@ describe.each(
 
 /** A request, and the same with what the document says may come along: so that every form of an answer is given. */
 function waysOf(operation: RouteOperation, sent: Sent): readonly Sent[] {
-  const { parameters, answers } = operation;
+  const { parameters, responses: answers } = operation;
   const takes = (name: string): boolean => parameters.some((parameter) => parameter.name === name);
   const having = (headers: Record<string, string>): Sent => ({
     ...sent,
@@ -264,7 +264,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
 };
 
 const EVERY_PAIR = OPERATIONS.filter(({ path }) => path !== "/assets/:name").flatMap((operation) =>
-  operation.refusals.map((code) => [`${operation.method} ${operation.path}`, code, operation] as const),
+  operation.errors.map((code) => [`${operation.method} ${operation.path}`, code, operation] as const),
 );
 
 /** `npm run quick` tries each refusal on one route. */
@@ -285,7 +285,7 @@ describe("a refusal that the document names", () => {
     const response = await send(bench, sent);
     const status = ERRORS[code].status;
     expect([response.status, await codeOf(response, code)]).toEqual([
-      operation.errors?.instead?.[status] ?? status,
+      operation.errorFormat?.rewrite({ status, code, outcome: "", detail: "" }).status ?? status,
       code,
     ]);
   });

@@ -11,14 +11,17 @@ import { targetOf } from "../../src/api/call.ts";
 import type { Api } from "../../src/api/index.ts";
 import { NumberToken, parseJson } from "../../src/api/json.ts";
 import { nameOf } from "../../src/api/reference/docs-view.ts";
-import { OPERATIONS, openApiDocument, templateOf } from "../../src/api/reference/openapi.ts";
+import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import type {
   MediaTypeObject,
   OpenApiDocument,
   ResponseObject,
 } from "../../src/api/reference/openapi-document.ts";
-import type { RouteOperation } from "../../src/api/reference/openapi-form.ts";
+import type { RouteOperation } from "../../src/api/reference/operation.ts";
+import { pathTemplate } from "../../src/api/route.ts";
+import { ROUTES } from "../../src/api/routes/all.ts";
 import { pathOf } from "../../src/api/target.ts";
+import { OPERATIONS } from "./operations-list.ts";
 
 /** An answer as the client receives it. */
 export interface GivenAnswer {
@@ -36,7 +39,7 @@ export interface GivenAnswer {
 const USUAL =
   /^(?:content-type|content-length|content-encoding|cache-control|vary|date|connection|keep-alive|transfer-encoding|access-control-.*|content-security-policy|referrer-policy|cross-origin-.*|x-content-type-options|x-accel-buffering|expires|last-modified)$/;
 
-export const DOCUMENT: OpenApiDocument = openApiDocument("0.0.0");
+export const DOCUMENT: OpenApiDocument = openApiDocument("0.0.0", ROUTES);
 
 type Json = Record<string, unknown>;
 
@@ -150,7 +153,7 @@ function problemsOf(answer: GivenAnswer): readonly string[] {
   if (method === "OPTIONS") return preflightProblems(answer);
   const operation = operationFor(method, target);
   if (operation === undefined) return outsideProblems(answer);
-  const path = templateOf(operation.path);
+  const path = pathTemplate(operation.path);
   const given = DOCUMENT.paths[path]?.[operation.method.toLowerCase()]?.responses[String(status)];
   const isShared = given !== undefined && "$ref" in given;
   const response = isShared ? DOCUMENT.components.responses[nameOf(given)] : given;

@@ -2,15 +2,18 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
+import { SCHEME } from "../../src/api/forward.ts";
 import { ERRORS_PATH, problemType } from "../../src/api/problem.ts";
-import { escapeHtml, GUIDES } from "../../src/api/reference/docs-html.ts";
+import { escapeHtml } from "../../src/api/reference/docs-html.ts";
 import { apiPage, errorsPage } from "../../src/api/reference/docs-page.ts";
-import { OPERATIONS, templateOf } from "../../src/api/reference/openapi.ts";
+import { GUIDES } from "../../src/api/reference/guides.ts";
 import type { OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
+import { pathTemplate } from "../../src/api/route.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 import { API_FILE, generatedApi, generatedRedis, REDIS_FILE } from "../docs/write.ts";
 import { DOCUMENT } from "./contract.ts";
 import { expectRefusal, get, makeBench } from "./kit.ts";
+import { OPERATIONS } from "./operations-list.ts";
 
 const PAGES = ["/docs", ERRORS_PATH, ...GUIDES.map(({ name }) => `/docs/${name}`)];
 const CODES = Object.keys(ERRORS) as ErrorCode[];
@@ -110,6 +113,12 @@ describe("/docs", () => {
     expect(html.match(/curl [^\n]*http:\/\/count\.example:4001\//g)?.length).toBe(OPERATIONS.length);
   });
 
+  it("has https in the lines to try when it is served over TLS", async () => {
+    const headers = { Host: "count.example:4001", [SCHEME]: "https" };
+    const html = await (await makeBench().api.request("/docs", { headers })).text();
+    expect(html.match(/curl [^\n]*https:\/\/count\.example:4001\//g)?.length).toBe(OPERATIONS.length);
+  });
+
   it("shows no Host that could be anything else", async () => {
     const html = apiPage(DOCUMENT, 'http://x"><b>');
     expect(html).not.toContain('"><b>');
@@ -156,7 +165,7 @@ describe("GET /", () => {
       if (apart.includes(tag) || needs !== undefined || path === "/v1/operations") continue;
       // Of a member's paths only what comes behind is repeated.
       const [, tail] = /^\/v1\/cluster\/members\/:id(\/.*)$/.exec(path) ?? [];
-      expect(help).toContain(tail ?? templateOf(path));
+      expect(help).toContain(tail ?? pathTemplate(path));
     }
   });
 });

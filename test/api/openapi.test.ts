@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { answersOf, nameOf } from "../../src/api/reference/docs-view.ts";
-import { BODY_SCHEMAS, OPERATIONS, templateOf } from "../../src/api/reference/openapi.ts";
 import type { MediaTypeObject, OperationObject } from "../../src/api/reference/openapi-document.ts";
-import type { RouteOperation } from "../../src/api/reference/openapi-form.ts";
-import { HEADERS } from "../../src/api/reference/openapi-shared.ts";
+import type { RouteOperation } from "../../src/api/reference/operation.ts";
+import { HEADERS } from "../../src/api/reference/response-headers.ts";
+import { pathTemplate } from "../../src/api/route.ts";
 import { ERRORS } from "../../src/base/index.ts";
 import {
   DOCUMENT,
@@ -20,6 +20,7 @@ import {
   violationsOf,
 } from "./contract.ts";
 import { type Bench, bodyOf, makeBench, OPERATOR } from "./kit.ts";
+import { OPERATIONS } from "./operations-list.ts";
 
 /** With every part that is optional switched on. */
 function benchOfAll(): Bench {
@@ -30,11 +31,7 @@ function benchOfAll(): Bench {
   return makeBench({ page: { directory }, badges: true });
 }
 
-/** Described from the contract of the interface; they take their place in the table of routes as they are built. */
-const AWAITED: readonly string[] = [];
-
-const THERE = OPERATIONS.filter(({ method, path }) => !AWAITED.includes(`${method} ${path}`));
-const described = THERE.map(({ method, path }) => `${method} ${path}`);
+const described = OPERATIONS.map(({ method, path }) => `${method} ${path}`);
 
 /** A refusal in any of its forms. */
 interface Refused {
@@ -93,14 +90,6 @@ function at(pointer: string): unknown {
 }
 
 describe("the table of routes and the document", () => {
-  it("name the same routes", () => {
-    const { api } = benchOfAll();
-    const routes = api.routes
-      .filter(({ method }) => method !== "ALL" && method !== "OPTIONS")
-      .map(({ method, path }) => `${method} ${path}`);
-    expect(new Set(routes)).toEqual(new Set(described));
-  });
-
   it("name no route and no operation twice", () => {
     expect(new Set(described).size).toBe(described.length);
     const ids = OPERATIONS.map(({ id }) => id);
@@ -108,7 +97,7 @@ describe("the table of routes and the document", () => {
   });
 
   // A file is given whatever stands behind its name, and one of the other services' forms says nothing but "invalid".
-  const asking = THERE.filter(({ path }) => !/^\/(?:assets|metrics)\b/.test(path));
+  const asking = OPERATIONS.filter(({ path }) => !/^\/(?:assets|metrics)\b/.test(path));
   it.each(asking.map((operation) => [`${operation.method} ${operation.path}`, operation] as const))(
     "agree on the query parameters of %s",
     async (_, operation) => {
@@ -128,7 +117,7 @@ describe("the table of routes and the document", () => {
 
   it("name the parameters of each path", () => {
     for (const { path, parameters } of OPERATIONS) {
-      const inPath = [...templateOf(path).matchAll(/\{([a-z]+)\}/g)].map(([, name]) => name);
+      const inPath = [...pathTemplate(path).matchAll(/\{([a-z]+)\}/g)].map(([, name]) => name);
       const said = parameters.filter((parameter) => parameter.in === "path").map(({ name }) => name);
       expect([path, said]).toEqual([path, inPath]);
     }
@@ -144,6 +133,24 @@ function pathWithExamples({ path, parameters }: RouteOperation): string {
 }
 
 describe("the document", () => {
+  it("gives each error response an example that has its status", () => {
+    const examples = PLACES.flatMap(({ name, operation }) =>
+      answersOf(DOCUMENT, operation).flatMap(([status, { content }]) =>
+        Object.values(content?.["application/json"]?.examples ?? {}).map((example) => ({
+          name,
+          status,
+          example,
+        })),
+      ),
+    );
+    const timeouts = examples.filter(({ status }) => status === "504");
+    expect(timeouts).not.toEqual([]);
+    for (const { name, status, example } of examples) {
+      const { code } = ("value" in example ? example.value : {}) as { readonly code?: keyof typeof ERRORS };
+      if (code !== undefined) expect([name, code, String(ERRORS[code].status)]).toEqual([name, code, status]);
+    }
+  });
+
   it("refers to what is there only, and holds nothing that nobody refers to", () => {
     const references = new Set(referencesIn(DOCUMENT));
     for (const reference of references)
@@ -179,12 +186,12 @@ describe("the document", () => {
     expect(without.map(([name]) => name)).toEqual([]);
   });
 
-  it.each(OPERATIONS.flatMap(({ body }) => (body === undefined ? [] : [[body.schema, body] as const])))(
+  it.each(OPERATIONS.flatMap(({ body }) => (body === undefined ? [] : [[body.name, body] as const])))(
     "gives examples of %s that are accepted",
-    (name, body) => {
+    (_name, body) => {
       for (const example of Object.values(body.examples)) {
-        const result = BODY_SCHEMAS[name]?.safeParse(example);
-        expect([example, result?.success]).toEqual([example, true]);
+        const result = body.schema.safeParse(example);
+        expect([example, result.success]).toEqual([example, true]);
       }
     },
   );
@@ -199,7 +206,7 @@ describe("the document", () => {
   });
 
   it("has every code of the table in some answer, but for those of requests that fit no route", () => {
-    const said = new Set<string>(OPERATIONS.flatMap(({ refusals }) => refusals));
+    const said = new Set<string>(OPERATIONS.flatMap(({ errors }) => errors));
     const missing = Object.keys(ERRORS).filter((code) => !said.has(code));
     expect(missing).toEqual(["MALFORMED_REQUEST"]);
   });

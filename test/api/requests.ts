@@ -1,6 +1,6 @@
 /** Requests as the OpenAPI document shows them. */
 
-import type { RouteOperation } from "../../src/api/reference/openapi-form.ts";
+import type { RouteOperation } from "../../src/api/reference/operation.ts";
 import { type Bench, OPERATOR } from "./kit.ts";
 
 export interface Sent {

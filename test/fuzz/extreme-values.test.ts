@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { OPERATIONS } from "../../src/api/reference/openapi.ts";
-import { incrementBody } from "../../src/api/schemas.ts";
+import { incrementBody } from "../../src/api/routes/increment.ts";
 import { Prng } from "../../src/base/index.ts";
 import { COMMANDS } from "../../src/resp/commands.ts";
 import { SCRIPT_HASHES } from "../../src/resp/scripts.ts";
+import { OPERATIONS } from "../api/operations-list.ts";
 import { drawStep, type Step } from "./targets/extreme-requests.ts";
 import { runSteps } from "./targets/extreme-values.ts";
 

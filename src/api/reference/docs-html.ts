@@ -2,19 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { ERRORS_PATH } from "../problem.ts";
-
-export interface Guide {
-  /** Of the file docs/NAME.md, and of the page /docs/NAME. */
-  readonly name: string;
-  readonly title: string;
-}
-
-export const GUIDES: readonly Guide[] = [
-  { name: "operations", title: "Runbooks" },
-  { name: "machines", title: "Real machines" },
-  { name: "security", title: "Security" },
-  { name: "metrics", title: "Metrics" },
-];
+import { GUIDES } from "./guides.ts";
 
 const ENTITIES: Readonly<Record<string, string>> = {
   "&": "&amp;",
@@ -87,7 +75,7 @@ ${main}
 const DOCUMENTS = new URL("../../../docs/", import.meta.url);
 
 /** GET /docs/NAME: a runbook, for readers without a copy of the repository. */
-export function guidePage({ name }: Guide): string {
+export function guidePage(name: string): string {
   const [title = "", ...blocks] = blocksOf(readFileSync(new URL(`${name}.md`, DOCUMENTS), "utf8"));
   const sections = blocks.filter((block) => block.startsWith("## ")).map((block) => block.slice(3));
   return frame({

@@ -1,39 +1,21 @@
-/**
- * The OpenAPI 3.1 document, generated from the operations of the files openapi-*.ts and from the zod schemas that validate
- * requests and, in the tests, answers. A test compares the operations with the routes of app.ts.
- */
+/** Generates the OpenAPI 3.1 document from the route declarations and the shared response schemas. */
 
 import { z } from "zod";
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
 import { EVENT_SCHEMAS, RESPONSE_SCHEMAS } from "../../schemas/index.ts";
-import { needOf, type RouteNeed } from "../access.ts";
+import type { ErrorFormat, ProblemFields } from "../error-format.ts";
 import { problemText } from "../problem.ts";
 import {
-  accessBody,
-  addMemberBody,
-  allocateBody,
-  backupBody,
-  batchBody,
-  expiryBody,
-  incrementBody,
-  itemsBody,
-  keyValueBody,
-  labelsBody,
-  memberBody,
-  moveMemberBody,
-  operationBody,
-  replaceMemberBody,
-  setBody,
-  tokenBody,
-  transferBody,
-} from "../schemas.ts";
+  type Content,
+  type Parameter,
+  pathTemplate,
+  type ResponseDescription,
+  type RouteDeclaration,
+  type Tag,
+} from "../route.ts";
 import { EXPLANATIONS } from "./docs-errors.ts";
-import { ACCESS_OPERATIONS } from "./openapi-access.ts";
-import { CLUSTER_OPERATIONS } from "./openapi-cluster.ts";
-import { COMPAT_OPERATIONS } from "./openapi-compat.ts";
 import type {
   ExampleObject,
-  HeaderObject,
   JsonSchema,
   MediaTypeObject,
   OpenApiDocument,
@@ -42,62 +24,8 @@ import type {
   Reference,
   ResponseObject,
 } from "./openapi-document.ts";
-import type { Content, ErrorForm, Parameter, RouteAnswer, RouteOperation, Tag } from "./openapi-form.ts";
-import { HEALTH_OPERATIONS } from "./openapi-health.ts";
-import { READ_OPERATIONS } from "./openapi-reads.ts";
-import { ANY_HEADERS, HEADERS } from "./openapi-shared.ts";
-import { WRITE_OPERATIONS } from "./openapi-writes.ts";
-
-const RIGHT_TEXTS: Readonly<Record<RouteNeed, string>> = {
-  nothing: "",
-  known: "Once access is required, this needs any token.",
-  operator: "Needs a token with the right to `operate`, also while access is not required.",
-  read: "Once access is required, this needs the right to `read`.",
-  count: "Once access is required, this needs the right to `count`.",
-  write: "Once access is required, this needs the right to `write`.",
-  operate: "Once access is required, this needs the right to `operate`.",
-};
-
-/** What the table of access.ts says of a route. */
-function withAccess(operation: RouteOperation): RouteOperation {
-  const need = needOf(operation);
-  if (need === "nothing") return operation;
-  const codes: readonly ErrorCode[] =
-    need === "known" ? ["TOKEN_REQUIRED"] : ["TOKEN_REQUIRED", "NOT_ALLOWED"];
-  const description = `${operation.description} ${RIGHT_TEXTS[need]}`;
-  return { ...operation, description, refusals: [...operation.refusals, ...codes] };
-}
-
-/** Every route, in display order. */
-export const OPERATIONS: readonly RouteOperation[] = [
-  ...WRITE_OPERATIONS,
-  ...READ_OPERATIONS,
-  ...CLUSTER_OPERATIONS,
-  ...ACCESS_OPERATIONS,
-  ...COMPAT_OPERATIONS,
-  ...HEALTH_OPERATIONS,
-].map(withAccess);
-
-/** The schemas of request bodies, by name under components/schemas. */
-export const BODY_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
-  IncrementBody: incrementBody,
-  BatchBody: batchBody,
-  SetBody: setBody,
-  ExpiryBody: expiryBody,
-  MemberBody: memberBody,
-  OperationBody: operationBody,
-  AllocateBody: allocateBody,
-  KeyValueBody: keyValueBody,
-  ItemsBody: itemsBody,
-  LabelsBody: labelsBody,
-  AddMemberBody: addMemberBody,
-  ReplaceMemberBody: replaceMemberBody,
-  MoveMemberBody: moveMemberBody,
-  TransferBody: transferBody,
-  BackupBody: backupBody,
-  TokenBody: tokenBody,
-  AccessBody: accessBody,
-};
+import { describeRoute, type RouteOperation } from "./operation.ts";
+import { ANY_HEADERS, HEADERS } from "./response-headers.ts";
 
 const TAGS: Readonly<Record<Tag, string>> = {
   Counting:
@@ -163,8 +91,9 @@ const json = "application/json";
 const PROBLEM = "application/problem+json";
 
 /** @param version of the program. */
-export function openApiDocument(version: string): OpenApiDocument {
-  const { paths, responses } = shareResponses(pathsOf(OPERATIONS));
+export function openApiDocument(version: string, routes: readonly RouteDeclaration[]): OpenApiDocument {
+  const operations = routes.map(describeRoute);
+  const { paths, responses } = shareResponses(pathsOf(operations));
   return {
     openapi: "3.1.0",
     info: {
@@ -177,7 +106,7 @@ export function openApiDocument(version: string): OpenApiDocument {
     servers: [{ url: "/", description: "The node that this came from" }],
     tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
     paths,
-    components: { schemas: schemas(), responses, headers: headers(), examples: problemExamples() },
+    components: { schemas: schemas(operations), responses, headers: HEADERS, examples: problemExamples() },
   };
 }
 
@@ -186,17 +115,12 @@ function pathsOf(
 ): Readonly<Record<string, Readonly<Record<string, WholeOperation>>>> {
   const paths: Record<string, Record<string, WholeOperation>> = {};
   for (const operation of operations) {
-    const path = templateOf(operation.path);
+    const path = pathTemplate(operation.path);
     const item = paths[path] ?? {};
     item[operation.method.toLowerCase()] = describe(operation);
     paths[path] = item;
   }
   return paths;
-}
-
-/** `/v1/counters/:key` as OpenAPI writes it: `/v1/counters/{key}`. */
-export function templateOf(path: string): string {
-  return path.replaceAll(/:([a-z]+)/g, "{$1}");
 }
 
 function describe(operation: RouteOperation): WholeOperation {
@@ -214,7 +138,7 @@ function describe(operation: RouteOperation): WholeOperation {
           requestBody: {
             required: body.required,
             content: {
-              [json]: { schema: refTo("schemas", body.schema), examples: examplesOf(body.examples) },
+              [json]: { schema: refTo("schemas", body.name), examples: examplesOf(body.examples) },
             },
           },
         }),
@@ -225,7 +149,10 @@ function describe(operation: RouteOperation): WholeOperation {
 }
 
 function describeParameter({ schema, required, ...rest }: Parameter): ParameterObject {
-  return { ...rest, required: required === true, schema: schemaOf(schema) };
+  // A query parameter arrives as text, so the document describes its parsed value. Its annotations are already in `rest`.
+  const converted = z.toJSONSchema(schema, { ...CONVERSION, io: "output" });
+  const { description: _description, example: _example, allowEmptyValue: _empty, ...type } = converted;
+  return { ...rest, required: required === true, schema: bare(type) };
 }
 
 /** Errors from outside the handler of a route. They are problem documents on every route. */
@@ -240,22 +167,22 @@ const AROUND: readonly ErrorCode[] = [
 ];
 
 function responsesOf({
-  answers,
-  refusals,
-  errors,
+  responses: answers,
+  errors: refusals,
+  errorFormat,
   method,
 }: RouteOperation): Readonly<Record<string, ResponseObject>> {
   const isWrite = method !== "GET";
   const responses: Record<string, ResponseObject> = {};
   for (const [status, answer] of Object.entries(answers)) responses[status] = describeAnswer(answer);
-  const asProblems = errors === undefined ? refusals : refusals.filter((code) => AROUND.includes(code));
+  const asProblems = errorFormat === undefined ? refusals : refusals.filter((code) => AROUND.includes(code));
   for (const [status, codes] of byStatus(asProblems)) {
     responses[status] = merged(responses[status], describeRefusals(codes, isWrite));
   }
-  if (errors === undefined) return responses;
+  if (errorFormat === undefined) return responses;
   const inForm = refusals.filter((code) => !AROUND.includes(code));
-  for (const [status, codes] of byStatus(inForm, errors.instead)) {
-    responses[status] = merged(responses[status], describeErrors(codes, errors, isWrite));
+  for (const [status, codes] of byStatus(inForm, errorFormat)) {
+    responses[status] = merged(responses[status], describeErrors(codes, errorFormat, isWrite));
   }
   return responses;
 }
@@ -270,31 +197,32 @@ function merged(one: ResponseObject | undefined, other: ResponseObject): Respons
   };
 }
 
-function describeAnswer({ description, headers: names = [], content }: RouteAnswer): ResponseObject {
+function describeAnswer({ description, headers: names = [], content }: ResponseDescription): ResponseObject {
   const headers = headerRefs([...names, ...ANY_HEADERS]);
   if (content === undefined) return { description, headers };
   const described = Object.entries(content).map(([type, form]) => [type, describeContent(form)] as const);
   return { description, headers, content: Object.fromEntries(described) };
 }
 
-function describeContent({ schema, text, examples, events = {} }: Content): MediaTypeObject {
+function describeContent({ schema, examples, events = {} }: Content): MediaTypeObject {
   const named = Object.entries(events).map(([event, form]) => [event, refTo("schemas", form)] as const);
   return {
-    ...(schema === undefined ? {} : { schema: refTo("schemas", schema) }),
-    ...(text === undefined ? {} : { schema: schemaOf(text) }),
+    ...(schema === undefined
+      ? {}
+      : { schema: typeof schema === "string" ? refTo("schemas", schema) : schemaOf(schema) }),
     ...(examples === undefined ? {} : { examples: examplesOf(examples) }),
     ...(named.length === 0 ? {} : { "x-events": Object.fromEntries(named) }),
   };
 }
 
-/** Groups codes by status. `instead` replaces statuses. */
+/** Groups codes by status. An error format may change the status. */
 function byStatus(
   refusals: readonly ErrorCode[],
-  instead: Readonly<Record<number, number>> = {},
+  format?: ErrorFormat,
 ): ReadonlyMap<string, readonly ErrorCode[]> {
   const found = new Map<string, ErrorCode[]>();
   for (const code of new Set(refusals)) {
-    const status = String(instead[ERRORS[code].status] ?? ERRORS[code].status);
+    const status = String(format?.rewrite(exampleProblem(code)).status ?? ERRORS[code].status);
     found.set(status, [...(found.get(status) ?? []), code]);
   }
   return found;
@@ -327,9 +255,12 @@ function titlesOf(codes: readonly ErrorCode[]): string {
 
 function describeErrors(
   codes: readonly ErrorCode[],
-  { schema, examples }: ErrorForm,
+  { schema, rewrite }: ErrorFormat,
   isWrite: boolean,
 ): ResponseObject {
+  const examples = Object.fromEntries(
+    codes.slice(0, 1).map((code) => [code, JSON.parse(JSON.stringify(rewrite(exampleProblem(code)).body))]),
+  );
   return {
     description: titlesOf(codes),
     headers: headerRefs([...refusalHeaders(codes, isWrite), ...ANY_HEADERS]),
@@ -357,10 +288,6 @@ function headerRefs(names: readonly string[]): Readonly<Record<string, Reference
   return Object.fromEntries(names.map((name) => [name, refTo("headers", name)]));
 }
 
-function headers(): Readonly<Record<string, HeaderObject>> {
-  return HEADERS as Readonly<Record<string, HeaderObject>>;
-}
-
 function refTo(kind: "schemas" | "headers" | "examples", name: string): Reference {
   return { $ref: `#/components/${kind}/${name}` };
 }
@@ -369,25 +296,35 @@ function examplesOf(examples: Readonly<Record<string, unknown>>): Readonly<Recor
   return Object.fromEntries(Object.entries(examples).map(([name, value]) => [name, { value }]));
 }
 
-/** An example of each error. */
+function exampleProblem(code: ErrorCode): ProblemFields {
+  const leader = code === "NOT_LEADER" ? { leader: { id: "n2", url: "http://127.0.0.1:4001" } } : {};
+  const limit = code === "LIMIT_REACHED" ? { limit: { value: 10n, remaining: 10n } } : {};
+  const particulars = { detail: EXPLANATIONS[code].example, ...leader, ...limit };
+  return JSON.parse(problemText(code, particulars, { requestId: "8e03c1d2-1" }));
+}
+
 function problemExamples(): Readonly<Record<string, ExampleObject>> {
-  const all = (Object.entries(ERRORS) as [ErrorCode, ErrorInfo][]).map(([code, info]) => {
-    const leader = code === "NOT_LEADER" ? { leader: { id: "n2", url: "http://127.0.0.1:4001" } } : {};
-    const limit = code === "LIMIT_REACHED" ? { limit: { value: 10n, remaining: 10n } } : {};
-    const particulars = { detail: EXPLANATIONS[code].example, ...leader, ...limit };
-    const value: unknown = JSON.parse(problemText(code, particulars, { requestId: "8e03c1d2-1" }));
-    return [code, { summary: info.title, value }] as const;
-  });
-  return Object.fromEntries(all);
+  const all = Object.entries(ERRORS) as [ErrorCode, ErrorInfo][];
+  return Object.fromEntries(
+    all.map(([code, { title }]) => [code, { summary: title, value: exampleProblem(code) }]),
+  );
 }
 
 const documentSchema = z.looseObject({ openapi: z.literal("3.1.0") }).meta({ description: "This document" });
 
 const CONVERSION = { io: "input", unrepresentable: "any" } as const;
 
-function schemas(): Readonly<Record<string, JsonSchema>> {
+function schemas(operations: readonly RouteOperation[]): Readonly<Record<string, JsonSchema>> {
+  const bodies = operations.flatMap(({ body }) =>
+    body === undefined ? [] : [[body.name, body.schema] as const],
+  );
   const registry = z.registry<{ id: string }>();
-  const all = { ...BODY_SCHEMAS, ...RESPONSE_SCHEMAS, ...EVENT_SCHEMAS, OpenApiDocument: documentSchema };
+  const all = {
+    ...Object.fromEntries(bodies),
+    ...RESPONSE_SCHEMAS,
+    ...EVENT_SCHEMAS,
+    OpenApiDocument: documentSchema,
+  };
   for (const [id, schema] of Object.entries(all)) registry.add(schema, { id });
   const uri = (id: string): string => `#/components/schemas/${id}`;
   const converted = z.toJSONSchema(registry, { ...CONVERSION, uri }).schemas;

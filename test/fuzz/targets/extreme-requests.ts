@@ -3,11 +3,14 @@
  * command table, so a new route, field or command is covered without a change here.
  */
 
-import { OPERATIONS, openApiDocument, templateOf } from "../../../src/api/reference/openapi.ts";
+import { openApiDocument } from "../../../src/api/reference/openapi.ts";
+import { pathTemplate } from "../../../src/api/route.ts";
+import { ROUTES as DECLARATIONS } from "../../../src/api/routes/all.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { packOperation } from "../../../src/counter/index.ts";
 import { COMMANDS, type CommandRow } from "../../../src/resp/commands.ts";
 import { SCRIPT_HASHES } from "../../../src/resp/scripts.ts";
+import { OPERATIONS } from "../../api/operations-list.ts";
 
 export interface HttpRequest {
   readonly method: string;
@@ -69,7 +72,7 @@ interface Described {
   readonly requestBody?: { readonly content: Readonly<Record<string, { readonly schema: Schema }>> };
 }
 
-const DOCUMENT = openApiDocument("0") as unknown as {
+const DOCUMENT = openApiDocument("0", DECLARATIONS) as unknown as {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Described>>>>;
   readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
 };
@@ -82,7 +85,7 @@ const COUNTING = ROUTES.filter(({ tag }) => tag === "Counting");
 
 function drawHttp(prng: Prng): HttpRequest {
   const { method, path: route } = prng.pick(prng.chance(0.6) ? COUNTING : ROUTES);
-  const { parameters = [], requestBody } = DOCUMENT.paths[templateOf(route)]?.[method.toLowerCase()] ?? {};
+  const { parameters = [], requestBody } = DOCUMENT.paths[pathTemplate(route)]?.[method.toLowerCase()] ?? {};
   let path = route;
   const query = new URLSearchParams();
   const headers: Record<string, string> = {};

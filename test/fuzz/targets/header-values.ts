@@ -12,7 +12,8 @@ import {
   prefersText,
 } from "../../../src/api/headers.ts";
 import { ProblemError } from "../../../src/api/problem.ts";
-import { cursorOf, type ListOrder, namesOf, placeOf } from "../../../src/api/reads.ts";
+import { cursorOf, type ListOrder, placeOf } from "../../../src/api/request/cursor.ts";
+import { namesOf } from "../../../src/api/request/expression.ts";
 import { decodeStrictly, keyOf, originForm, parametersOf, pathOf, queryOf } from "../../../src/api/target.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { idempotencyKeyProblem, keyProblem } from "../../../src/counter/index.ts";

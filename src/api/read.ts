@@ -1,0 +1,121 @@
+/** The parameters and steps that all reads share. */
+
+import { needsOfQuery } from "../access/index.ts";
+import { assert, type ErrorCode } from "../base/index.ts";
+import { KEY_BYTES_MAX } from "../counter/index.ts";
+import type { Consistency, NodeService, ReadResult } from "../service/index.ts";
+import { permit } from "./access.ts";
+import type { Position } from "./answers.ts";
+import type { Call } from "./call.ts";
+import { ProblemError } from "./problem.ts";
+import { choice, limitedText, wholeNumber } from "./request/query.ts";
+
+/** The maximum number of counters in one page of a listing, and in the response to an expression. */
+export const PAGE_MAX = 1_000;
+
+/** The errors of every read that needs the node's state. */
+export const READ_ERRORS: readonly ErrorCode[] = [
+  "NO_LEADER",
+  "OVERLOADED",
+  "SHUTTING_DOWN",
+  "READ_TIMEOUT",
+  "STATE_DIVERGED",
+];
+
+/** The query parameters that every read takes. */
+export const FRESHNESS = {
+  consistency: choice(["linearizable", "stale"])
+    .default("linearizable")
+    .meta({
+      description:
+        "`linearizable` includes every write acknowledged before, at any node. `stale` returns what this node has, at once and " +
+        "without a majority; `Raftally-Age-Ms` says how old that may be.",
+    }),
+  minIndex: wholeNumber(0, Number.MAX_SAFE_INTEGER)
+    .optional()
+    .meta({
+      maximum: undefined,
+      example: 0,
+      description:
+        "Wait until the node has applied this log entry. With the `index` of a write you can read that write from any node, " +
+        "even with `consistency=stale`.",
+    }),
+};
+
+export const PREFIX = limitedText(KEY_BYTES_MAX).optional().meta({
+  example: "items:",
+  description: "Only counters whose keys begin with this, up to 512 bytes of UTF-8. A plus sign is `%2B`.",
+});
+
+export interface Freshness {
+  readonly consistency: Consistency;
+  /** The read waits until the node has applied this log entry. */
+  readonly minIndex?: number | undefined;
+}
+
+export const LINEARIZABLE: Freshness = { consistency: "linearizable" };
+
+export type StateQuery = Parameters<NodeService["read"]>[0];
+type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
+
+/** An answer with its place in the log and its age. */
+export interface Answered<Kind extends StateQuery["kind"]> extends Position {
+  readonly answer: Extract<QueryAnswer, { readonly kind: Kind }>;
+  /** For a stale read: ms since this node last heard from a leader; "unknown" if it has not since it started. */
+  readonly age: number | "unknown" | undefined;
+}
+
+/**
+ * Asks this node.
+ * @throws {ProblemError} what the node refuses with; QUERY_TOO_LARGE; NOT_ALLOWED.
+ */
+export async function ask<Kind extends StateQuery["kind"]>(
+  call: Call,
+  service: NodeService,
+  query: StateQuery & { readonly kind: Kind },
+  { consistency, minIndex }: Freshness,
+): Promise<Answered<Kind>> {
+  permit(call, () => needsOfQuery(query));
+  return await answerOf<Kind>(service, query, { consistency, minIndex });
+}
+
+/** As {@link ask}, for what the caller does not get to see, or has been allowed already. */
+export async function answerOf<Kind extends StateQuery["kind"]>(
+  service: NodeService,
+  query: StateQuery & { readonly kind: Kind },
+  { consistency, minIndex }: Freshness,
+): Promise<Answered<Kind>> {
+  const result = await service.read(query, consistency, minIndex);
+  if (result.kind === "failed") {
+    throw new ProblemError(result.code, result.detail, { retryAfterMs: result.retryAfterMs });
+  }
+  const { index, term, ageMs } = result;
+  const { kind }: { readonly kind: Kind } = query;
+  const answer: QueryAnswer = result.answer;
+  if (isOf(answer, "tooMuch")) {
+    throw new ProblemError(answer.busy === true ? "OVERLOADED" : "QUERY_TOO_LARGE", answer.detail);
+  }
+  assert(isOf<Kind>(answer, kind), "read: an answer is of the kind of its question");
+  return { answer, index, term, age: consistency === "stale" ? (ageMs ?? "unknown") : undefined };
+}
+
+function isOf<Kind extends QueryAnswer["kind"]>(
+  answer: QueryAnswer,
+  kind: Kind,
+): answer is Extract<QueryAnswer, { readonly kind: Kind }> {
+  return answer.kind === kind;
+}
+
+/** Caches must revalidate answers. */
+export function readHeaders(call: Call, age: Answered<"get">["age"]): Record<string, string> {
+  const headers: Record<string, string> = { "Cache-Control": "no-cache", "X-Request-Id": call.requestId() };
+  if (age !== undefined) headers["Raftally-Age-Ms"] = age === "unknown" ? age : String(Math.round(age));
+  return headers;
+}
+
+/** The response to a read, with a JSON body. */
+export function readResponse(call: Call, age: Answered<"get">["age"], body: string, status = 200): Response {
+  const headers = readHeaders(call, age);
+  headers["Content-Type"] = "application/json";
+  return new Response(body, { status, headers });
+}

@@ -1,0 +1,32 @@
+/** The files of docs/ that every node serves. docs/NAME.md is served at /docs/NAME. */
+
+export const GUIDES = [
+  {
+    name: "operations",
+    title: "Runbooks",
+    id: "readRunbooks",
+    summary: "Runbooks for operators",
+    help: "runbooks: what to do when something is wrong, or has to change",
+  },
+  {
+    name: "machines",
+    title: "Real machines",
+    id: "readMachines",
+    summary: "Running nodes on real machines",
+    help: false,
+  },
+  {
+    name: "security",
+    title: "Security",
+    id: "readSecurity",
+    summary: "What is protected from whom, and tokens",
+    help: false,
+  },
+  {
+    name: "metrics",
+    title: "Metrics",
+    id: "readMetricsGuide",
+    summary: "Every metric and what it means",
+    help: false,
+  },
+] as const;

@@ -1,0 +1,72 @@
+/** Derives the full description of a route, with all its parameters and errors, from its declaration. */
+
+import type { ErrorCode } from "../../base/index.ts";
+import type { RouteNeed } from "../call.ts";
+import type { BodyDescription, Parameter, RouteDeclaration } from "../route.ts";
+
+export interface RouteOperation extends Omit<RouteDeclaration, "body" | "errors"> {
+  readonly parameters: readonly Parameter[];
+  readonly body: BodyDescription | undefined;
+  /** Every error that the route can respond with. */
+  readonly errors: readonly ErrorCode[];
+}
+
+const RIGHT_TEXTS: Readonly<Record<RouteNeed, string>> = {
+  nothing: "",
+  known: "Once access is required, this needs any token.",
+  operator: "Needs a token with the right to `operate`, also while access is not required.",
+  read: "Once access is required, this needs the right to `read`.",
+  count: "Once access is required, this needs the right to `count`.",
+  write: "Once access is required, this needs the right to `write`.",
+  operate: "Once access is required, this needs the right to `operate`.",
+};
+
+/** The errors of every route whose method is not GET. */
+const CHANGE_ERRORS: readonly ErrorCode[] = [
+  "INVALID_HEADER",
+  "FOREIGN_ORIGIN",
+  "NOT_LEADER",
+  "NO_LEADER",
+  "OVERLOADED",
+  "SHUTTING_DOWN",
+  "STATE_DIVERGED",
+  "OUTCOME_UNKNOWN",
+];
+
+export function describeRoute(route: RouteDeclaration): RouteOperation {
+  return {
+    ...route,
+    description: `${route.description} ${RIGHT_TEXTS[route.permission]}`.trimEnd(),
+    parameters: listParameters(route),
+    body: route.body?.description,
+    errors: listErrors(route),
+  };
+}
+
+function listParameters({ param, query, headers }: RouteDeclaration): readonly Parameter[] {
+  const listed: Parameter[] = [];
+  for (const { before, ...parameter } of [param, query, headers].flatMap(
+    (input) => input?.parameters ?? [],
+  )) {
+    const index = listed.findIndex(({ name }) => name === before);
+    listed.splice(index === -1 ? listed.length : index, 0, parameter);
+  }
+  return listed;
+}
+
+function listErrors(route: RouteDeclaration): readonly ErrorCode[] {
+  const { method, permission, param, query, headers, body } = route;
+  const groups: readonly (readonly ErrorCode[] | undefined)[] = [
+    query === undefined ? ["INVALID_QUERY"] : query.errors,
+    route.unlimited ? ["INTERNAL"] : ["TOO_MANY_REQUESTS", "INTERNAL"],
+    body?.errors,
+    method === "GET" ? [] : CHANGE_ERRORS,
+    headers?.errors,
+    param?.errors,
+    route.errors,
+    route.noHead ? ["METHOD_NOT_ALLOWED"] : [],
+    permission === "nothing" ? [] : ["TOKEN_REQUIRED"],
+    permission === "nothing" || permission === "known" ? [] : ["NOT_ALLOWED"],
+  ];
+  return [...new Set(groups.flatMap((codes) => codes ?? []))];
+}

@@ -1,0 +1,139 @@
+/** Declares the JSON body of a route as one zod schema, and turns validation issues into error messages. */
+
+import type { z } from "zod";
+import type { ErrorCode } from "../../base/index.ts";
+import { BODY_BYTES_MAX, jsonTextOf, untypedJsonTextOf } from "../call.ts";
+import { describeJson, memberOf, parseJson } from "../json.ts";
+import { ProblemError } from "../problem.ts";
+import type { BodyDescription, BodyInput } from "../route.ts";
+
+const JSON_ERRORS: readonly ErrorCode[] = [
+  "INVALID_JSON",
+  "INVALID_BODY",
+  "BODY_TOO_LARGE",
+  "UNSUPPORTED_MEDIA_TYPE",
+];
+
+/** A required body has `missing`, the error message for a request without it. An optional body has a `default`. */
+type BodyOptions<T> = Omit<BodyDescription, "required"> & {
+  /** Accepts a body that has no JSON Content-Type. */
+  readonly untyped?: true;
+} & ({ readonly missing: string } | { readonly default: NoInfer<T> });
+
+/** A JSON body that is validated against its schema. */
+export function jsonBody<T>(options: BodyOptions<T> & { readonly schema: z.ZodType<T> }): BodyInput<T> {
+  return customBody<T>(options, (text) => check(options.schema, parseJson(text)));
+}
+
+/** A JSON body with its own parser, for routes that have a fast path or check something before the schema. */
+export function customBody<T>(options: BodyOptions<T>, parse: (text: string) => T): BodyInput<T> {
+  const { name, schema, examples, untyped } = options;
+  const read = untyped ? untypedJsonTextOf : jsonTextOf;
+  const parseText = (text: string | undefined): T => {
+    if (text !== undefined) return parse(text);
+    if ("missing" in options) throw new ProblemError("INVALID_BODY", options.missing);
+    return options.default;
+  };
+  return {
+    description: { name, schema, examples, required: "missing" in options },
+    errors: JSON_ERRORS,
+    parse: (call) => (call.announcesBody() ? read(call).then(parseText) : parseText(undefined)),
+  };
+}
+
+/** Refuses a body, after the checks of its size and Content-Type. @param action such as "opening a session". */
+export function noJsonBody(action: string): BodyInput<void> {
+  return {
+    errors: JSON_ERRORS,
+    async parse(call) {
+      if (!call.announcesBody() || (await jsonTextOf(call)) === undefined) return;
+      throw new ProblemError("INVALID_BODY", `${action} takes no body`);
+    },
+  };
+}
+
+/** Refuses a body, whatever its Content-Type. @param action such as "deleting a counter". */
+export function noBody(action: string): BodyInput<void> {
+  return {
+    errors: ["INVALID_BODY", "BODY_TOO_LARGE"],
+    async parse(call) {
+      if (!call.announcesBody() || (await call.body(BODY_BYTES_MAX)).length === 0) return;
+      throw new ProblemError("INVALID_BODY", `${action} takes no body`);
+    },
+  };
+}
+
+type Issue = z.core.$ZodIssue;
+
+/** Sets the message of an unknown-field issue to the fields of the object that refused it. */
+const WITH_KNOWN_FIELDS: z.core.ParseContext<Issue> = {
+  error: ({ code, inst }) =>
+    code === "unrecognized_keys" ? Object.keys((inst as z.ZodObject).shape).join(", ") : undefined,
+};
+
+/**
+ * Validates parsed JSON against a schema.
+ * @throws {ProblemError} INVALID_BODY or INVALID_KEY, with a sentence about the first issue.
+ */
+export function check<T>(schema: z.ZodType<T>, input: unknown): T {
+  const result = schema.safeParse(input, WITH_KNOWN_FIELDS);
+  if (result.success) return result.data;
+  const issues = result.error.issues.flatMap(unwrapUnion);
+  // A misspelt field usually makes another one missing. Report the misspelling, which is the cause.
+  const issue = issues.find((candidate) => candidate.code === "unrecognized_keys") ?? issues[0];
+  if (issue === undefined) throw new ProblemError("INVALID_BODY", "the body does not have the expected form");
+  const code =
+    issue.code === "custom" && issue.params?.["code"] === "INVALID_KEY" ? "INVALID_KEY" : "INVALID_BODY";
+  const position = issue.path.find((step) => typeof step === "number");
+  throw new ProblemError(code, formatIssue(issue, input), position === undefined ? {} : { position });
+}
+
+/** If a value has the type of one alternative of a union, returns the issues inside that alternative. */
+function unwrapUnion(issue: Issue): readonly Issue[] {
+  if (issue.code !== "invalid_union") return [issue];
+  const inner = issue.errors.find((issues) => issues.some(({ path }) => path.length > 0));
+  return inner?.map((one) => ({ ...one, path: [...issue.path, ...one.path] })) ?? [issue];
+}
+
+/** Returns a sentence for every issue in `input`, grouped by top-level field. */
+export function problemsByField(schema: z.ZodType, input: unknown): ReadonlyMap<string, readonly string[]> {
+  const found = new Map<string, string[]>();
+  for (const issue of schema.safeParse(input, WITH_KNOWN_FIELDS).error?.issues ?? []) {
+    const field = String(issue.path[0] ?? "body");
+    found.set(field, [...(found.get(field) ?? []), formatIssue(issue, input)]);
+  }
+  return found;
+}
+
+/** The message of a union or of a custom issue continues a sentence that begins with the field's path. */
+function formatIssue(issue: Issue, input: unknown): string {
+  const path = formatPath(issue.path);
+  const value = issue.path.reduce<unknown>(memberOf, input);
+  switch (issue.code) {
+    case "unrecognized_keys": {
+      const names = issue.keys.slice(0, 3).map((name) => JSON.stringify(name.slice(0, 64)));
+      const where = issue.path.length === 0 ? "" : ` in ${path}`;
+      return `unknown field ${names.join(", ")}${where}; known: ${issue.message}`;
+    }
+    case "invalid_type": {
+      if (value === undefined) return `${path} is missing`;
+      const article = issue.expected === "object" || issue.expected === "array" ? "an" : "a";
+      return `${path} must be ${article} ${issue.expected}; got ${describeJson(value)}`;
+    }
+    case "invalid_union":
+      return value === undefined
+        ? `${path} is missing`
+        : `${path} ${issue.message}; got ${describeJson(value)}`;
+    default:
+      return `${path} ${issue.message}`;
+  }
+}
+
+/** Formats a path in JavaScript notation, such as `operations[3].by`. */
+function formatPath(path: readonly PropertyKey[]): string {
+  if (path.length === 0) return "the body";
+  return path.reduce<string>((text, step) => {
+    if (typeof step === "number") return `${text}[${step}]`;
+    return text === "" ? String(step) : `${text}.${String(step)}`;
+  }, "");
+}

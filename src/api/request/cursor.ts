@@ -1,0 +1,43 @@
+/** The cursors of listings. They are opaque to clients, so that their format can change. */
+
+import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
+import type { StateQuery } from "../read.ts";
+
+/** What a listing is sorted by. */
+export type ListOrder = Extract<StateQuery, { readonly kind: "scan" }>["order"];
+
+/** The last counter of a page. */
+interface PagePosition {
+  readonly key: string;
+  /** 0 in a listing by key, where it does not matter. */
+  readonly value: bigint;
+}
+
+/** The first character of a cursor is its order. With another order the next page would have gaps and repetitions. */
+const FORMS: Readonly<Record<ListOrder, string>> = { key: "1", value: "2", "-value": "3" };
+
+const VALUE = /^(-?(?:0|[1-9][0-9]{0,18})) /;
+
+/** The cursor of the page that begins after `last`. */
+export function cursorOf({ key, value }: PagePosition, order: ListOrder): string {
+  const text = order === "key" ? key : `${value} ${key}`;
+  return Buffer.from(FORMS[order] + text, "utf8").toString("base64url");
+}
+
+/** Decodes a cursor; undefined unless {@link cursorOf} made it for this order. */
+export function placeOf(cursor: string, order: ListOrder): PagePosition | undefined {
+  const text = Buffer.from(cursor, "base64url").toString("utf8");
+  if (!text.startsWith(FORMS[order])) return undefined;
+  const rest = text.slice(FORMS[order].length);
+  const place = order === "key" ? { key: rest, value: 0n } : valuePlace(rest);
+  if (place === undefined || keyProblem(place.key) !== undefined) return undefined;
+  return cursorOf(place, order) === cursor ? place : undefined;
+}
+
+function valuePlace(text: string): PagePosition | undefined {
+  const [all = "", digits] = VALUE.exec(text) ?? [];
+  if (digits === undefined) return undefined;
+  const value = BigInt(digits);
+  if (value < INT64_MIN || value > INT64_MAX) return undefined;
+  return { key: text.slice(all.length), value };
+}

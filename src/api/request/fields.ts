@@ -1,0 +1,85 @@
+/**
+ * The field schemas that request bodies share. Integers are checked as they were written (see json.ts), so that nothing is
+ * rounded before it is validated. An error message continues a sentence that begins with the field's name.
+ */
+
+import { z } from "zod";
+import { type Expiry, INT64_MAX, INT64_MIN, idProblem, keyProblem } from "../../counter/index.ts";
+import { EXPIRY_FORM, parseExpiry } from "../expiry.ts";
+import { describeJson, NumberToken } from "../json.ts";
+
+const WHOLE = /^-?[0-9]+$/;
+
+/** A whole number in [low, high]. A refusal reads as the end of a sentence that begins with the field's name. */
+export function integer(low: bigint, high: bigint): z.ZodType<bigint> {
+  return z.unknown().transform((value, context): bigint => {
+    const exact = exactInteger(value);
+    if (exact !== undefined && exact >= low && exact <= high) return exact;
+    const whole = exact !== undefined || (value instanceof NumberToken && WHOLE.test(value.source));
+    const got = describeJson(value);
+    const message = whole
+      ? `must be between ${low} and ${high}; got ${got}`
+      : `must be an integer; got ${got}`;
+    context.issues.push({
+      code: "custom",
+      input: value,
+      message: value === undefined ? "is missing" : message,
+    });
+    return z.NEVER;
+  });
+}
+
+export function exactInteger(value: unknown): bigint | undefined {
+  if (typeof value === "bigint") return value;
+  return typeof value === "number" ? BigInt(value) : undefined;
+}
+
+export const int64 = integer(INT64_MIN, INT64_MAX).meta({ type: "integer", format: "int64" });
+
+/** Text under a rule of the counters; `code` is what its refusal is called. */
+export function ruled(problemOf: (text: string) => string | undefined, code: string): z.ZodType<string> {
+  return z.string().superRefine((text, context) => {
+    const message = problemOf(text);
+    if (message !== undefined) context.addIssue({ code: "custom", message, params: { code } });
+  });
+}
+
+/** One of a few words. */
+export function oneOf<const Word extends string>(words: readonly Word[]): z.ZodType<Word> {
+  const wanted = words.map((word) => JSON.stringify(word)).join(" or ");
+  return z
+    .unknown()
+    .transform((value, context): Word => {
+      const found = words.find((word) => word === value);
+      if (found !== undefined) return found;
+      const message = `must be ${wanted}; got ${describeJson(value)}`;
+      context.issues.push({ code: "custom", input: value, message });
+      return z.NEVER;
+    })
+    .meta({ type: "string", enum: [...words] });
+}
+
+export const counterKey = ruled(keyProblem, "INVALID_KEY").meta({ description: "1 to 512 bytes of UTF-8" });
+export const onceId = ruled(idProblem, "INVALID_BODY").meta({ description: "1 to 512 bytes of UTF-8" });
+
+/** When something ends. @param word what may be said instead. */
+export function expiry<const Word extends string = never>(
+  word?: Word,
+  what = "When the counter ends",
+): z.ZodType<Expiry | Word> {
+  const wanted = word === undefined ? EXPIRY_FORM : `${EXPIRY_FORM}, or ${JSON.stringify(word)}`;
+  const read = (text: string): Expiry | Word | undefined => (text === word ? word : parseExpiry(text));
+  return written(read, wanted).meta({ description: `${what}: ${wanted}` });
+}
+
+/** Text that `read` understands. @param wanted what it should have been, as the end of a sentence. */
+export function written<T>(read: (text: string) => T | undefined, wanted: string): z.ZodType<T> {
+  return z.string().transform((text, context): T => {
+    const found = read(text);
+    if (found !== undefined) return found;
+    // A URL with credentials is not repeated: clients log this message.
+    const got = /@|password=/.test(text) ? "" : `; got ${describeJson(text)}`;
+    context.issues.push({ code: "custom", input: text, message: `must be ${wanted}${got}` });
+    return z.NEVER;
+  });
+}

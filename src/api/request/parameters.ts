@@ -1,0 +1,122 @@
+/** The path parameters and request headers that several routes share. */
+
+import { z } from "zod";
+import type { ErrorCode } from "../../base/index.ts";
+import type { ExpectedRevision, IdempotencyToken } from "../../counter/index.ts";
+import { expectedRevision, parseIdempotencyToken, refuseConditions, refuseRetries } from "../headers.ts";
+import type { Input, Parameter, PathInput } from "../route.ts";
+import { keyOf, pathOf } from "../target.ts";
+
+const KEY_PARAMETER: Parameter = {
+  name: "key",
+  in: "path",
+  required: true,
+  schema: z.string().meta({ minLength: 1 }),
+  example: "visits",
+  description:
+    "The counter: 1 to 512 bytes of UTF-8 without control characters, not `.` or `..`, percent-encoded as one segment of " +
+    "the path (`%2F` is part of the key). `:` groups keys, as in `items:acme`.",
+};
+
+/** The counter key, which is the path segment after `/v1/counters/`. */
+export const KEY: PathInput<string> = {
+  parameters: [KEY_PARAMETER],
+  errors: ["INVALID_KEY"],
+  parse: (call) => keyOf(pathOf(call.target)),
+};
+
+const IDEMPOTENCY_KEY: Parameter = {
+  name: "Idempotency-Key",
+  in: "header",
+  schema: z.string(),
+  example: '"order-17"',
+  description:
+    "A text of your choice for this request: 1 to 255 ASCII characters, in quotes (RFC 8941) or bare. A request counts " +
+    "once, however often it is sent with the same key. Retries get the first answer, with `Idempotency-Replayed: true`. " +
+    "Keys are remembered for at least 10 minutes, or at full capacity for at least one.",
+};
+
+const SESSION: Parameter = {
+  name: "Raftally-Session",
+  in: "header",
+  schema: z.string(),
+  example: "id=12, seq=3, first=3",
+  description:
+    "Replaces the idempotency key for clients that write a lot: the id of a session, the number of this request in it, and " +
+    "the lowest number without an answer.",
+};
+
+const IF_MATCH: Parameter = {
+  name: "If-Match",
+  in: "header",
+  schema: z.string(),
+  example: '"12"',
+  description:
+    "Write only if the counter still has this revision (one strong entity tag), or with `*` only if it exists. Otherwise " +
+    "the answer is 412.",
+};
+
+const IF_NONE_MATCH_ANY: Parameter = {
+  name: "If-None-Match",
+  in: "header",
+  schema: z.enum(["*"]),
+  description: "With `*`: only if the counter does not exist. Otherwise 412.",
+};
+
+const KEY_ERRORS: readonly ErrorCode[] = ["IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY"];
+const TOKEN_ERRORS: readonly ErrorCode[] = [...KEY_ERRORS, "SESSION_EXPIRED"];
+
+/** Accepts an idempotency key or a session, and refuses conditions. */
+export const IDEMPOTENT: Input<IdempotencyToken | undefined> = {
+  parameters: [IDEMPOTENCY_KEY, SESSION],
+  errors: TOKEN_ERRORS,
+  parse(call) {
+    refuseConditions(call);
+    return parseIdempotencyToken(call, true);
+  },
+};
+
+/** Accepts an idempotency key, and refuses a session and conditions. */
+export const IDEMPOTENT_BY_KEY: Input<IdempotencyToken | undefined> = {
+  parameters: [IDEMPOTENCY_KEY],
+  errors: KEY_ERRORS,
+  parse(call) {
+    refuseConditions(call);
+    return parseIdempotencyToken(call, false);
+  },
+};
+
+/** Refuses an idempotency key, a session and conditions. */
+export const NOT_IDEMPOTENT: Input<void> = {
+  parse(call) {
+    refuseConditions(call);
+    refuseRetries(call);
+  },
+};
+
+export interface ConditionalHeaders {
+  readonly ifRevision: ExpectedRevision | undefined;
+  readonly idempotency: IdempotencyToken | undefined;
+}
+
+/** Accepts `If-Match`, and an idempotency key or a session. With `creates` it also accepts `If-None-Match: *`. */
+export function conditional({ creates }: { readonly creates: boolean }): Input<ConditionalHeaders> {
+  return {
+    parameters: [IF_MATCH, ...(creates ? [IF_NONE_MATCH_ANY] : []), IDEMPOTENCY_KEY, SESSION],
+    errors: TOKEN_ERRORS,
+    parse: (call) => ({
+      ifRevision: expectedRevision(call, creates),
+      idempotency: parseIdempotencyToken(call, true),
+    }),
+  };
+}
+
+/** One optional header, which the handler receives unchecked. */
+export function header(parameter: Omit<Parameter, "in" | "schema">): Input<string | undefined> {
+  const { name, ...rest } = parameter;
+  const lowerCase = name.toLowerCase();
+  return {
+    parameters: [{ name, in: "header", schema: z.string(), ...rest }],
+    parse: (call) => call.header(lowerCase),
+  };
+}

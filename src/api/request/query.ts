@@ -1,0 +1,77 @@
+/** Declares the query parameters of a route as one zod schema. */
+
+import { z } from "zod";
+import { ProblemError } from "../problem.ts";
+import type { Input, Parameter } from "../route.ts";
+import { parametersOf, queryOf, shown } from "../target.ts";
+
+/**
+ * The query of a route. The `meta` of each field gives its `description` and `example` for the reference. An error message
+ * of a field continues a sentence that begins with the parameter's name.
+ */
+export function query<Shape extends Record<string, z.ZodType>>(
+  shape: Shape,
+): Input<z.output<z.ZodObject<Shape>>> {
+  const schema = z.object(shape);
+  const names = Object.keys(shape);
+  return {
+    // A getter, so that a node does this work only if it serves the reference.
+    get parameters() {
+      return Object.entries(shape).map(([name, field]) => describeField(name, field));
+    },
+    errors: ["INVALID_QUERY"],
+    parse(call) {
+      const result = schema.safeParse(parametersOf(queryOf(call.target), names));
+      if (result.success) return result.data;
+      const [issue] = result.error.issues;
+      throw new ProblemError("INVALID_QUERY", `${String(issue?.path[0])} ${issue?.message}`);
+    },
+  };
+}
+
+function describeField(name: string, schema: z.ZodType): Parameter {
+  const { description = "", example, allowEmptyValue } = schema.meta() ?? {};
+  return {
+    name,
+    in: "query",
+    schema,
+    ...(schema.safeParse(undefined).success ? {} : { required: true }),
+    ...(typeof example === "string" || typeof example === "number" ? { example } : {}),
+    ...(allowEmptyValue === true ? { allowEmptyValue } : {}),
+    description,
+  };
+}
+
+/** For routes that accept any query, or whose handler checks it. */
+export const ANY_QUERY: Input<undefined> = { parse: () => undefined };
+
+/** A parameter that is one of `words`. @param expected how the error message lists them. */
+export function choice<const Word extends string>(words: readonly Word[], expected = words.join(" or ")) {
+  return z.enum(words, { error: ({ input }) => `must be ${expected}; got ${shown(String(input))}` });
+}
+
+/** A parameter that is a whole number in decimal digits. @param message replaces the error message. */
+export function wholeNumber(min: number, max: number, message?: string) {
+  const range = z.int().min(min).max(max);
+  return z
+    .string()
+    .transform((text, context) => {
+      const number = /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN;
+      if (number >= min && number <= max) return number;
+      context.addIssue(message ?? `must be a whole number from ${min} to ${max}; got ${shown(text)}`);
+      return z.NEVER;
+    })
+    .pipe(range);
+}
+
+/** A text parameter of at most `bytesMax` bytes of UTF-8. */
+export function limitedText(bytesMax: number) {
+  return z
+    .string()
+    .refine((text) => Buffer.byteLength(text) <= bytesMax, `must take at most ${bytesMax} bytes of UTF-8`);
+}
+
+/** A parameter that needs no value, such as `?verbose`. It is undefined if it is absent. */
+export function flag(description: string) {
+  return z.string().optional().meta({ description, allowEmptyValue: true });
+}

@@ -1,0 +1,202 @@
+/**
+ * A route is one declaration. `mount` derives its request handling from it, and reference/ derives the OpenAPI document and
+ * the reference pages.
+ */
+
+import type { z } from "zod";
+import type { Authenticator } from "../access/index.ts";
+import type { ErrorCode } from "../base/index.ts";
+import type { NodeLimits, NodeService } from "../service/index.ts";
+import type { BackupWriter } from "./backup.ts";
+import { type ApiContext, Call, type Route } from "./call.ts";
+import { type ErrorFormat, withErrorFormat } from "./error-format.ts";
+import type { ToLeader } from "./forward.ts";
+import type { Metrics } from "./metrics.ts";
+import type { PageOptions } from "./page.ts";
+import { refuseHead } from "./sse.ts";
+import { refuseParameters } from "./target.ts";
+import type { WatchLimits } from "./watch.ts";
+
+/** The chapters of the reference. */
+export type Tag =
+  | "Counting"
+  | "Reading"
+  | "Watching"
+  | "Cluster"
+  | "Access"
+  | "Health and metrics"
+  | "Forms of other services"
+  | "Pages";
+
+/** A path, query or header parameter, as the reference describes it. */
+export interface Parameter {
+  readonly name: string;
+  readonly in: "path" | "query" | "header";
+  readonly description: string;
+  readonly schema: z.ZodType;
+  readonly required?: true;
+  readonly example?: string | number;
+  /** For parameters without a value, such as `?verbose`. */
+  readonly allowEmptyValue?: true;
+  /** Lists this parameter before the named one. Generated clients take their arguments in the listed order. */
+  readonly before?: string;
+}
+
+/** Example values by name. */
+export type Examples = Readonly<Record<string, unknown>>;
+
+/** One part of a request: how to parse it, and what the reference says about it. */
+export interface Input<T> {
+  readonly parameters?: readonly Parameter[];
+  /** The errors that this input can cause. */
+  readonly errors?: readonly ErrorCode[];
+  /** @throws {ProblemError} if this part of the request is invalid. */
+  parse(call: Call): T;
+}
+
+export interface PathInput<T> extends Input<T> {
+  /** Reports an invalid query or header first, instead of an invalid path. */
+  readonly afterHeaders?: true;
+}
+
+export interface BodyDescription {
+  /** The name of the schema in the OpenAPI document. */
+  readonly name: string;
+  readonly schema: z.ZodType;
+  readonly required: boolean;
+  readonly examples: Examples;
+}
+
+export interface BodyInput<T> extends Input<T | Promise<T>> {
+  /** Absent if the route takes no body. */
+  readonly description?: BodyDescription;
+}
+
+/** A response body of one media type. */
+export interface Content {
+  /** A zod schema, or the name of a shared response schema. Absent for binary content. */
+  readonly schema?: z.ZodType | string;
+  readonly examples?: Examples;
+  /** For event streams: the name of the shared schema of each event's `data`. */
+  readonly events?: Readonly<Record<string, string>>;
+}
+
+export interface ResponseDescription {
+  readonly description: string;
+  /** Names from reference/response-headers.ts, besides the headers that every response may have. */
+  readonly headers?: readonly string[];
+  /** By media type. Absent if the response has no body. */
+  readonly content?: Readonly<Record<string, Content>>;
+}
+
+/** The parts of the node that handlers use. There is one such object for each API instance. */
+export interface RouteServices {
+  readonly service: NodeService;
+  /** Redirects or forwards a request to the leader, as the node is configured. */
+  readonly toLeader: ToLeader;
+  /** Always forwards, for clients that cannot follow a redirect. */
+  readonly forward: ToLeader;
+  readonly limits: NodeLimits;
+  readonly authenticator: Authenticator;
+  readonly metrics: Metrics;
+  readonly writeBackup: BackupWriter;
+  readonly onError: (error: unknown, requestId: string) => void;
+  readonly badges: boolean;
+  readonly page: PageOptions | undefined;
+  readonly watchLimits: Partial<WatchLimits> | undefined;
+  /** All declared routes, including those that are not enabled. */
+  readonly routes: readonly RouteDeclaration[];
+}
+
+/** A request whose declared inputs have been parsed. */
+export interface ParsedRequest<Param, Query, Headers, Body> {
+  readonly context: ApiContext;
+  readonly call: Call;
+  readonly param: Param;
+  readonly query: Query;
+  readonly headers: Headers;
+  readonly body: Body;
+}
+
+export interface RouteDeclaration<Param = unknown, Query = unknown, Headers = unknown, Body = unknown>
+  extends Omit<Route, "handler"> {
+  /** The OpenAPI operationId, which generated clients use as a method name. */
+  readonly id: string;
+  readonly tag: Tag;
+  /** One line, without a full stop. */
+  readonly summary: string;
+  /** Markdown. */
+  readonly description: string;
+  /**
+   * The route's text in the help at `GET /`; the summary by default. `false` leaves the route out, and `request` replaces
+   * the method and path, for a line that covers several routes.
+   */
+  readonly help?: string | false | { readonly request: string; readonly text: string };
+  /** The path parameter. */
+  readonly param?: PathInput<Param>;
+  /** Without this, every query parameter is refused. */
+  readonly query?: Input<Query>;
+  readonly headers?: Input<Headers>;
+  readonly body?: BodyInput<Body>;
+  /** The responses other than errors, by status. */
+  readonly responses: Readonly<Record<number, ResponseDescription>>;
+  /** The handler's own errors. Errors that follow from the method, the permission and the inputs are added. */
+  readonly errors?: readonly ErrorCode[];
+  /** Replaces problem documents, on routes that imitate another service. */
+  readonly errorFormat?: ErrorFormat;
+  /** An example request: `curl OPTIONS http://node TARGET`. */
+  readonly curl: { readonly options?: string; readonly target: string };
+  /** The command-line option that enables the route, if it is off by default. */
+  readonly needs?: string;
+  /** Called once at startup. The route does not exist if this returns false. */
+  enabled?(node: RouteServices): boolean;
+  handle(
+    request: ParsedRequest<Param, Query, Headers, Body>,
+    node: RouteServices,
+  ): Response | Promise<Response>;
+}
+
+/** Declares a route. The types that `handle` receives are inferred from the inputs. */
+export function route<Param = undefined, Query = undefined, Headers = undefined, Body = undefined>(
+  declaration: RouteDeclaration<Param, Query, Headers, Body>,
+): RouteDeclaration {
+  return declaration;
+}
+
+/** Builds the route's handler. It parses the path, the query, the headers and the body, and reports the first error. */
+export function mount(declaration: RouteDeclaration, node: RouteServices): Route {
+  const { param: path, stream, errorFormat } = declaration;
+  // This function is not async, because an extra promise for each increment is measurable.
+  const serve = (context: ApiContext, call: Call): Response | Promise<Response> => {
+    const refusal = stream ? refuseHead(call) : undefined;
+    if (refusal !== undefined) return refusal;
+    let param = path?.afterHeaders ? undefined : path?.parse(call);
+    if (declaration.query === undefined) refuseParameters(call.target);
+    const query = declaration.query?.parse(call);
+    const headers = declaration.headers?.parse(call);
+    if (path?.afterHeaders) param = path.parse(call);
+    const body = declaration.body?.parse(call);
+    if (!(body instanceof Promise))
+      return declaration.handle({ context, call, param, query, headers, body }, node);
+    return body.then((read) =>
+      declaration.handle({ context, call, param, query, headers, body: read }, node),
+    );
+  };
+  const handler = errorFormat === undefined ? serve : withErrorFormat(errorFormat, serve);
+  return { ...declaration, handler: (context) => handler(context, new Call(context)) };
+}
+
+/** Holds state that a route keeps between requests. `create` runs once for each API instance, on first use. */
+export function perNode<T>(create: (node: RouteServices) => T): (node: RouteServices) => T {
+  const states = new WeakMap<RouteServices, { readonly value: T }>();
+  return (node) => {
+    const state = states.get(node) ?? { value: create(node) };
+    states.set(node, state);
+    return state.value;
+  };
+}
+
+/** Converts `/v1/counters/:key` to the OpenAPI form `/v1/counters/{key}`. */
+export function pathTemplate(path: string): string {
+  return path.replaceAll(/:([a-z]+)/g, "{$1}");
+}

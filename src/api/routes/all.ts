@@ -1,0 +1,39 @@
+/** The list of all routes. */
+
+import type { RouteDeclaration } from "../route.ts";
+import { BACKUP_ROUTES } from "./backup.ts";
+import { hitBadge } from "./badge.ts";
+import { writeBatch } from "./batch.ts";
+import { CLUSTER_ROUTES } from "./cluster.ts";
+import { COMPAT_ROUTES } from "./compat.ts";
+import { DASHBOARD_ROUTES } from "./dashboard.ts";
+import { DOCS_ROUTES } from "./docs.ts";
+import { watchCluster } from "./events.ts";
+import { HEALTH_ROUTES } from "./health.ts";
+import { incrementCounter } from "./increment.ts";
+import { carryOutOperation } from "./operations.ts";
+import { READ_ROUTES } from "./reads.ts";
+import { openSession } from "./sessions.ts";
+import { TOKEN_ROUTES } from "./tokens.ts";
+import { watchCounters } from "./watch.ts";
+import { WRITE_ROUTES } from "./writes.ts";
+
+/** The reference and the help list the routes in this order. */
+export const ROUTES: readonly RouteDeclaration[] = [
+  incrementCounter,
+  ...WRITE_ROUTES,
+  writeBatch,
+  openSession,
+  carryOutOperation,
+  ...READ_ROUTES,
+  watchCounters,
+  ...CLUSTER_ROUTES,
+  watchCluster,
+  ...BACKUP_ROUTES,
+  ...TOKEN_ROUTES,
+  hitBadge,
+  ...COMPAT_ROUTES,
+  ...HEALTH_ROUTES,
+  ...DASHBOARD_ROUTES,
+  ...DOCS_ROUTES,
+];

@@ -1,0 +1,143 @@
+/** `--badges`: counts visitors by a picture, without JavaScript. The only GET that changes anything. */
+
+import { z } from "zod";
+import { keyProblem } from "../../counter/index.ts";
+import { permit } from "../access.ts";
+import { type BadgeLook, drawing } from "../badge.ts";
+import type { Call } from "../call.ts";
+import { ProblemError } from "../problem.ts";
+import { answerOf, LINEARIZABLE, READ_ERRORS } from "../read.ts";
+import { IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { query } from "../request/query.ts";
+import { route } from "../route.ts";
+import { decodeStrictly, pathOf } from "../target.ts";
+import { commandOf, onlyResult, perform, type WriteAnswer } from "../write.ts";
+
+const HIT_PATH = "/hit/";
+const ENDING = ".svg";
+
+const LABEL_CHARACTERS_MAX = 64;
+
+/** All are dark enough for white text (WCAG 2.2, 4.5 to 1). */
+const COLORS: Readonly<Record<string, string>> = {
+  blue: "#0b63b8",
+  green: "#2c7a0b",
+  grey: "#555555",
+  orange: "#a84a00",
+  purple: "#7a3fb5",
+  red: "#b92d1e",
+};
+
+export const hitBadge = route({
+  method: "GET",
+  path: "/hit/:key.svg",
+  permission: "count",
+  id: "hitBadge",
+  tag: "Counting",
+  summary: "Count a visit and show the number as a picture",
+  description:
+    "For pages without JavaScript: loading the picture adds 1. HEAD and a browser's prefetch do not count. This is the only " +
+    "GET that changes anything.",
+  help: false,
+  param: { ...KEY, parse: (call) => keyIn(pathOf(call.target)) },
+  query: query({
+    label: z
+      .string()
+      .superRefine((label, context) => {
+        const { length } = Array.from(label);
+        if (length <= LABEL_CHARACTERS_MAX && !/\p{C}/u.test(label)) return;
+        context.addIssue(
+          `must have at most ${LABEL_CHARACTERS_MAX} characters, all of them visible; it has ${length}`,
+        );
+      })
+      .default("visits")
+      .meta({ example: "visitors", description: "The text before the number, up to 64 characters." }),
+    color: z
+      .string()
+      .refine(
+        (color) => Object.hasOwn(COLORS, color) || /^(?:[0-9a-f]{3}|[0-9a-f]{6})$/i.test(color),
+        `must be 3 or 6 hex digits, or one of ${Object.keys(COLORS).join(", ")}`,
+      )
+      .default("blue")
+      .meta({
+        example: "green",
+        description: "3 or 6 hex digits, or blue, green, grey, orange, purple or red.",
+      }),
+  }),
+  headers: IDEMPOTENT,
+  responses: {
+    200: {
+      description: "The picture.",
+      headers: ["Idempotency-Replayed"],
+      content: { "image/svg+xml": { schema: z.string().meta({ description: "A picture" }) } },
+    },
+  },
+  errors: [
+    ...READ_ERRORS,
+    "INVALID_HEADER",
+    "NOT_LEADER",
+    "OUTCOME_UNKNOWN",
+    "COUNTER_OVERFLOW",
+    "ROUTE_NOT_FOUND",
+  ],
+  curl: { target: "/hit/visits.svg" },
+  needs: "--badges",
+  enabled: (node) => node.badges,
+  async handle({ call, param: key, query: { label, color }, headers: idempotency }, node) {
+    const look = { label, color: COLORS[color] ?? `#${color}` };
+    if (call.method === "HEAD" || isPrefetch(call)) {
+      // Whoever may count here sees the value with each count.
+      permit(call, () => [{ permission: "count", start: key }]);
+      const { answer } = await answerOf(node.service, { kind: "get", key }, LINEARIZABLE);
+      return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, look);
+    }
+    const done: WriteAnswer["done"] = (_, outcome) =>
+      badge(call, { value: onlyResult(outcome).value, replayed: outcome.replayed }, look);
+    const command = commandOf({ kind: "add", key, by: 1n }, idempotency);
+    return perform({ call, command, answer: { positions: false, done } }, node);
+  },
+});
+
+/** @throws {ProblemError} ROUTE_NOT_FOUND if it is not an SVG, INVALID_KEY. */
+function keyIn(path: string): string {
+  const file = path.slice(HIT_PATH.length);
+  if (!file.endsWith(ENDING)) {
+    throw new ProblemError(
+      "ROUTE_NOT_FOUND",
+      `there is no ${path.slice(0, 200)}; badges are at ${HIT_PATH}{key}${ENDING}`,
+    );
+  }
+  const key = decodeStrictly(file.slice(0, -ENDING.length));
+  if (typeof key === "object") throw new ProblemError("INVALID_KEY", `the key in the path ${key.problem}`);
+  const problem = keyProblem(key);
+  if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
+  return key;
+}
+
+/** Browsers mark prefetches with Sec-Purpose, older ones with Purpose. */
+function isPrefetch(call: Call): boolean {
+  return [call.header("sec-purpose"), call.header("purpose")].some((purpose) =>
+    purpose?.startsWith("prefetch"),
+  );
+}
+
+/** The number to show, and whether an earlier attempt had counted already. */
+interface Shown {
+  readonly value: bigint;
+  readonly replayed: boolean;
+}
+
+function badge(call: Call, { value, replayed }: Shown, look: BadgeLook): Response {
+  const headers: Record<string, string> = {
+    "Content-Type": "image/svg+xml; charset=utf-8",
+    // A cached badge would not count. Old image proxies look at Expires and Pragma.
+    "Cache-Control": "no-store, no-cache, max-age=0, must-revalidate",
+    Expires: "0",
+    // Opened directly, an SVG is a document. It must not do anything.
+    "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
+    "X-Content-Type-Options": "nosniff",
+    "X-Request-Id": call.requestId(),
+  };
+  if (replayed) headers["Idempotency-Replayed"] = "true";
+  return new Response(drawing(value.toString(), look), { headers });
+}

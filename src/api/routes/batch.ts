@@ -1,0 +1,200 @@
+/** The batch route: up to 1,000 operations, applied atomically. */
+
+import { z } from "zod";
+import { type Add, BATCH_MAX, type Batch, type Change, type ExpectedRevision } from "../../counter/index.ts";
+import { batchText } from "../answers.ts";
+import { describeJson, memberOf, parseJson } from "../json.ts";
+import { ProblemError } from "../problem.ts";
+import { check, customBody } from "../request/body.ts";
+import { counterKey, exactInteger } from "../request/fields.ts";
+import { IDEMPOTENT } from "../request/parameters.ts";
+import { route } from "../route.ts";
+import { commandOf, headersOf, perform, type WriteAnswer } from "../write.ts";
+import { jsonContent, POSITION, ROW } from "./content.ts";
+import { incrementOptions, refuseWhatLacks, toAdd } from "./increment.ts";
+import { conditionOf, expiryBody, holdBody, setBody, toEnd, toSet } from "./writes.ts";
+
+/** What `If-Match` and `If-None-Match` say of one counter, in a batch. */
+const expected: z.ZodType<ExpectedRevision> = z
+  .unknown()
+  .transform((value, context): ExpectedRevision => {
+    if (value === "any") return value;
+    const exact = exactInteger(value);
+    if (exact !== undefined && exact >= 0n && exact <= BigInt(Number.MAX_SAFE_INTEGER)) return Number(exact);
+    const message = `must be a revision, 0 or "any"; got ${describeJson(value)}`;
+    context.issues.push({ code: "custom", input: value, message });
+    return z.NEVER;
+  })
+  .meta({
+    oneOf: [{ type: "integer", minimum: 0 }, { const: "any" }],
+    description: 'A revision; 0: the counter must not exist; "any": it must exist',
+  });
+
+const ifRevision = expected.optional();
+
+const operationSchema = z.discriminatedUnion(
+  "op",
+  [
+    z
+      .strictObject({ op: z.literal("increment").optional(), key: counterKey, ...incrementOptions.shape })
+      .superRefine(refuseWhatLacks),
+    z.strictObject({ op: z.literal("set"), key: counterKey, ...setBody.shape, ifRevision }),
+    z.strictObject({ op: z.enum(["confirm", "release"]), key: counterKey, ...holdBody.shape }),
+    z.strictObject({ op: z.literal("expire"), key: counterKey, ...expiryBody.shape, ifRevision }),
+    z.strictObject({ op: z.literal("delete"), key: counterKey, ifRevision }),
+  ],
+  { error: 'must be "increment", "set", "delete", "expire", "confirm" or "release"' },
+);
+
+/** The number of operations is checked by {@link refuseSize}, before the operations themselves. */
+const batchBody = z.strictObject({
+  operations: z.array(operationSchema).meta({ minItems: 1, maxItems: BATCH_MAX }),
+});
+
+/** @throws {ProblemError} INVALID_JSON, INVALID_BODY, INVALID_BATCH, INVALID_KEY. */
+export function parseBatch(text: string): Batch {
+  const common = parseCommonBatch(text);
+  if (common !== undefined) return common;
+  const input = parseJson(text);
+  refuseSize(input);
+  return { kind: "batch", changes: check(batchBody, input).operations.map(toChange) };
+}
+
+/** Refuses a batch of the wrong size before its operations are checked. */
+function refuseSize(input: unknown): void {
+  const operations = memberOf(input, "operations");
+  if (!Array.isArray(operations) || (operations.length > 0 && operations.length <= BATCH_MAX)) return;
+  const detail = `a batch takes 1 to ${BATCH_MAX} operations; got ${operations.length}`;
+  throw new ProblemError("INVALID_BATCH", detail);
+}
+
+function toChange(operation: z.output<typeof operationSchema>, position: number): Change {
+  switch (operation.op) {
+    case "set":
+      return { ...toSet(operation.key, operation), ...conditionOf(operation) };
+    case "confirm":
+    case "release":
+      return {
+        kind: "resolveHold",
+        key: operation.key,
+        id: operation.once,
+        confirms: operation.op === "confirm",
+      };
+    case "expire":
+      return { ...toEnd(operation.key, operation.expires), ...conditionOf(operation) };
+    case "delete":
+      return { kind: "delete", key: operation.key, ...conditionOf(operation) };
+    default:
+      return toAdd(operation.key, operation, { position });
+  }
+}
+
+/* The fast path for the batches that nearly all clients send: plain adds, as JSON libraries write them. */
+
+const HEAD = /[ \t\r\n]*\{[ \t\r\n]*"operations"[ \t\r\n]*:[ \t\r\n]*\[/y;
+
+/** One operation and what follows it. Keys of printable ASCII without escapes are valid, except for `.` and `..`. */
+const OPERATION =
+  /[ \t\r\n]*\{[ \t\r\n]*"key"[ \t\r\n]*:[ \t\r\n]*"([ !#-[\]-~]{1,512})"[ \t\r\n]*(?:,[ \t\r\n]*"by"[ \t\r\n]*:[ \t\r\n]*(-?(?:0|[1-9][0-9]{0,14}))[ \t\r\n]*)?\}[ \t\r\n]*([,\]])/y;
+
+const TAIL = /[ \t\r\n]*\}[ \t\r\n]*$/y;
+
+/** Undefined for all other texts, valid or not: the general parser decides. Equal operations become one change. */
+export function parseCommonBatch(text: string): Batch | undefined {
+  HEAD.lastIndex = 0;
+  if (!HEAD.test(text)) return undefined;
+  const changes: Add[] = [];
+  const order = new Uint16Array(BATCH_MAX);
+  let size = 0;
+  /** The positions in `changes` by key and amount. */
+  const known = new Map<string, number>();
+  OPERATION.lastIndex = HEAD.lastIndex;
+  for (;;) {
+    const found = OPERATION.exec(text);
+    if (found === null || size === BATCH_MAX) return undefined;
+    const [, key = "", by = "1", next] = found;
+    if (key === "." || key === "..") return undefined;
+    // No key of this form holds a backslash.
+    const said = by === "1" ? key : `${key}\\${by}`;
+    let place = known.get(said);
+    if (place === undefined) {
+      place = changes.length;
+      known.set(said, place);
+      changes.push({ kind: "add", key, by: by === "1" ? 1n : BigInt(by) });
+    }
+    order[size++] = place;
+    if (next === "]") break;
+  }
+  TAIL.lastIndex = OPERATION.lastIndex;
+  if (!TAIL.test(text)) return undefined;
+  if (changes.length === size) return { kind: "batch", changes };
+  return { kind: "batch", changes, order: order.slice(0, size) };
+}
+
+const BATCH_ANSWER: WriteAnswer = {
+  positions: true,
+  done(call, outcome, at) {
+    // All answers of an entry are made before the first is sent. Bytes take less memory than the thousands of pieces that a
+    // concatenated string consists of.
+    const body = Buffer.from(batchText(outcome, at));
+    return new Response(body, { status: 200, headers: headersOf(call, outcome) });
+  },
+};
+
+export const writeBatch = route({
+  method: "POST",
+  path: "/v1/batch",
+  permission: "count",
+  id: "writeBatch",
+  tag: "Counting",
+  summary: "Apply up to 1,000 operations, all or none",
+  description:
+    "1 to 1,000 operations, applied in order and atomically. `op` is `increment` (the default), `set`, `delete`, `expire`, " +
+    "`confirm` or `release`. `set`, `delete` and `expire` take `ifRevision`: the revision that the counter must have, 0 if it must not exist, or " +
+    '`"any"` if it must exist. If the batch is refused, `position` says which operation was the reason.',
+  help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
+  headers: IDEMPOTENT,
+  body: customBody(
+    {
+      name: "BatchBody",
+      schema: batchBody,
+      missing: 'a batch needs a body such as {"operations":[{"key":"hits","by":1}]}',
+      examples: {
+        two: { operations: [{ key: "a" }, { key: "b", by: -2 }] },
+        three: {
+          operations: [
+            { key: "items:acme", by: 5 },
+            { op: "set", key: "price", value: 3, ifRevision: 7 },
+            { op: "expire", key: "price", expires: "24h" },
+            { op: "delete", key: "old" },
+          ],
+        },
+        conditional: { operations: [{ op: "set", key: "price", value: 4, ifRevision: "any" }] },
+      },
+    },
+    parseBatch,
+  ),
+  responses: {
+    200: {
+      description: "All operations are applied.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("BatchDone", { one: { results: [{ ...ROW, changed: true }], ...POSITION } }),
+    },
+  },
+  errors: [
+    "INVALID_KEY",
+    "INVALID_BATCH",
+    "COUNTER_OVERFLOW",
+    "LIMIT_REACHED",
+    "REVISION_MISMATCH",
+    "COUNTER_NOT_FOUND",
+    "HOLD_NOT_FOUND",
+    "UPGRADE_PENDING",
+  ],
+  curl: {
+    options: `--json '{"operations":[{"key":"a"},{"key":"b","by":-2}]}'`,
+    target: "/v1/batch",
+  },
+  handle: ({ call, headers: idempotency, body }, node) =>
+    perform({ call, command: commandOf(body, idempotency), answer: BATCH_ANSWER }, node),
+});

@@ -1,0 +1,490 @@
+/** The routes for operators: node status, members, membership changes and leadership transfer. */
+
+import { z } from "zod";
+import { assertNever, type ErrorCode } from "../../base/index.ts";
+import {
+  isNodeId,
+  type Member,
+  type MemberStatus,
+  type MembershipRequest,
+  type MembershipResult,
+  type NodeId,
+  type NodeStatus,
+  nodeId,
+  type PlanResult,
+  type TransferResult,
+} from "../../service/index.ts";
+import { mayReadAll } from "../access.ts";
+import { baseUrlOf, NODE_ID_FORM, peerAddressOf } from "../address.ts";
+import { changeText, membersText, planText, statusText, transferText } from "../answers.ts";
+import type { Call } from "../call.ts";
+import type { LeaderRedirect, NodeAccess } from "../forward.ts";
+import { refuseConditions } from "../headers.ts";
+import { ProblemError, problemResponse } from "../problem.ts";
+import { readResponse } from "../read.ts";
+import { jsonBody, noJsonBody } from "../request/body.ts";
+import { written } from "../request/fields.ts";
+import { choice, query } from "../request/query.ts";
+import { type Input, type PathInput, type RouteDeclaration, route } from "../route.ts";
+import { decodeStrictly, pathOf } from "../target.ts";
+import { jsonContent } from "./content.ts";
+import { uncached } from "./respond.ts";
+
+const ONE = "/v1/cluster/members/:id";
+
+const INCARNATION_FORM = /^[0-9a-f]{32}$/;
+
+const nodeName = written((text) => (isNodeId(text) ? text : undefined), NODE_ID_FORM);
+const incarnation = written(
+  (text) => (INCARNATION_FORM.test(text) ? text : undefined),
+  "the 32 hex digits that GET /v1/cluster of the new node shows",
+);
+const peerAddress = written(peerAddressOf, "host:port with a port from 1 to 65535, such as 10.0.0.4:4100");
+const apiUrl = written(
+  baseUrlOf,
+  "a URL such as http://10.0.0.4:4000, without query, fragment or credentials",
+);
+
+const MEMBER_ID: PathInput<NodeId> = {
+  parameters: [
+    {
+      name: "id",
+      in: "path",
+      required: true,
+      schema: z.string(),
+      example: "n4",
+      description: "A member of the cluster, such as `n4`.",
+    },
+  ],
+  afterHeaders: true,
+  parse(call) {
+    const segment = pathOf(call.target).slice(ONE.indexOf(":")).split("/", 1)[0] ?? "";
+    const text = decodeStrictly(segment);
+    if (typeof text === "string" && isNodeId(text)) return nodeId(text);
+    const shown = JSON.stringify(segment.slice(0, 64));
+    throw new ProblemError(
+      "MEMBER_NOT_FOUND",
+      `${shown} in the path is nobody's id; an id is ${NODE_ID_FORM}`,
+    );
+  },
+};
+
+const DRY_RUN = query({
+  dryRun: choice(["true", "false"])
+    .default("false")
+    .meta({ description: "With `true` nothing changes, and the answer says what the change would mean." }),
+});
+
+/** Changes of the cluster support no conditions and no idempotency keys, so a request with one is refused. */
+const NO_RETRY_HEADERS: Input<void> = {
+  parse(call) {
+    refuseConditions(call);
+    for (const name of ["idempotency-key", "raftally-session"] as const) {
+      if (call.header(name) === undefined) continue;
+      const detail = `${name} does not apply to changes of the cluster; GET /v1/cluster/members says what was done`;
+      throw new ProblemError("INVALID_HEADER", detail);
+    }
+  },
+};
+
+const MEMBERSHIP_ERRORS: readonly ErrorCode[] = [
+  "MEMBER_NOT_FOUND",
+  "ID_USED",
+  "ALREADY_CHANGING",
+  "WOULD_LOSE_QUORUM",
+  "NOT_CAUGHT_UP",
+  "INVALID_CHANGE",
+];
+
+/* Example values for the reference. */
+
+const INCARNATION = "0123456789abcdef0123456789abcdef";
+const n1 = { id: "n1", incarnation: INCARNATION, peer: "127.0.0.1:4100", api: "http://127.0.0.1:4000" };
+const configuration = { voters: ["n1"], outgoing: [], learners: [], members: [n1], removed: [] };
+const leader = { id: "n1", url: "http://127.0.0.1:4000" };
+
+const changed: RouteDeclaration["responses"] = {
+  200: {
+    description: "The change is in force. With `dryRun=true`: what it would mean.",
+    content: {
+      "application/json": {
+        schema: "MembershipAnswer",
+        examples: {
+          changed: { index: 9, configuration },
+          dryRun: {
+            dryRun: true,
+            before: { voters: 3, mayFail: 1, reachable: 3 },
+            after: { voters: 2, mayFail: 0, reachable: 2 },
+          },
+        },
+      },
+    },
+  },
+};
+
+const IN_FORCE =
+  "Like a write, this goes to the leader. The answer comes when the change is in force. `dryRun=true` only says what it " +
+  "would mean.";
+
+const readCluster = route({
+  method: "GET",
+  path: "/v1/cluster",
+  permission: "known",
+  id: "readCluster",
+  tag: "Cluster",
+  summary: "Read the state of this node",
+  description:
+    "The state of the node that you ask, and what it knows of the others. Unknown fields are left out.",
+  help: "this node and its cluster",
+  responses: {
+    200: {
+      description: "The node's state.",
+      content: jsonContent("NodeStatus", {
+        leader: {
+          id: "n1",
+          incarnation: INCARNATION,
+          clusterId: "c1",
+          peerAddress: "127.0.0.1:4100",
+          apiUrl: "http://127.0.0.1:4000",
+          state: "running",
+          version: "0.1.0",
+          role: "leader",
+          term: 2,
+          leader,
+          commit: 42,
+          applied: 42,
+          last: 42,
+          first: 1,
+          snapshot: 0,
+          revision: 40,
+          counters: 5,
+          ends: 0,
+          digest: 1234,
+          rememberedKeys: 1,
+          idempotencyWindowMs: 600000,
+          settingsChanged: 0,
+          configuration,
+          clusterVersion: 4,
+          peers: [],
+          ageMs: 12,
+          uptimeMs: 40000,
+          accessRequired: false,
+        },
+      }),
+    },
+  },
+  curl: { target: "/v1/cluster" },
+  async handle({ call }, { service, authenticator }) {
+    return readResponse(
+      call,
+      undefined,
+      statusText(await service.status(), !authenticator.isOpen, mayReadAll(call)),
+    );
+  },
+});
+
+const listMembers = route({
+  method: "GET",
+  path: "/v1/cluster/members",
+  permission: "known",
+  id: "listMembers",
+  tag: "Cluster",
+  summary: "List the members and the progress of learners",
+  description: "As the node that you ask sees them. Only the leader sees progress.",
+  help: '?from=leader; POST a new one: {"id","incarnation","peer","api"}',
+  query: query({
+    from: choice(["leader"]).optional().meta({ description: "Ask the leader, if one is known." }),
+  }),
+  responses: {
+    200: {
+      description: "The members.",
+      content: jsonContent("Members", {
+        one: { members: [{ ...n1, role: "voter", leads: true, reachable: true }], seenBy: "n1", leader },
+      }),
+    },
+  },
+  errors: ["NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN"],
+  curl: { target: "/v1/cluster/members?from=leader" },
+  handle({ call, query: { from } }, { service, toLeader }) {
+    const ask = async (): Promise<LeaderRedirect | { readonly kind: "own"; readonly text: string }> => {
+      const status = await service.status();
+      const { id, leader: known } = status;
+      if (from === undefined || known === undefined || known.id === id) {
+        return { kind: "own", text: membersText(await service.members(), status) };
+      }
+      return { kind: "redirect", leader: known.id, url: known.url };
+    };
+    return toLeader({ call, ask, answer: ({ text }) => uncached(call, text), repeatable: true });
+  },
+});
+
+const addMember = route({
+  method: "POST",
+  path: "/v1/cluster/members",
+  permission: "operate",
+  id: "addMember",
+  tag: "Cluster",
+  summary: "Add a node as a learner",
+  description: `The node receives the log, and has no vote until it is promoted. ${IN_FORCE}`,
+  help: false,
+  query: DRY_RUN,
+  headers: NO_RETRY_HEADERS,
+  body: jsonBody({
+    name: "AddMemberBody",
+    schema: z.strictObject({ id: nodeName, incarnation, peer: peerAddress, api: apiUrl }),
+    missing:
+      'a body such as {"id":"n4","incarnation":"<32 hex digits>","peer":"10.0.0.4:4100","api":"http://10.0.0.4:4000"} is needed',
+    examples: {
+      fourth: {
+        id: "n4",
+        incarnation: INCARNATION,
+        peer: "10.0.0.4:4100",
+        api: "http://10.0.0.4:4000",
+      },
+    },
+  }),
+  responses: changed,
+  errors: MEMBERSHIP_ERRORS,
+  curl: {
+    options: `--json '{"id":"n4","incarnation":"${INCARNATION}","peer":"10.0.0.4:4100","api":"http://10.0.0.4:4000"}'`,
+    target: "/v1/cluster/members",
+  },
+  handle: (request, node) =>
+    changeMembership(request, node, {
+      kind: "add",
+      member: { ...request.body, id: nodeId(request.body.id) },
+    }),
+});
+
+const promoteMember = route({
+  method: "POST",
+  path: `${ONE}/promote`,
+  permission: "operate",
+  id: "promoteMember",
+  tag: "Cluster",
+  summary: "Give a learner a vote",
+  description: `Refused until the learner has caught up with the log. Takes no body. ${IN_FORCE}`,
+  help: false,
+  param: MEMBER_ID,
+  query: DRY_RUN,
+  headers: NO_RETRY_HEADERS,
+  body: noJsonBody("promoting a member"),
+  responses: changed,
+  errors: MEMBERSHIP_ERRORS,
+  curl: { options: "-X POST", target: "/v1/cluster/members/n4/promote?dryRun=true" },
+  handle: (request, node) => changeMembership(request, node, { kind: "promote", id: request.param }),
+});
+
+const removeMember = route({
+  method: "DELETE",
+  path: ONE,
+  permission: "operate",
+  id: "removeMember",
+  tag: "Cluster",
+  summary: "Remove a member for good",
+  description: `Its id and its data directory cannot be used again. ${IN_FORCE}`,
+  help: {
+    request:
+      'DELETE, PATCH /v1/cluster/members/{id}, POST /v1/cluster/members/{id}/promote, /replace {"by":"n4"};',
+    text: "?dryRun=true",
+  },
+  param: MEMBER_ID,
+  query: DRY_RUN,
+  headers: NO_RETRY_HEADERS,
+  body: noJsonBody("removing a member"),
+  responses: changed,
+  errors: MEMBERSHIP_ERRORS,
+  curl: { options: "-X DELETE", target: "/v1/cluster/members/n4?dryRun=true" },
+  handle: (request, node) => changeMembership(request, node, { kind: "remove", id: request.param }),
+});
+
+const replaceMember = route({
+  method: "POST",
+  path: `${ONE}/replace`,
+  permission: "operate",
+  id: "replaceMember",
+  tag: "Cluster",
+  summary: "Replace a member with a learner, in one change",
+  description: `In one change the learner \`by\` gets a vote and the member leaves for good. ${IN_FORCE}`,
+  help: false,
+  param: MEMBER_ID,
+  query: DRY_RUN,
+  headers: NO_RETRY_HEADERS,
+  body: jsonBody({
+    name: "ReplaceMemberBody",
+    schema: z.strictObject({ by: nodeName }),
+    missing: 'a body such as {"by":"n4"} is needed',
+    examples: { by: { by: "n4" } },
+  }),
+  responses: changed,
+  errors: MEMBERSHIP_ERRORS,
+  curl: { options: `--json '{"by":"n4"}'`, target: "/v1/cluster/members/n2/replace?dryRun=true" },
+  handle: (request, node) =>
+    changeMembership(request, node, { kind: "replace", id: request.param, by: nodeId(request.body.by) }),
+});
+
+const moveMember = route({
+  method: "PATCH",
+  path: ONE,
+  permission: "operate",
+  id: "moveMember",
+  tag: "Cluster",
+  summary: "Change the addresses of a member that is down",
+  description: `Only for a member that is down: a running node announces its own addresses, and these win. Give \`peer\`, \`api\` or both. ${IN_FORCE}`,
+  help: false,
+  param: MEMBER_ID,
+  query: DRY_RUN,
+  headers: NO_RETRY_HEADERS,
+  body: jsonBody({
+    name: "MoveMemberBody",
+    schema: z
+      .strictObject({ peer: peerAddress.optional(), api: apiUrl.optional() })
+      .refine(
+        ({ peer, api }) => peer !== undefined || api !== undefined,
+        "must name a new peer address, a new api URL, or both",
+      ),
+    missing: 'a body such as {"peer":"10.0.0.9:4100","api":"http://10.0.0.9:4000"} is needed',
+    examples: { moved: { peer: "10.0.0.9:4100", api: "http://10.0.0.9:4000" } },
+  }),
+  responses: changed,
+  errors: MEMBERSHIP_ERRORS,
+  curl: {
+    options: `-X PATCH --json '{"peer":"10.0.0.9:4100"}'`,
+    target: "/v1/cluster/members/n2?dryRun=true",
+  },
+  handle(request, node) {
+    const { peer, api } = request.body;
+    const addresses = { ...(peer === undefined ? {} : { peer }), ...(api === undefined ? {} : { api }) };
+    return changeMembership(request, node, (known) => ({
+      kind: "move",
+      member: { ...known(request.param), ...addresses },
+    }));
+  },
+});
+
+const transferLeadership = route({
+  method: "POST",
+  path: "/v1/cluster/transfer",
+  permission: "operate",
+  id: "transferLeadership",
+  tag: "Cluster",
+  summary: "Transfer leadership",
+  description:
+    "`to` names the new leader; by default it is the voter whose log reaches furthest. With `from` nothing happens unless " +
+    "that node leads, so that a retry is safe. The answer comes when the new leader leads. If the successor was told to " +
+    "take over and has not done so within the write timeout, the answer is `OUTCOME_UNKNOWN`: it may still take over.",
+  help: 'transfer leadership, {"to":"n2"}, or {"from":"n1"} if n1 leads',
+  headers: NO_RETRY_HEADERS,
+  body: jsonBody({
+    name: "TransferBody",
+    schema: z
+      .strictObject({ to: nodeName.optional(), from: nodeName.optional() })
+      .refine(({ to, from }) => to === undefined || from === undefined, {
+        path: ["from"],
+        error: "does not go together with to; leave one out",
+      }),
+    default: {},
+    examples: { to: { to: "n2" }, from: { from: "n1" } },
+  }),
+  responses: {
+    200: {
+      description: "This node leads.",
+      content: jsonContent("Transferred", { transferred: { leader } }),
+    },
+  },
+  errors: ["MEMBER_NOT_FOUND", "INVALID_CHANGE", "TRANSFER_FAILED", "ALREADY_CHANGING", "NOT_CAUGHT_UP"],
+  curl: { options: "-X POST", target: "/v1/cluster/transfer" },
+  handle({ call, body: { to, from } }, { service, toLeader }) {
+    const named = (id: string | undefined): NodeId | undefined => (id === undefined ? undefined : nodeId(id));
+    return toLeader<Exclude<TransferResult, LeaderRedirect>>({
+      call,
+      ask: () => service.transferLeadership(named(to), named(from)),
+      answer: (result) =>
+        result.kind === "failed"
+          ? failed(call, result)
+          : uncached(call, transferText(result.leader, result.url)),
+      repeatable: false,
+    });
+  },
+});
+
+/** The request, or a function that makes it from the current fields of the member. */
+type Wanted = MembershipRequest | ((known: (id: NodeId) => Member) => MembershipRequest);
+
+/** Changes the membership, or with `?dryRun=true` says what the change would mean. */
+function changeMembership(
+  { call, query: { dryRun } }: { readonly call: Call; readonly query: { readonly dryRun: "true" | "false" } },
+  { service, toLeader }: NodeAccess,
+  wanted: Wanted,
+): Promise<Response> {
+  const request = async (): Promise<MembershipRequest> => {
+    if (typeof wanted !== "function") return wanted;
+    const members = await service.members();
+    return wanted((id) => knownMember(members, id));
+  };
+  const elsewhere = async (): Promise<Exclude<PlanResult, { kind: "planned" }> | undefined> =>
+    typeof wanted === "function" ? notHere(await service.status()) : undefined;
+  if (dryRun === "true") {
+    return toLeader<Exclude<PlanResult, LeaderRedirect>>({
+      call,
+      ask: async () => (await elsewhere()) ?? service.planMembership(await request()),
+      answer: (result) =>
+        result.kind === "failed" ? failed(call, result) : uncached(call, planText(result.plan)),
+      repeatable: true,
+    });
+  }
+  return toLeader<Exclude<MembershipResult, LeaderRedirect>>({
+    call,
+    ask: async () => (await elsewhere()) ?? service.changeMembership(await request()),
+    answer: (result) => answerChange(call, result),
+    repeatable: false,
+  });
+}
+
+/** Only the leader knows the current fields of every member. Undefined if this node leads. */
+function notHere({ id, leader: known }: NodeStatus): Exclude<PlanResult, { kind: "planned" }> | undefined {
+  if (known === undefined) {
+    const detail = "no leader is known, and only a leader can change the membership; try again in a moment";
+    return { kind: "failed", code: "NO_LEADER", detail, retryAfterMs: 500 };
+  }
+  return known.id === id ? undefined : { kind: "redirect", leader: known.id, url: known.url };
+}
+
+function knownMember(members: readonly MemberStatus[], id: NodeId): Member {
+  const found = members.find((member) => member.id === id);
+  if (found === undefined) {
+    const ids = members.map((member) => member.id).join(", ");
+    throw new ProblemError("MEMBER_NOT_FOUND", `${id} is no member; the members are ${ids}`);
+  }
+  return { id, incarnation: found.incarnation, peer: found.peer, api: found.api };
+}
+
+function answerChange(call: Call, result: Exclude<MembershipResult, LeaderRedirect>): Response {
+  switch (result.kind) {
+    case "changed":
+      return uncached(call, changeText(result));
+    case "failed":
+      return failed(call, result);
+    default:
+      return assertNever(result);
+  }
+}
+
+function failed(
+  call: Call,
+  { code, detail, retryAfterMs }: Extract<MembershipResult | PlanResult, { readonly kind: "failed" }>,
+): Response {
+  const wait = retryAfterMs === undefined ? {} : { retryAfterMs };
+  return problemResponse(code, { detail, ...wait }, call.requestId());
+}
+
+export const CLUSTER_ROUTES = [
+  readCluster,
+  listMembers,
+  addMember,
+  promoteMember,
+  removeMember,
+  replaceMember,
+  moveMember,
+  transferLeadership,
+];

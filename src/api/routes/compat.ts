@@ -1,0 +1,519 @@
+/**
+ * The routes of other counter services, so that scripts written for those services run unchanged. They work on ordinary
+ * counters. A body needs no Content-Type, unknown fields are ignored, and errors have the format that the scripts expect.
+ *
+ * The scripts do not follow redirects. A follower therefore forwards their writes whatever `--writes` says, and responds
+ * with 307 only if it cannot reach the leader's URL.
+ */
+
+import { z } from "zod";
+import { BATCH_MAX, type Change, idProblem, KEY_BYTES_MAX, keyProblem } from "../../counter/index.ts";
+import type { NodeService } from "../../service/index.ts";
+import { mayReadAll } from "../access.ts";
+import { changedText, type DoneOutcome, type Position } from "../answers.ts";
+import type { Call } from "../call.ts";
+import type { ErrorFormat } from "../error-format.ts";
+import { namesJson, parseIdempotencyToken, refuseConditions } from "../headers.ts";
+import { describeJson, parseJson } from "../json.ts";
+import { ProblemError } from "../problem.ts";
+import { ask, FRESHNESS, type Freshness, PAGE_MAX, READ_ERRORS, readHeaders, readResponse } from "../read.ts";
+import { check, customBody, jsonBody, problemsByField } from "../request/body.ts";
+import { cursorOf } from "../request/cursor.ts";
+import { counterKey, exactInteger, int64, ruled } from "../request/fields.ts";
+import { IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { query } from "../request/query.ts";
+import { type Input, type RouteServices, route } from "../route.ts";
+import { keyOf, pathOf, refuseParameters } from "../target.ts";
+import { commandOf, headersOf, onlyResult, perform, type WriteAnswer } from "../write.ts";
+import { jsonContent, POSITION } from "./content.ts";
+
+const TAG = "Forms of other services";
+const REPLAYED = ["Idempotency-Replayed"];
+const AGE = ["Raftally-Age-Ms"];
+
+const SENTENCE: ErrorFormat = {
+  schema: "ErrorSentence",
+  rewrite: ({ status, code, outcome, detail, position }) => ({
+    status,
+    body: { error: detail, code, outcome, position },
+  }),
+};
+
+const BY_FIELD: ErrorFormat = {
+  schema: "ErrorsByField",
+  rewrite: ({ status, code, outcome, detail }) => ({ status, body: { errors: { detail }, code, outcome } }),
+};
+
+const FIXED: ErrorFormat = {
+  schema: "ErrorSentence",
+  rewrite(problem) {
+    const isInvalid = problem.status === 400 || problem.status === 415;
+    return isInvalid ? { status: 400, body: { error: "Invalid Request" } } : SENTENCE.rewrite(problem);
+  },
+};
+
+/** These routes report an invalid body before an invalid idempotency token, so {@link write} parses the token. */
+const WRITE_HEADERS: Input<void> = { ...IDEMPOTENT, parse: refuseConditions };
+
+const keyValueBody = z.object({ key: counterKey, value: int64 });
+const KEY_VALUE = {
+  name: "KeyValueBody",
+  schema: keyValueBody,
+  untyped: true,
+  missing: 'this takes a body such as {"key":"visits","value":1}',
+  examples: { one: { key: "visits", value: 1 } },
+} as const;
+
+const incrementElsewhere = route({
+  method: "POST",
+  path: "/increment",
+  permission: "count",
+  id: "incrementElsewhere",
+  tag: TAG,
+  summary: "Add `value` to `key`",
+  description: "The body needs no Content-Type. Unknown fields are ignored.",
+  help: false,
+  headers: WRITE_HEADERS,
+  body: jsonBody(KEY_VALUE),
+  errorFormat: SENTENCE,
+  responses: {
+    200: {
+      description: "The increment is applied.",
+      headers: REPLAYED,
+      content: jsonContent("Incremented", {
+        one: { key: "visits", value: 5, revision: 12, changed: true, ...POSITION },
+      }),
+    },
+  },
+  errors: ["COUNTER_OVERFLOW", "INVALID_KEY"],
+  curl: { options: `--json '{"key":"visits","value":1}'`, target: "/increment" },
+  handle: ({ call, body: { key, value } }, node) =>
+    write(call, [{ kind: "add", key, by: value }], {
+      node,
+      done: (outcome, at) => changedText(onlyResult(outcome), at),
+    }),
+});
+
+const incrementData = route({
+  method: "POST",
+  path: "/api/v1/increment",
+  permission: "count",
+  id: "incrementData",
+  tag: TAG,
+  summary: "Add `value` to `key`, answered as `data`",
+  description: "An invalid field is answered with 422 and an explanation under its name.",
+  help: false,
+  headers: WRITE_HEADERS,
+  body: customBody(KEY_VALUE, parseJson),
+  errorFormat: BY_FIELD,
+  responses: {
+    200: {
+      description: "The increment is applied.",
+      headers: REPLAYED,
+      content: jsonContent("DataValue", { one: { data: { value: 5 } } }),
+    },
+    422: {
+      description: "A field is missing or of the wrong type.",
+      content: jsonContent("ErrorsByField", {
+        wrong: { errors: { value: ["must be an integer; got null"] } },
+      }),
+    },
+  },
+  errors: ["COUNTER_OVERFLOW", "INVALID_KEY"],
+  curl: { options: `--json '{"key":"visits","value":1}'`, target: "/api/v1/increment" },
+  handle({ call, body: input }, node) {
+    const errors = problemsByField(keyValueBody, input);
+    if (errors.size > 0) {
+      const headers = { "Content-Type": "application/json", "X-Request-Id": call.requestId() };
+      return new Response(JSON.stringify({ errors: Object.fromEntries(errors) }), { status: 422, headers });
+    }
+    const { key, value } = check(keyValueBody, input);
+    const done = (outcome: DoneOutcome): string => dataText(onlyResult(outcome).value);
+    return write(call, [{ kind: "add", key, by: value }], { node, done });
+  },
+});
+
+const readData = route({
+  method: "GET",
+  path: "/api/v1/increment/:key",
+  permission: "read",
+  id: "readData",
+  tag: TAG,
+  summary: "Read a counter as `data`",
+  description: "0 for a counter that was never written.",
+  help: false,
+  param: { ...KEY, parse: (call) => keyOf(pathOf(call.target), "/api/v1/increment/") },
+  query: query(FRESHNESS),
+  errorFormat: BY_FIELD,
+  responses: {
+    200: {
+      description: "The value.",
+      headers: AGE,
+      content: jsonContent("DataValue", { one: { data: { value: 5 } } }),
+    },
+  },
+  errors: READ_ERRORS,
+  curl: { target: "/api/v1/increment/visits" },
+  handle: ({ call, param: key, query: freshness }, { service }) =>
+    readValue(call, { service, key, freshness, text: dataText }),
+});
+
+function dataText(value: bigint): string {
+  return `{"data":{"value":${value}}}`;
+}
+
+/** Responds with the value of one counter, or 0 if it does not exist. */
+async function readValue(
+  call: Call,
+  read: {
+    readonly service: NodeService;
+    readonly key: string;
+    readonly freshness: Freshness;
+    text(value: bigint): string;
+  },
+): Promise<Response> {
+  const { answer, age } = await ask(call, read.service, { kind: "get", key: read.key }, read.freshness);
+  return readResponse(call, age, read.text(answer.row?.value ?? 0n));
+}
+
+/** The counter of a tenant's items. */
+function itemsKey(tenant: string): string {
+  return `items:${tenant}`;
+}
+
+/** An item's id: text, or a whole number, which is the same as its digits. */
+const itemId: z.ZodType<string> = z
+  .unknown()
+  .transform((value, context): string => {
+    const text = typeof value === "string" ? value : exactInteger(value)?.toString();
+    const got =
+      value === undefined ? "is missing" : `must be a string or an integer; got ${describeJson(value)}`;
+    const message = text === undefined ? got : idProblem(text);
+    if (text !== undefined && message === undefined) return text;
+    context.issues.push({ code: "custom", input: value, message: message ?? got });
+    return z.NEVER;
+  })
+  .meta({ oneOf: [{ type: "string" }, { type: "integer" }], description: "1 to 512 bytes of UTF-8" });
+
+const tenantName = ruled((text) => {
+  if (text === "") return "must not be empty";
+  const problem = keyProblem(itemsKey(text));
+  return problem === undefined ? undefined : `cannot be counted as ${itemsKey("…")}: a key ${problem}`;
+}, "INVALID_BODY").meta({ description: `1 to ${KEY_BYTES_MAX - itemsKey("").length} bytes of UTF-8` });
+
+const itemsBody = z.array(z.object({ id: itemId, tenant: tenantName })).meta({ maxItems: BATCH_MAX });
+
+/** Checks the number of items before the items themselves. */
+function parseItems(text: string): z.output<typeof itemsBody> {
+  const input = parseJson(text);
+  if (Array.isArray(input) && input.length > BATCH_MAX) {
+    throw new ProblemError(
+      "INVALID_BATCH",
+      `one request takes at most ${BATCH_MAX} items; got ${input.length}`,
+    );
+  }
+  return check(itemsBody, input);
+}
+
+const countItems = route({
+  method: "POST",
+  path: "/items",
+  permission: "count",
+  id: "countItems",
+  tag: TAG,
+  summary: "Count items, each once for its tenant",
+  description:
+    "Takes up to 1,000 items, all or none. Each item counts only once for its tenant. The counts are the counters " +
+    "`items:{tenant}`.",
+  help: false,
+  headers: WRITE_HEADERS,
+  body: customBody(
+    {
+      name: "ItemsBody",
+      schema: itemsBody,
+      untyped: true,
+      missing: 'this takes a body such as [{"id":"order-17","tenant":"acme"}]',
+      examples: {
+        two: [
+          { id: "order-17", tenant: "acme" },
+          { id: "order-18", tenant: "acme" },
+        ],
+        none: [],
+      },
+    },
+    parseItems,
+  ),
+  errorFormat: SENTENCE,
+  responses: {
+    200: {
+      description: "The items are counted.",
+      headers: REPLAYED,
+      content: jsonContent("ItemsCounted", {
+        two: { received: 2, counted: 2, counts: { acme: 7 }, ...POSITION },
+        none: { received: 0, counted: 0, counts: {} },
+      }),
+    },
+  },
+  errors: ["COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
+  curl: { options: `--json '[{"id":"order-17","tenant":"acme"}]'`, target: "/items" },
+  handle({ call, body: items }, node) {
+    const changes = items.map(({ id, tenant }): Change => {
+      return { kind: "add", key: itemsKey(tenant), by: 1n, once: id };
+    });
+    const done = ({ results }: DoneOutcome, at: Position): string => {
+      const counts = new Map(items.map(({ tenant }, at) => [tenant, results[at]?.value ?? 0n]));
+      const counted = results.filter(({ changed }) => changed).length;
+      const place = `"index":${at.index},"term":${at.term}`;
+      return `{"received":${items.length},"counted":${counted},"counts":${objectText(counts)},${place}}`;
+    };
+    if (changes.length > 0) return write(call, changes, { node, done });
+    // Nothing to count is nothing to write, and no node needs a leader for it.
+    const headers = { "Content-Type": "application/json", "X-Request-Id": call.requestId() };
+    return new Response('{"received":0,"counted":0,"counts":{}}', { headers });
+  },
+});
+
+const readItemCount = route({
+  method: "GET",
+  path: "/items/:tenant/count",
+  permission: "read",
+  id: "readItemCount",
+  tag: TAG,
+  summary: "Read how many items a tenant has",
+  description: "The counter `items:{tenant}`, or 0.",
+  help: false,
+  param: {
+    parameters: [
+      {
+        name: "tenant",
+        in: "path",
+        required: true,
+        schema: z.string(),
+        example: "acme",
+        description: "The tenant, percent-encoded as one segment.",
+      },
+    ],
+    errors: ["INVALID_KEY"],
+    parse(call) {
+      const key = itemsKey(keyOf(pathOf(call.target), "/items/"));
+      const problem = keyProblem(key);
+      if (problem === undefined) return key;
+      throw new ProblemError("INVALID_KEY", `the key items:… of this tenant ${problem}`);
+    },
+  },
+  query: query(FRESHNESS),
+  errorFormat: SENTENCE,
+  responses: {
+    200: {
+      description: "The count.",
+      headers: AGE,
+      content: jsonContent("ItemCount", { seven: { count: 7 } }),
+    },
+  },
+  errors: READ_ERRORS,
+  curl: { target: "/items/acme/count" },
+  handle: ({ call, param: key, query: freshness }, { service }) =>
+    readValue(call, { service, key, freshness, text: (value) => `{"count":${value}}` }),
+});
+
+const incrementLabels = route({
+  method: "POST",
+  path: "/metrics",
+  permission: "count",
+  id: "incrementLabels",
+  tag: TAG,
+  summary: "Add to several counters at once",
+  description:
+    "Each label is the key of a counter. All are changed or none. A label that is given twice counts twice.",
+  help: false,
+  headers: WRITE_HEADERS,
+  body: jsonBody({
+    name: "LabelsBody",
+    schema: z.object({
+      labels: z.array(counterKey).min(1, "must not be empty").max(BATCH_MAX, `must be at most ${BATCH_MAX}`),
+      increment: int64,
+    }),
+    untyped: true,
+    missing: 'this takes a body such as {"labels":["a","b"],"increment":1}',
+    examples: { two: { labels: ["a", "b"], increment: 1 } },
+  }),
+  errorFormat: FIXED,
+  responses: {
+    200: {
+      description: "Their values.",
+      headers: REPLAYED,
+      content: jsonContent("LabelValues", { two: { a: 5, b: 7 } }),
+    },
+  },
+  errors: ["COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
+  curl: { options: `--json '{"labels":["a","b"],"increment":1}'`, target: "/metrics" },
+  handle({ call, body: { labels, increment } }, node) {
+    const changes = labels.map((key): Change => ({ kind: "add", key, by: increment }));
+    const done = ({ results }: DoneOutcome): string =>
+      objectText(new Map(results.map(({ key, value }) => [key, value])));
+    return write(call, changes, { node, done });
+  },
+});
+
+const queryLabels = route({
+  method: "GET",
+  path: "/metrics/query",
+  permission: "read",
+  id: "queryLabels",
+  tag: TAG,
+  summary: "Read several counters",
+  description: "Returns those that exist, in the order of the request.",
+  help: false,
+  query: query({
+    expression: z
+      .string("is missing")
+      .meta({ example: "a,b", description: "Comma-separated labels. Here a label cannot contain a comma." }),
+    ...FRESHNESS,
+  }),
+  errorFormat: FIXED,
+  responses: {
+    200: {
+      description: "Their values.",
+      headers: AGE,
+      content: jsonContent("LabelValues", { one: { a: 5 } }),
+    },
+    404: {
+      description: "None of them exists.",
+      headers: AGE,
+      content: jsonContent("ErrorSentence", { none: { error: "not found" } }),
+    },
+  },
+  errors: READ_ERRORS,
+  curl: { target: "/metrics/query?expression=a,b" },
+  async handle({ call, query: given }, { service }) {
+    // Clients that encode what they are given encode these commas too, so all of them separate.
+    const names = new Set(given.expression.split(","));
+    if (names.size > PAGE_MAX) {
+      throw new ProblemError("INVALID_QUERY", `expression must hold at most ${PAGE_MAX} labels`);
+    }
+    // What cannot be a key is no label that exists.
+    const keys = [...names].filter((name) => keyProblem(name) === undefined);
+    const { answer, age } = await ask(
+      call,
+      service,
+      { kind: "select", keys, globs: [], limit: PAGE_MAX },
+      given,
+    );
+    const values = new Map(answer.rows.map(({ key, value }) => [key, value]));
+    const inOrder = keys.flatMap((key) => {
+      const value = values.get(key);
+      return value === undefined ? [] : [[key, value] as const];
+    });
+    if (inOrder.length === 0) return readResponse(call, age, '{"error":"not found"}', 404);
+    return readResponse(call, age, objectText(new Map(inOrder)));
+  },
+});
+
+const METRICS_QUERY = query(FRESHNESS);
+
+const readMetrics = route({
+  method: "GET",
+  path: "/metrics",
+  permission: "known",
+  id: "readMetrics",
+  tag: "Health and metrics",
+  summary: "Metrics for Prometheus",
+  description:
+    "In Prometheus' text format. With `Accept: application/json` it returns the first 1,000 counters by key instead, as " +
+    "other services do, and takes the parameters below.",
+  help: "for Prometheus",
+  unlimited: true,
+  query: {
+    get parameters() {
+      return (METRICS_QUERY.parameters ?? []).map((parameter) => ({
+        ...parameter,
+        description: `With \`Accept: application/json\`. ${parameter.description}`,
+      }));
+    },
+    errors: ["INVALID_QUERY"],
+    // Returns undefined for a request of the Prometheus format, which takes no parameters.
+    parse(call) {
+      if (namesJson(call.header("accept"))) return METRICS_QUERY.parse(call);
+      refuseParameters(call.target);
+      return undefined;
+    },
+  },
+  errorFormat: FIXED,
+  responses: {
+    200: {
+      description: "Metrics, or counters.",
+      headers: ["Link", "Raftally-Age-Ms"],
+      content: {
+        "text/plain": {
+          schema: z.string().meta({ description: "Prometheus' text format, version 0.0.4" }),
+          examples: { some: "# TYPE raftally_has_leader gauge\nraftally_has_leader 1\n" },
+        },
+        ...jsonContent("LabelValues", { two: { a: 5, b: 7 } }),
+      },
+    },
+  },
+  errors: READ_ERRORS,
+  curl: { target: "/metrics" },
+  async handle({ call, query: freshness }, { service, metrics }) {
+    if (freshness !== undefined) return allLabels(call, service, freshness);
+    const headers = {
+      "Content-Type": "text/plain; version=0.0.4; charset=utf-8",
+      "Cache-Control": "no-store",
+      Vary: "Accept",
+      "X-Request-Id": call.requestId(),
+    };
+    return new Response(await metrics.text(mayReadAll(call)), { headers });
+  },
+});
+
+async function allLabels(call: Call, service: NodeService, freshness: Freshness): Promise<Response> {
+  const { answer, age } = await ask(
+    call,
+    service,
+    { kind: "list", prefix: "", after: undefined, limit: PAGE_MAX },
+    freshness,
+  );
+  const headers = readHeaders(call, age);
+  headers["Content-Type"] = "application/json";
+  headers["Vary"] = "Accept";
+  const last = answer.rows.at(-1);
+  if (answer.more && last !== undefined) {
+    headers["Link"] = `</v1/counters?cursor=${cursorOf(last, "key")}>; rel="next"`;
+  }
+  return new Response(objectText(new Map(answer.rows.map(({ key, value }) => [key, value]))), { headers });
+}
+
+/** Changes that happen entirely or not at all. @param how.done the answer. */
+function write(
+  call: Call,
+  changes: readonly Change[],
+  how: { readonly node: RouteServices; done(outcome: DoneOutcome, at: Position): string },
+): Promise<Response> {
+  const [only] = changes;
+  const isOne = changes.length === 1 && only !== undefined;
+  const operation = isOne ? only : ({ kind: "batch", changes } as const);
+  const answer: WriteAnswer = {
+    positions: !isOne,
+    done: (from, outcome, at) => new Response(how.done(outcome, at), { headers: headersOf(from, outcome) }),
+  };
+  return perform(
+    { call, command: commandOf(operation, parseIdempotencyToken(call, true)), answer },
+    { service: how.node.service, toLeader: how.node.forward },
+  );
+}
+
+/** Names and exact numbers as a JSON object; any name is one, `__proto__` too. */
+function objectText(values: ReadonlyMap<string, bigint>): string {
+  return `{${[...values].map(([name, value]) => `${JSON.stringify(name)}:${value}`).join(",")}}`;
+}
+
+export const COMPAT_ROUTES = [
+  incrementElsewhere,
+  incrementData,
+  readData,
+  countItems,
+  readItemCount,
+  incrementLabels,
+  queryLabels,
+  readMetrics,
+];

@@ -1,0 +1,135 @@
+/** The routes of the dashboard, and the plain-text help that shares `GET /` with it. */
+
+import { isFromHere } from "../control.ts";
+import { helpText } from "../help.ts";
+import { acceptsHtml, give, loadDashboard, policy } from "../page.ts";
+import { ProblemError } from "../problem.ts";
+import { ANY_QUERY } from "../request/query.ts";
+import { perNode, route } from "../route.ts";
+import { pathOf, refuseParameters } from "../target.ts";
+import { HTML, jsonContent, TEXT, textContent } from "./content.ts";
+import { requestBaseUrl, uncached } from "./respond.ts";
+
+const dashboard = perNode(({ page }) => (page === undefined ? undefined : loadDashboard(page)));
+
+const home = route({
+  method: "GET",
+  path: "/",
+  permission: "nothing",
+  id: "home",
+  tag: "Pages",
+  summary: "The dashboard, or help in plain text",
+  description:
+    "Browsers, which accept `text/html`, get the dashboard if it was built. Other clients get a list of the routes.",
+  help: false,
+  query: ANY_QUERY,
+  responses: {
+    200: {
+      description: "Help or the dashboard.",
+      headers: ["ETag"],
+      content: {
+        ...textContent("Raftally: counters that do not lose a count.\n"),
+        "text/html": { schema: HTML },
+      },
+    },
+    304: { description: "The dashboard has not changed.", headers: ["ETag"] },
+  },
+  errors: ["INVALID_QUERY"],
+  curl: { target: "/" },
+  async handle({ context, call }, node) {
+    const index = dashboard(node)?.index;
+    if (index === undefined || !acceptsHtml(call.header("accept"))) {
+      refuseParameters(call.target);
+      return uncached(
+        call,
+        helpText(node.routes, requestBaseUrl(call, "localhost")),
+        "text/plain; charset=utf-8",
+      );
+    }
+    const control = isFromHere(context, call) ? node.page?.control : undefined;
+    return give(call, index, {
+      "Cache-Control": "no-cache",
+      "Content-Security-Policy": policy(await node.service.status(), control),
+      "Referrer-Policy": "no-referrer",
+      "Cross-Origin-Opener-Policy": "same-origin",
+      Vary: "Accept, Accept-Encoding",
+    });
+  },
+});
+
+const readAsset = route({
+  method: "GET",
+  path: "/assets/:name",
+  permission: "nothing",
+  id: "readAsset",
+  tag: "Pages",
+  summary: "A file of the dashboard",
+  description: "The name contains a hash of the content, so the file may be cached forever.",
+  help: false,
+  param: {
+    parameters: [
+      {
+        name: "name",
+        in: "path",
+        required: true,
+        schema: TEXT,
+        example: "index-4f2a.js",
+        description: "The name that the dashboard uses.",
+      },
+    ],
+    parse: (call) => pathOf(call.target).slice("/assets/".length),
+  },
+  query: ANY_QUERY,
+  responses: {
+    200: {
+      description: "The file.",
+      headers: ["ETag"],
+      content: {
+        "text/javascript": { schema: TEXT },
+        "text/css": { schema: TEXT },
+        "image/svg+xml": { schema: TEXT },
+      },
+    },
+    304: { description: "The file has not changed.", headers: ["ETag"] },
+  },
+  errors: ["ROUTE_NOT_FOUND"],
+  curl: { target: "/assets/index-4f2a.js" },
+  enabled: (node) => dashboard(node) !== undefined,
+  handle({ call, param: name }, node) {
+    const asset = dashboard(node)?.assets.get(name);
+    if (asset === undefined) {
+      const detail = "there is no such file; a page that was loaded before an update has to be loaded again";
+      throw new ProblemError("ROUTE_NOT_FOUND", detail);
+    }
+    return give(call, asset, {
+      "Cache-Control": "public, max-age=31536000, immutable",
+      Vary: "Accept-Encoding",
+    });
+  },
+});
+
+const readControl = route({
+  method: "GET",
+  path: "/v1/control",
+  permission: "operate",
+  id: "readControl",
+  tag: "Pages",
+  summary: "What the dashboard of an operator needs",
+  description:
+    "The dashboard asks for this. Only a local cluster that was started with `--chaos` has `local`.",
+  help: false,
+  responses: {
+    200: {
+      description: "What the dashboard may offer.",
+      content: jsonContent("Control", { alone: { beyondLoopback: false } }),
+    },
+  },
+  curl: { target: "/v1/control" },
+  handle({ context, call }, { page }) {
+    // The token of the control server is only for pages on this machine.
+    const local = isFromHere(context, call) ? page?.control : undefined;
+    return uncached(call, JSON.stringify({ beyondLoopback: page?.beyondLoopback ?? false, local }));
+  },
+});
+
+export const DASHBOARD_ROUTES = [home, readAsset, readControl];

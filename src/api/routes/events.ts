@@ -1,0 +1,111 @@
+/** `GET /v1/cluster/events`: the events of this node as they happen, and its full state at intervals. */
+
+import { z } from "zod";
+import type { TelemetryUpdate } from "../../service/index.ts";
+import { mayReadAll } from "../access.ts";
+import { Call } from "../call.ts";
+import { ProblemError } from "../problem.ts";
+import { header } from "../request/parameters.ts";
+import { query, wholeNumber } from "../request/query.ts";
+import { route } from "../route.ts";
+import { eventText, SseStream } from "../sse.ts";
+import { EVENTS_TEXT } from "./content.ts";
+
+/** Concurrent streams of a node. */
+const STREAMS_MAX = 256;
+/** Limits for the interval of pictures, ms. */
+const PICTURES_MS = { min: 50, max: 5_000 };
+
+export const watchCluster = route({
+  method: "GET",
+  path: "/v1/cluster/events",
+  permission: "known",
+  id: "watchCluster",
+  tag: "Cluster",
+  summary: "Stream elections, snapshots, link changes and faults",
+  description:
+    "Server-sent events of the node that you ask, each with a sentence for people. The stream starts with the events that " +
+    "the node remembers. `Last-Event-ID` resumes after that event. After a restart of the node it cannot, and the stream " +
+    "starts with `resync`.",
+  help: "elections, links and faults of this node as they happen; ?pictures=250",
+  query: query({
+    pictures: wholeNumber(
+      PICTURES_MS.min,
+      PICTURES_MS.max,
+      `must be a whole number of ms, from ${PICTURES_MS.min} to ${PICTURES_MS.max}`,
+    )
+      .optional()
+      .meta({
+        example: 250,
+        description:
+          "Also send the full state of the node (`event: picture`) at this interval in ms, and at once when its role or leader " +
+          "changes.",
+      }),
+    after: z
+      .string()
+      .optional()
+      .meta({ example: "3f2a-17", description: "The same, for pages that cannot set the header." }),
+  }),
+  headers: header({
+    name: "Last-Event-ID",
+    example: "3f2a-17",
+    description: "Resume after this event.",
+    before: "after",
+  }),
+  responses: {
+    200: {
+      description: "An endless stream of events.",
+      content: {
+        "text/event-stream": {
+          schema: EVENTS_TEXT,
+          events: { event: "ClusterEvent", picture: "NodePicture", resync: "ClusterResync" },
+          examples: {
+            event:
+              'event: event\nid: 3f2a-17\ndata: {"seq":17,"atMs":1763728290000,"node":"n1","kind":"role","term":3,"text":"n1 leads term 3"}\n\n',
+          },
+        },
+      },
+    },
+  },
+  errors: ["OVERLOADED"],
+  curl: { options: "-N", target: "/v1/cluster/events" },
+  noHead: true,
+  stream: true,
+  async handle(
+    { context, query: { pictures: snapshotsMs, after }, headers: lastEventId },
+    { service, limits },
+  ) {
+    if (!(await limits.enter("events", STREAMS_MAX))) {
+      throw new ProblemError("OVERLOADED", `${STREAMS_MAX} callers watch this node already`);
+    }
+    let stop = (): void => undefined;
+    const onEnd = (): void => {
+      limits.leave("events");
+      stop();
+    };
+    const stream = new SseStream(context, { onEnd });
+    if (stream.isOver) return stream.response;
+    const lastId = lastEventId ?? after;
+    // Checked for each message, because a starting node identifies the caller only after the stream has begun.
+    const send = (news: TelemetryUpdate): void =>
+      void stream.send(textOf(news, mayReadAll(new Call(context))));
+    stop = service.telemetry.follow({ lastId, snapshotsMs }, send);
+    // Cut off by its first events.
+    if (stream.isOver) stop();
+    return stream.response;
+  },
+});
+
+function textOf(news: TelemetryUpdate, withDigests: boolean): string {
+  switch (news.kind) {
+    case "event":
+      return eventText({ event: "event", id: news.id, data: JSON.stringify(news.event) });
+    case "resync":
+      return eventText({ event: "resync", id: news.id, data: JSON.stringify({ reason: news.reason }) });
+    case "picture": {
+      const { picture } = news;
+      const hidden = withDigests ? {} : { status: { ...picture.status, digest: undefined }, digests: [] };
+      return eventText({ event: "picture", data: JSON.stringify({ ...picture, ...hidden }) });
+    }
+  }
+}

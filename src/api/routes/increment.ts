@@ -1,0 +1,153 @@
+/** The increment route, and all that the HTTP API knows about its options: their schema, description and conversion. */
+
+import { z } from "zod";
+import { type Add, PERIOD_UNITS } from "../../counter/index.ts";
+import { parseJson } from "../json.ts";
+import { perFor, ZONE_FORM, zoneOf } from "../period.ts";
+import { check, customBody } from "../request/body.ts";
+import { expiry, int64, onceId, oneOf, written } from "../request/fields.ts";
+import { IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { route } from "../route.ts";
+import { CHANGE_ANSWER, commandOf, perform } from "../write.ts";
+import { counterDone, POSITION, ROW } from "./content.ts";
+
+/** The options of an increment, alone or in a batch. */
+export const incrementOptions = z.strictObject({
+  by: int64.optional(),
+  min: int64.optional(),
+  max: int64.optional(),
+  onLimit: oneOf(["reject", "saturate"]).optional(),
+  once: onceId.optional(),
+  expires: expiry().optional(),
+  hold: expiry<never>(undefined, "When the member goes, and what it added is taken back").optional(),
+  renew: z.boolean().optional(),
+  per: oneOf(PERIOD_UNITS).optional(),
+  zone: written(zoneOf, ZONE_FORM)
+    .meta({ description: `Whose days and hours count: ${ZONE_FORM}` })
+    .optional(),
+});
+
+export type IncrementBody = z.output<typeof incrementOptions>;
+
+/** Refuses options that contradict each other, or that need an option which is missing. */
+export function refuseWhatLacks(body: IncrementBody, context: z.RefinementCtx): void {
+  if (body.onLimit === "saturate" && body.min === undefined && body.max === undefined) {
+    const message = "saturate needs a bound: give min, max or both";
+    context.addIssue({ code: "custom", path: ["onLimit"], message });
+  }
+  const refuse = (field: string, message: string): void =>
+    context.addIssue({ code: "custom", path: [field], message });
+  if (body.renew === true && body.expires === undefined && body.hold === undefined)
+    refuse("renew", "needs expires or hold, the end to renew");
+  if (body.zone !== undefined && body.per === undefined)
+    refuse("zone", "needs per, the period that it is for");
+  if (body.hold !== undefined && body.once === undefined) refuse("hold", "needs once, the member that holds");
+  if (body.hold !== undefined && body.expires !== undefined)
+    refuse("hold", "does not go together with expires");
+  if (body.min === undefined || body.max === undefined || body.min <= body.max) return;
+  context.addIssue({ code: "custom", path: ["min"], message: `must not be above max; got ${body.min}` });
+}
+
+export const incrementBody = incrementOptions.superRefine(refuseWhatLacks);
+
+/** Absent fields stay absent, because the command is stored and compared as the client sent it. */
+export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
+  const { per } = body;
+  return {
+    kind: "add",
+    key,
+    by: body.by ?? 1n,
+    ...(body.min === undefined ? {} : { min: body.min }),
+    ...(body.max === undefined ? {} : { max: body.max }),
+    // "reject" is the default: with or without it, the request is the same.
+    ...(body.onLimit === "saturate" ? { saturate: true as const } : {}),
+    ...(body.once === undefined ? {} : { once: body.once }),
+    ...endFor(body),
+    ...(per === undefined ? {} : { per: perFor(key, { ...body, per }, particulars) }),
+  };
+}
+
+function endFor({ expires, hold, renew }: IncrementBody): Pick<Add, "expiry"> {
+  const time = hold ?? expires;
+  if (time === undefined) return {};
+  const renews = renew === true ? { renews: true as const } : {};
+  return { expiry: { ...time, ...renews, ...(hold === undefined ? {} : { holds: true as const }) } };
+}
+
+/** The bodies of nearly all increments. */
+const COMMON_BODY =
+  /^[ \t\r\n]*\{[ \t\r\n]*(?:"by"[ \t\r\n]*:[ \t\r\n]*(-?(?:0|[1-9][0-9]{0,14}))[ \t\r\n]*)?\}[ \t\r\n]*$/;
+
+/** Returns only the amount for a body that has no other option, which skips the JSON parser and the schema. */
+function parseIncrement(text: string): IncrementBody | bigint {
+  const common = COMMON_BODY.exec(text);
+  return common === null ? check(incrementBody, parseJson(text)) : BigInt(common[1] ?? "1");
+}
+
+export const incrementCounter = route({
+  method: "POST",
+  path: "/v1/counters/:key/increment",
+  permission: "count",
+  id: "incrementCounter",
+  tag: "Counting",
+  summary: "Add to a counter, optionally within bounds",
+  description:
+    "Adds 1, or `by`, which may be negative. A counter that was never written starts at 0. The answer has the value that " +
+    "exactly this increment produced.\n\n" +
+    "`min` and `max` bound the result. An increment that would pass them is refused with LIMIT_REACHED; one that moves " +
+    'towards a bound is not. With `"onLimit":"saturate"` it adds as much as fits instead, and `applied` says how much. ' +
+    "An increment by 0 with a bound tests the value. `once` names a member, such as a " +
+    "visitor or an item: each member counts only once for this key, for as long as the counter exists.\n\n" +
+    "With `expires` the counter ends after a duration or at a moment, and the next increment begins a new one at 0. A counter that " +
+    "has an end keeps it, so a window begins with its first count; with `renew` each increment that changes it moves the end. Together with " +
+    "`max` this is a quota or a rate limit in one request: the refusal has `value`, `remaining`, `expiresAt` and `Retry-After`.\n\n" +
+    "With `hold` the `once` member goes after that time, and what it added is taken back, whatever the bounds: a reservation, a " +
+    "running job, a user who is online. `renew` moves the end of a member that is there; an increment without `hold` makes it stay.\n\n" +
+    "With `per` each hour, day or month of a time zone (`zone`, or else UTC) has a counter of its own, such as " +
+    "`visits:2026-12-24`, `visits:2026-12` or `visits:2026-12-24T15`. The cluster's time decides, and the answer has the key. When clocks " +
+    "go back, the repeated hour is `…T02b`. `expires` then counts from the end of the period, and a refusal by `max` names that end.",
+  help: 'add 1, or {"by":5,"min":0,"max":100,"onLimit":"saturate","once":"member"}',
+  param: KEY,
+  headers: IDEMPOTENT,
+  body: customBody(
+    {
+      name: "IncrementBody",
+      schema: incrementBody,
+      default: 1n,
+      examples: {
+        five: { by: 5 },
+        stock: { by: -3, min: 0 },
+        quota: { by: 1, max: 100, onLimit: "saturate" },
+        visitor: { once: "203.0.113.7" },
+        rateLimit: { max: 100, expires: "1m" },
+        idle: { expires: "30m", renew: true },
+        reservation: { by: 2, once: "order-17", hold: "15m" },
+        daily: { per: "day", zone: "Europe/Berlin", expires: "90d" },
+      },
+    },
+    parseIncrement,
+  ),
+  responses: {
+    200: counterDone("The increment is on the disks of a majority.", "Incremented", {
+      counted: { ...ROW, changed: true, ...POSITION },
+      saturated: { key: "quota", value: 100, revision: 31, changed: true, applied: 2, ...POSITION },
+      ending: { ...ROW, expiresAt: "2030-01-31T12:00:00.000Z", changed: true, ...POSITION },
+      daily: {
+        ...ROW,
+        key: "visits:2026-12-24",
+        expiresAt: "2027-03-24T23:00:00.000Z",
+        changed: true,
+        ...POSITION,
+      },
+    }),
+  },
+  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "UPGRADE_PENDING"],
+  curl: {
+    options: `--json '{"by":5}' -H 'Idempotency-Key: "order-17"'`,
+    target: "/v1/counters/visits/increment",
+  },
+  handle({ call, param: key, headers: idempotency, body }, node) {
+    const add: Add = typeof body === "bigint" ? { kind: "add", key, by: body } : toAdd(key, body);
+    return perform({ call, command: commandOf(add, idempotency), answer: CHANGE_ANSWER }, node);
+  },
+});

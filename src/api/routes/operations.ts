@@ -1,0 +1,105 @@
+/**
+ * POST /v1/operations: carries out the lists of operations that another node passes on from its Redis port. They are in the form of
+ * the log, and are checked like those of any client.
+ */
+
+import { z } from "zod";
+import {
+  type Change,
+  changesOf,
+  commandProblem,
+  encodeOutcome,
+  keyProblem,
+  type ListedOperation,
+  MalformedBytes,
+  type Operation,
+  unpackOperation,
+} from "../../counter/index.ts";
+import { ProblemError } from "../problem.ts";
+import { jsonBody } from "../request/body.ts";
+import { IDEMPOTENT } from "../request/parameters.ts";
+import { route } from "../route.ts";
+import { commandOf, headersOf, perform, type WriteAnswer } from "../write.ts";
+import { jsonContent, POSITION } from "./content.ts";
+
+export const carryOutOperation = route({
+  method: "POST",
+  path: "/v1/operations",
+  permission: "count",
+  id: "carryOutOperation",
+  tag: "Counting",
+  summary: "Carry out what another node passes on",
+  description:
+    "For nodes, which pass the commands of their Redis clients on to the leader. Programs use the routes above: the form of " +
+    "`operation` changes with the version. It holds at most 10,000 operations with 700 KB of keys; each change of a batch counts.",
+  help: false,
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "OperationBody",
+    schema: z.strictObject({
+      operation: z.string().meta({ description: "In the form of the log, in base64" }),
+    }),
+    missing: "operation is missing",
+    examples: { increment: { operation: "kguRkwCmdmlzaXRzAQ==" } },
+  }),
+  responses: {
+    200: {
+      description: "What became of it.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("CarriedOut", {
+        counted: { outcome: "lAECkZMBAJMBAcPLQnm0iBbAAAA=", ...POSITION },
+      }),
+    },
+  },
+  errors: ["INVALID_KEY", "REVISION_MISMATCH", "UPGRADE_PENDING"],
+  curl: { options: `--json '{"operation":"kguRkwCmdmlzaXRzAQ=="}'`, target: "/v1/operations" },
+  handle({ call, headers: idempotency, body }, node) {
+    const command = commandOf(operationOf(body.operation), idempotency);
+    const done: WriteAnswer["done"] = (_, outcome, { index, term }) => {
+      const bytes = Buffer.from(encodeOutcome(outcome, command.operation)).toString("base64");
+      return new Response(JSON.stringify({ outcome: bytes, index, term }), {
+        headers: headersOf(call, outcome),
+      });
+    };
+    return perform({ call, command, answer: { positions: false, done } }, node);
+  },
+});
+
+/** @throws {ProblemError} INVALID_BODY, INVALID_KEY. */
+function operationOf(text: string): Operation {
+  try {
+    const operation = unpackOperation(Buffer.from(text, "base64"));
+    if (operation.kind !== "list") throw notOfRedis();
+    for (const key of keysOf(operation)) {
+      const problem = keyProblem(key);
+      if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
+    }
+    // Before the changes are listed: a megabyte of batches can expand to 750,000 of them.
+    const problem = commandProblem({ operation });
+    if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
+    if (!changesOf(operation).every(isOfRedis)) throw notOfRedis();
+    return operation;
+  } catch (error) {
+    if (!(error instanceof MalformedBytes)) throw error;
+    throw new ProblemError("INVALID_BODY", `operation cannot be read: ${error.message}`);
+  }
+}
+
+function notOfRedis(): ProblemError {
+  return new ProblemError("INVALID_BODY", "operation must be a list of what Redis clients can do");
+}
+
+/** Everything else has routes of its own, which check it. */
+function isOfRedis(change: Change): boolean {
+  return change.kind === "add"
+    ? change.once === undefined && change.per === undefined
+    : ["set", "delete", "expire"].includes(change.kind);
+}
+
+function keysOf({ operations, watched = [] }: Operation & { readonly kind: "list" }): readonly string[] {
+  return [...operations.flatMap(keysOfListed), ...watched.map(({ key }) => key)];
+}
+
+function keysOfListed(operation: ListedOperation): readonly string[] {
+  return operation.kind === "batch" ? operation.changes.map(({ key }) => key) : [operation.key];
+}

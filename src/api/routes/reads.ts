@@ -1,0 +1,269 @@
+/** The routes that read counters. */
+
+import { z } from "zod";
+import { GLOB_BYTES_MAX } from "../../base/index.ts";
+import { PERIOD_UNITS } from "../../counter/index.ts";
+import { isTimeZone } from "../../service/index.ts";
+import { counterText, pageText, selectionText, sumText } from "../answers.ts";
+import type { Call } from "../call.ts";
+import { noneMatch, prefersText } from "../headers.ts";
+import { perFor, ZONE_FORM } from "../period.ts";
+import { ProblemError, problemResponse } from "../problem.ts";
+import {
+  type Answered,
+  ask,
+  FRESHNESS,
+  PAGE_MAX,
+  PREFIX,
+  READ_ERRORS,
+  readHeaders,
+  readResponse,
+} from "../read.ts";
+import { cursorOf, placeOf } from "../request/cursor.ts";
+import { EXPRESSION_MISSING, namesOf } from "../request/expression.ts";
+import { header, KEY } from "../request/parameters.ts";
+import { choice, limitedText, query, wholeNumber } from "../request/query.ts";
+import { route } from "../route.ts";
+import { queryOf, rawParameter, shown } from "../target.ts";
+import { BARE_NUMBER, jsonContent, POSITION, ROW } from "./content.ts";
+
+const PAGE_DEFAULT = 100;
+
+/** Segments below a prefix by which a sum can be grouped. */
+const DEPTH_MAX = 8;
+/** Groups of one sum. */
+const GROUPS_MAX = 1_000;
+
+const readCounter = route({
+  method: "GET",
+  path: "/v1/counters/:key",
+  permission: "read",
+  id: "readCounter",
+  tag: "Reading",
+  summary: "Read a counter",
+  description:
+    "By default the answer includes every acknowledged write. With `Accept: text/plain` it is the bare number. With " +
+    "`If-None-Match` and the `ETag` of an earlier answer, it is 304 while the counter has not changed.\n\n" +
+    "With `per` it is the counter of the current hour, day or month, as increments with `per` count it.",
+  help: "?consistency=linearizable|stale&minIndex=, as all that read",
+  param: KEY,
+  query: query({
+    per: choice(PERIOD_UNITS).optional().meta({ description: "Which period: the answer has the whole key." }),
+    zone: z
+      .string()
+      .optional()
+      .meta({ example: "Europe/Berlin", description: "The time zone of the period; UTC by default." }),
+    ...FRESHNESS,
+  }),
+  headers: header({
+    name: "If-None-Match",
+    example: '"12"',
+    description: "Entity tags of earlier answers, or `*`.",
+  }),
+  responses: {
+    200: {
+      description: "The counter.",
+      headers: ["ETag", "Raftally-Age-Ms"],
+      content: {
+        ...jsonContent("Counter", {
+          linearizable: { ...ROW, ...POSITION },
+          stale: { ...ROW, ...POSITION, ageMs: 11 },
+        }),
+        ...BARE_NUMBER,
+      },
+    },
+    304: { description: "The counter has not changed.", headers: ["ETag", "Raftally-Age-Ms"] },
+  },
+  errors: [...READ_ERRORS, "COUNTER_NOT_FOUND", "UPGRADE_PENDING"],
+  curl: { target: "/v1/counters/visits" },
+  async handle({ call, param: key, query: given, headers: ifNoneMatch }, { service }) {
+    const { per, zone } = given;
+    if (zone !== undefined) checkZone(zone, per !== undefined);
+    const period = per === undefined ? {} : { per: perFor(key, { per, zone }) };
+    const read = await ask(call, service, { kind: "get", key, ...period }, given);
+    const { row, key: found = key } = read.answer;
+    if (row === undefined) {
+      const detail = `${JSON.stringify(found)} has never been written, was deleted, or has ended`;
+      return problemResponse("COUNTER_NOT_FOUND", { detail }, call.requestId());
+    }
+    const headers = readHeaders(call, read.age);
+    headers["Vary"] = "Accept";
+    headers["ETag"] = `"${row.revision}"`;
+    if (noneMatch(ifNoneMatch, headers["ETag"])) {
+      return new Response(null, { status: 304, headers });
+    }
+    const text = prefersText(call.header("accept"));
+    headers["Content-Type"] = text ? "text/plain; charset=utf-8" : "application/json";
+    const body = text ? `${row.value}\n` : counterText(row, read, ageMsOf(read));
+    return new Response(body, { status: 200, headers });
+  },
+});
+
+function checkZone(zone: string, hasPeriod: boolean): void {
+  if (!hasPeriod) throw new ProblemError("INVALID_QUERY", "zone needs per, the period that it is for");
+  if (!isTimeZone(zone))
+    throw new ProblemError("INVALID_QUERY", `zone must be ${ZONE_FORM}; got ${shown(zone)}`);
+}
+
+const listCounters = route({
+  method: "GET",
+  path: "/v1/counters",
+  permission: "read",
+  id: "listCounters",
+  tag: "Reading",
+  summary: "List counters by prefix or glob, sorted by key or value",
+  description:
+    "Returns a page of counters; `next` is the `cursor` of the next page. They are sorted by the UTF-8 bytes of their keys, " +
+    "or by value: `order=-value` starts with the greatest. `match` is a glob: `*` any text, `?` one character, `[a-z]` one of " +
+    "these, `[^a]` none of these, `\\` escapes the next character.\n\n" +
+    "`match` and sorting by value scan all counters below the prefix. A scan that takes too long is refused with " +
+    "QUERY_TOO_LARGE.",
+  help: "?prefix=&match=&order=key|value|-value&limit=&cursor=",
+  query: query({
+    prefix: PREFIX,
+    match: limitedText(GLOB_BYTES_MAX)
+      .refine((glob) => glob !== "", "must not be empty: no key is")
+      .optional()
+      .meta({ example: "items:*", description: "A glob. A plus sign is `%2B`." }),
+    order: choice(["key", "value", "-value"], "key, value or -value")
+      .default("key")
+      .meta({ description: "The sort order." }),
+    limit: wholeNumber(1, PAGE_MAX)
+      .default(PAGE_DEFAULT)
+      .meta({ example: 100, description: "Maximum number of counters." }),
+    cursor: z
+      .string()
+      .optional()
+      .meta({ description: "`next` of the previous page. Prefix, match and order must be the same." }),
+    ...FRESHNESS,
+  }),
+  responses: {
+    200: {
+      description: "One page.",
+      headers: ["Raftally-Age-Ms"],
+      content: jsonContent("Page", { last: { counters: [ROW], ...POSITION } }),
+    },
+  },
+  errors: [...READ_ERRORS, "QUERY_TOO_LARGE"],
+  curl: { target: "/v1/counters?prefix=items:" },
+  async handle({ call, query: given }, { service }) {
+    const { prefix = "", match, order, limit } = given;
+    const after = given.cursor === undefined ? undefined : placeOf(given.cursor, order);
+    if (given.cursor !== undefined && after?.key.startsWith(prefix) !== true) {
+      const detail = "cursor must be the `next` of a page that was listed with the same prefix and order";
+      throw new ProblemError("INVALID_QUERY", detail);
+    }
+    // The index of keys answers this query. All others scan every counter.
+    const plain = match === undefined && order === "key";
+    const read = plain
+      ? await ask(call, service, { kind: "list", prefix, after: after?.key, limit }, given)
+      : await ask(call, service, { kind: "scan", prefix, match, order, after, limit }, given);
+    const { rows, more } = read.answer;
+    const last = rows.at(-1);
+    const next = more && last !== undefined ? cursorOf(last, order) : undefined;
+    const text = pageText({ rows, next, ageMs: ageMsOf(read) }, read);
+    return readResponse(call, read.age, rows.length === 0 ? withHint(call, text) : text);
+  },
+});
+
+const sumCounters = route({
+  method: "GET",
+  path: "/v1/sum",
+  permission: "read",
+  id: "sumCounters",
+  tag: "Reading",
+  summary: "Sum counters by prefix",
+  description:
+    "Returns the sum and the number of all counters below a prefix, at one instant. Sums are exact, however large. `depth` " +
+    "adds a sum for each group of the next 1 to 8 segments, which `:` separates: `prefix=items:&depth=1` has a group " +
+    "`items:acme:`, or `items:acme` if that is a counter.",
+  help: "?prefix=&depth=",
+  query: query({
+    prefix: PREFIX,
+    depth: wholeNumber(0, DEPTH_MAX)
+      .default(0)
+      .meta({
+        example: 1,
+        description: "How many segments below the prefix make a group. 0 means no groups.",
+      }),
+    ...FRESHNESS,
+  }),
+  responses: {
+    200: {
+      description: "The sum.",
+      headers: ["Raftally-Age-Ms"],
+      content: jsonContent("Sum", {
+        items: {
+          prefix: "items:",
+          sum: 12,
+          counters: 3,
+          groups: [
+            { prefix: "items:acme:", sum: 7, counters: 2 },
+            { prefix: "items:globex", sum: 5, counters: 1 },
+          ],
+          more: false,
+          ...POSITION,
+        },
+      }),
+    },
+  },
+  errors: [...READ_ERRORS, "QUERY_TOO_LARGE"],
+  curl: { target: "/v1/sum?prefix=items:&depth=1" },
+  async handle({ call, query: given }, { service }) {
+    const { prefix = "", depth } = given;
+    const read = await ask(call, service, { kind: "sum", prefix, depth, limit: GROUPS_MAX }, given);
+    const text = sumText(read.answer, read, ageMsOf(read));
+    return readResponse(call, read.age, read.answer.total.counters === 0 ? withHint(call, text) : text);
+  },
+});
+
+const queryCounters = route({
+  method: "GET",
+  path: "/v1/query",
+  permission: "read",
+  id: "queryCounters",
+  tag: "Reading",
+  summary: "Read several counters at once",
+  description:
+    "Reads a comma-separated list of keys and globs at one instant. A percent-encoded comma (`%2C`) belongs to the key. A " +
+    "name with `*`, `?` or `[` is a glob; `\\` escapes the next character. Missing counters are left out. Takes up to 100 " +
+    "names and returns up to 1,000 counters; `more` says whether there are more.",
+  help: "?expression=a,b,items:*",
+  query: query({
+    expression: z
+      .string(EXPRESSION_MISSING)
+      .meta({ example: "visits,items:*", description: "Keys and globs. A plus sign is `%2B`." }),
+    ...FRESHNESS,
+  }),
+  responses: {
+    200: {
+      description: "The counters that exist.",
+      headers: ["Raftally-Age-Ms"],
+      content: jsonContent("Selection", {
+        two: { counters: [{ key: "items:acme", value: 7, revision: 9 }, ROW], ...POSITION },
+      }),
+    },
+  },
+  errors: [...READ_ERRORS, "INVALID_KEY", "QUERY_TOO_LARGE"],
+  curl: { target: "/v1/query?expression=visits,items:*" },
+  async handle({ call, query: given }, { service }) {
+    const { keys, globs } = namesOf(rawParameter(queryOf(call.target), "expression"));
+    const read = await ask(call, service, { kind: "select", keys, globs, limit: PAGE_MAX }, given);
+    const text = selectionText(read.answer, read, ageMsOf(read));
+    return readResponse(call, read.age, read.answer.rows.length === 0 ? withHint(call, text) : text);
+  },
+});
+
+/** Adds a hint to an empty answer if the query has a plus sign, with which phone numbers begin. */
+function withHint(call: Call, body: string): string {
+  if (!queryOf(call.target).includes("+")) return body;
+  const hint = "a + in a query is a space; a plus sign is written %2B";
+  return `${body.slice(0, -1)},"hint":${JSON.stringify(hint)}}`;
+}
+
+/** The body has no field for an unknown age. */
+function ageMsOf({ age }: Pick<Answered<"get">, "age">): number | undefined {
+  return age === "unknown" ? undefined : age;
+}
+
+export const READ_ROUTES = [readCounter, listCounters, sumCounters, queryCounters];

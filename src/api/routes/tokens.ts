@@ -1,0 +1,280 @@
+/** Routes for the tokens of clients, and for what those may do who show none. */
+
+import { z } from "zod";
+import {
+  ACCESS_SETTING,
+  type AccessList,
+  accessOf,
+  encodePermissions,
+  encodeToken,
+  hashOfToken,
+  newToken,
+  type Permissions,
+  TOKEN_SETTING,
+  tokenNameProblem,
+} from "../../access/index.ts";
+import { KEY_BYTES_MAX } from "../../counter/index.ts";
+import type { NodeService } from "../../service/index.ts";
+import { formatTimestamp } from "../answers.ts";
+import type { Call } from "../call.ts";
+import { ProblemError } from "../problem.ts";
+import { answerOf, LINEARIZABLE, READ_ERRORS } from "../read.ts";
+import { jsonBody, noBody } from "../request/body.ts";
+import { expiry, ruled } from "../request/fields.ts";
+import { NOT_IDEMPOTENT } from "../request/parameters.ts";
+import { route } from "../route.ts";
+import { decodeStrictly, pathOf } from "../target.ts";
+import { headersOf, perform, type WriteAnswer } from "../write.ts";
+import { jsonContent } from "./content.ts";
+import { uncached } from "./respond.ts";
+
+const TOKENS_PATH = "/v1/tokens/";
+
+/** Longer lists are of no use. */
+const PREFIXES_MAX = 100;
+
+const prefixes = z
+  .array(z.string().refine((prefix) => Buffer.byteLength(prefix) <= KEY_BYTES_MAX, "is longer than any key"))
+  .max(PREFIXES_MAX, `must hold at most ${PREFIXES_MAX} prefixes`)
+  .meta({ description: 'How the keys begin that it is for; "" is all of them' });
+
+const permissions = z
+  .strictObject({
+    read: prefixes.optional(),
+    count: prefixes.optional(),
+    write: prefixes.optional(),
+    operate: prefixes.meta({ description: 'Must be [""], because it covers the whole cluster' }).optional(),
+  })
+  .transform(
+    (given): Permissions =>
+      Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)),
+  );
+
+async function listOf(service: NodeService): Promise<AccessList> {
+  const { answer } = await answerOf(service, { kind: "settings" }, LINEARIZABLE);
+  return accessOf(answer.settings);
+}
+
+const listTokens = route({
+  method: "GET",
+  path: "/v1/tokens",
+  permission: "operator",
+  id: "listTokens",
+  tag: "Access",
+  summary: "List the tokens, and what is allowed without one",
+  description: `Never the tokens themselves. \`lastUsed\` is what the node that you ask knows: nobody writes it down.`,
+  help: 'for operators; POST {"name":"shop","may":{"count":["stock:"]}}, DELETE /v1/tokens/{name}',
+  responses: {
+    200: {
+      description: "The tokens.",
+      content: jsonContent("Tokens", {
+        two: {
+          tokens: [
+            { name: "shop", may: { count: ["stock:"] }, created: "2026-01-31T09:00:00.000Z" },
+            {
+              name: "report",
+              may: { read: [""] },
+              created: "2026-01-31T09:00:00.000Z",
+              expiresAt: "2026-05-01T09:00:00.000Z",
+              lastUsed: "2026-02-01T12:30:00.000Z",
+            },
+          ],
+          anyone: { count: ["views:"] },
+        },
+        open: { tokens: [], anyone: "everything" },
+      }),
+    },
+  },
+  errors: READ_ERRORS,
+  curl: { options: '-H "Authorization: Bearer $OPERATOR"', target: "/v1/tokens" },
+  async handle({ call }, { service, authenticator }) {
+    const [{ anyone, tokens }, used] = await Promise.all([listOf(service), authenticator.usedAtNode()]);
+    const body = {
+      tokens: [...tokens.values()].map(({ name, may, createdMs, expiresMs }) => ({
+        name,
+        may,
+        created: formatTimestamp(createdMs),
+        ...(expiresMs === undefined ? {} : { expiresAt: formatTimestamp(expiresMs) }),
+        ...lastUsed(used.get(name), createdMs),
+      })),
+      anyone: anyone ?? "everything",
+    };
+    return uncached(call, JSON.stringify(body));
+  },
+});
+
+/** An earlier use was that of a token of the same name, which was revoked. */
+function lastUsed(usedMs: number | undefined, createdMs: number): { readonly lastUsed?: string } {
+  return usedMs === undefined || usedMs < createdMs ? {} : { lastUsed: formatTimestamp(usedMs) };
+}
+
+const SHOP = { name: "shop", may: { count: ["stock:"] } };
+
+const createToken = route({
+  method: "POST",
+  path: "/v1/tokens",
+  permission: "operator",
+  id: "createToken",
+  tag: "Access",
+  summary: "Make a token",
+  description:
+    "The answer is the only place where the token is shown: the cluster keeps a hash. Every node knows it at once. It takes no " +
+    `idempotency key: if the answer is lost, revoke the token and make another.`,
+  help: false,
+  headers: NOT_IDEMPOTENT,
+  body: jsonBody({
+    name: "TokenBody",
+    schema: z.strictObject({
+      name: ruled(tokenNameProblem, "INVALID_BODY").meta({
+        description: "1 to 64 of a-z, 0-9, dot, _ and -",
+      }),
+      may: permissions,
+      expires: expiry<never>(undefined, "When the token ends").optional(),
+    }),
+    missing: 'a token needs a body such as {"name":"shop","may":{"count":["stock:"]}}',
+    examples: { shop: SHOP },
+  }),
+  responses: {
+    201: {
+      description: "The token.",
+      headers: ["Location"],
+      content: jsonContent("CreatedToken", { shop: { ...SHOP, token: `raftally_${"0".repeat(43)}` } }),
+    },
+  },
+  errors: ["TOKEN_EXISTS", "SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  curl: {
+    options: `-H "Authorization: Bearer $OPERATOR" --json '${JSON.stringify(SHOP)}'`,
+    target: "/v1/tokens",
+  },
+  async handle({ call, body: { name, may, expires } }, node) {
+    refuseLimitedOperate(may, "may");
+    const token = newToken();
+    const createdMs = Date.now();
+    const end =
+      expires === undefined ? undefined : "at" in expires ? expires.at : createdMs + expires.afterMs;
+    const ends = end === undefined ? {} : { expiresMs: end };
+    const value = encodeToken({ name, hash: hashOfToken(token), may, createdMs, ...ends });
+    const operation = { kind: "setting", name: TOKEN_SETTING + name, value, ifAbsent: true } as const;
+    const done: WriteAnswer["done"] = (_, outcome) => {
+      const headers = {
+        ...headersOf(call, outcome),
+        "Cache-Control": "no-store",
+        Location: TOKENS_PATH + name,
+      };
+      const body = { name, token, may, ...(end === undefined ? {} : { expiresAt: formatTimestamp(end) }) };
+      return new Response(JSON.stringify(body), { status: 201, headers });
+    };
+    const response = await perform(
+      { call, command: { operation }, answer: { positions: false, done } },
+      node,
+    );
+    // What the state calls a revision is a name here.
+    if (response.status !== 412) return response;
+    throw new ProblemError(
+      "TOKEN_EXISTS",
+      `there is a token named ${name}; revoke it first, or choose another name`,
+    );
+  },
+});
+
+const revokeToken = route({
+  method: "DELETE",
+  path: "/v1/tokens/:name",
+  permission: "operator",
+  id: "revokeToken",
+  tag: "Access",
+  summary: "Revoke a token",
+  description: `Within a second no node that hears from a leader takes it any more.`,
+  help: false,
+  param: {
+    parameters: [
+      {
+        name: "name",
+        in: "path",
+        required: true,
+        schema: z.string(),
+        example: "shop",
+        description: "The name of the token.",
+      },
+    ],
+    parse: (call) => decodeStrictly(pathOf(call.target).slice(TOKENS_PATH.length)),
+  },
+  headers: NOT_IDEMPOTENT,
+  body: noBody("revoking a token"),
+  responses: {
+    200: {
+      description: "It is revoked.",
+      content: jsonContent("RevokedToken", { shop: { revoked: "shop" } }),
+    },
+  },
+  errors: ["READ_TIMEOUT", "TOKEN_NOT_FOUND", "UPGRADE_PENDING"],
+  curl: { options: '-X DELETE -H "Authorization: Bearer $OPERATOR"', target: "/v1/tokens/shop" },
+  async handle({ call, param: name }, node) {
+    const problem = typeof name === "object" ? name.problem : tokenNameProblem(name);
+    if (typeof name === "object" || problem !== undefined) {
+      throw new ProblemError("TOKEN_NOT_FOUND", `the name of a token ${problem}`);
+    }
+    const { tokens } = await listOf(node.service);
+    if (![...tokens.values()].some((token) => token.name === name)) {
+      throw new ProblemError("TOKEN_NOT_FOUND", `there is no token named ${name}`);
+    }
+    const operation = { kind: "setting", name: TOKEN_SETTING + name, value: undefined } as const;
+    const done = (from: Call): Response => uncached(from, JSON.stringify({ revoked: name }));
+    return perform({ call, command: { operation }, answer: { positions: false, done } }, node);
+  },
+});
+
+const setAccess = route({
+  method: "PUT",
+  path: "/v1/access",
+  permission: "operator",
+  id: "setAccess",
+  tag: "Access",
+  summary: "Say what is allowed without a token",
+  description:
+    '`{"anyone":{}}` requires a token for everything, `{"anyone":{"count":["views:"]}}` for all but counting there, and ' +
+    `\`{"anyone":"everything"}\` for nothing.`,
+  help: 'what is allowed without a token: {"anyone":{}}',
+  headers: NOT_IDEMPOTENT,
+  body: jsonBody({
+    name: "AccessBody",
+    schema: z.strictObject({
+      anyone: z.union([z.literal("everything"), permissions], {
+        error: 'must be "everything" or an object of permissions, such as {"read":[""]}',
+      }),
+    }),
+    missing: 'this takes a body such as {"anyone":{}} or {"anyone":"everything"}',
+    examples: {
+      required: { anyone: {} },
+      views: { anyone: { count: ["views:"] } },
+      open: { anyone: "everything" },
+    },
+  }),
+  responses: {
+    200: {
+      description: "It holds on every node.",
+      content: jsonContent("Access", { required: { anyone: {} } }),
+    },
+  },
+  errors: ["SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  curl: {
+    options: `-X PUT -H "Authorization: Bearer $OPERATOR" --json '{"anyone":{}}'`,
+    target: "/v1/access",
+  },
+  handle({ call, body: { anyone } }, node) {
+    if (anyone !== "everything") refuseLimitedOperate(anyone, "anyone");
+    const value = anyone === "everything" ? undefined : encodePermissions(anyone);
+    const operation = { kind: "setting", name: ACCESS_SETTING, value } as const;
+    const done = (from: Call): Response => uncached(from, JSON.stringify({ anyone }));
+    return perform({ call, command: { operation }, answer: { positions: false, done } }, node);
+  },
+});
+
+/** @throws {ProblemError} INVALID_BODY if `operate` has a prefix, which would suggest a limit that does not exist. */
+function refuseLimitedOperate({ operate = [] }: Permissions, field: string): void {
+  if (operate.every((prefix) => prefix === "")) return;
+  const detail = `${field}.operate must be [""]: it covers the whole cluster, and a prefix cannot limit it`;
+  throw new ProblemError("INVALID_BODY", detail);
+}
+
+export const TOKEN_ROUTES = [listTokens, createToken, revokeToken, setAccess];

@@ -1,0 +1,183 @@
+/** The route that streams changes of counters. */
+
+import { z } from "zod";
+import { keyProblem } from "../../counter/index.ts";
+import type { NodeService } from "../../service/index.ts";
+import { permit } from "../access.ts";
+import { ProblemError } from "../problem.ts";
+import { type Answered, answerOf, FRESHNESS, type Freshness, PREFIX, READ_ERRORS } from "../read.ts";
+import { header } from "../request/parameters.ts";
+import { query, wholeNumber } from "../request/query.ts";
+import { perNode, route } from "../route.ts";
+import { eventText, SseStream } from "../sse.ts";
+import { shown } from "../target.ts";
+import { WATCH_LIMITS, type WatchFilter, WatchHub } from "../watch.ts";
+import { EVENTS_TEXT } from "./content.ts";
+
+const watchHub = perNode(
+  ({ service, watchLimits }) => new WatchHub(service, { ...WATCH_LIMITS, ...watchLimits }),
+);
+
+export const watchCounters = route({
+  method: "GET",
+  path: "/v1/watch",
+  permission: "read",
+  id: "watchCounters",
+  tag: "Watching",
+  summary: "Stream changes as they happen",
+  description:
+    "Sends server-sent events in the order of the changes. The first is `open`, with the current `revision`. Then one " +
+    "`change` follows for each counter that changed, at most every 50 ms. Several changes of a counter within that time " +
+    "become one event with its latest value. `from` and `to` are the revisions that an event covers; the ranges of a " +
+    "connection have no gaps and do not overlap.\n\n" +
+    "To resume at any node, send the last `id` as `Last-Event-ID` (a browser's EventSource does this by itself) or as " +
+    "`after`. If the node's history does not reach back that far, it sends `resync`: read the counters again, and continue " +
+    "from its revision. To get the current state as well, open the watch first, then list the counters with the `index` of " +
+    "`open` as `minIndex`. The node disconnects readers that are too slow; they can resume. An idle stream gets a comment " +
+    "every 10 s.",
+  help: "changes as they happen; ?key=|prefix=&after=",
+  query: query({
+    key: z
+      .string()
+      .optional()
+      .meta({ example: "visits", description: "Watch only this counter. A plus sign is `%2B`." }),
+    prefix: PREFIX.meta({
+      example: "items:",
+      description:
+        "Watch only counters whose keys begin with this. Without key and prefix, watch all. A plus sign is `%2B`.",
+    }),
+    // This stays text here, because it is only parsed if there is no Last-Event-ID.
+    after: z
+      .string()
+      .optional()
+      .meta({
+        type: "integer",
+        minimum: 0,
+        example: 12,
+        description: "Resume after this revision, like `Last-Event-ID`.",
+      }),
+    consistency: FRESHNESS.consistency,
+  }),
+  headers: header({
+    name: "Last-Event-ID",
+    example: "12",
+    description: "Resume after this revision.",
+    before: "consistency",
+  }),
+  responses: {
+    200: {
+      description: "An endless stream of events.",
+      content: {
+        "text/event-stream": {
+          schema: EVENTS_TEXT,
+          events: { open: "WatchOpened", change: "WatchChange", resync: "WatchResync" },
+          examples: {
+            watch:
+              'retry: 1000\n\nevent: open\nid: 12\ndata: {"revision":12,"index":7,"term":2,"value":5,"exists":true}\n\n' +
+              'event: change\nid: 13\ndata: {"key":"visits","value":6,"revision":13,"from":13,"to":13,"deleted":false}\n\n',
+          },
+        },
+      },
+    },
+  },
+  errors: [...READ_ERRORS, "INVALID_KEY", "INVALID_HEADER"],
+  curl: { options: "-N", target: "/v1/watch?key=visits" },
+  noHead: true,
+  stream: true,
+  async handle({ context, call, query: given, headers: lastEventId }, node) {
+    const { service, limits } = node;
+    const hub = watchHub(node);
+    const filter = filterOf(given);
+    permit(call, () => [{ permission: "read", start: filter.kind === "key" ? filter.key : filter.prefix }]);
+    const after = afterOf(lastEventId, given.after);
+    const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
+    if (!(await limits.enter("watch", watchersMax))) {
+      const detail = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
+      throw new ProblemError("OVERLOADED", detail);
+    }
+    let forget = (): void => undefined;
+    const leave = (): void => {
+      forget();
+      limits.leave("watch");
+    };
+    const begin = after === undefined ? opening(service, filter, given) : undefined;
+    const first = await begin?.catch((error: unknown) => {
+      leave();
+      throw error;
+    });
+    const stream = new SseStream(context, { heartbeatMs, bufferBytesMax, onEnd: leave });
+    if (first !== undefined) stream.send(first.text);
+    // Gone while it was asked for.
+    if (stream.isOver) return stream.response;
+    const start = first?.revision ?? after ?? 0;
+    forget = hub.add(stream, { filter, after: start, isResumed: first === undefined });
+    return stream.response;
+  },
+});
+
+/** The first event: where the watcher begins, and what the counter is there if it is one. */
+async function opening(
+  service: NodeService,
+  filter: WatchFilter,
+  reading: Freshness,
+): Promise<{ readonly revision: number; readonly text: string }> {
+  const { read, row } = await revisionOf(service, filter, reading);
+  const { revision } = read.answer;
+  const counter = filter.kind === "key" ? `,"value":${row?.value ?? 0n},"exists":${row !== undefined}` : "";
+  const data = `{"revision":${revision},"index":${read.index},"term":${read.term}${counter}}`;
+  return { revision, text: eventText({ event: "open", id: String(revision), data }) };
+}
+
+/** Attempts to see a counter and the revision of the very state that it is of. */
+const ATTEMPTS_MAX = 5;
+
+interface WatchedCounter {
+  readonly read: Answered<"changes">;
+  readonly row: Answered<"get">["answer"]["row"];
+}
+
+async function revisionOf(
+  service: NodeService,
+  filter: WatchFilter,
+  reading: Freshness,
+): Promise<WatchedCounter> {
+  // After a revision that no state has: only where the state is, is asked for.
+  const latest = { kind: "changes", after: Number.MAX_SAFE_INTEGER, limit: 1 } as const;
+  if (filter.kind === "prefix") return { read: await answerOf(service, latest, reading), row: undefined };
+  const get = { kind: "get", key: filter.key } as const;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    // Asked for together they are answered together, by one state, but for a change of leader in between.
+    const both = await Promise.all([answerOf(service, latest, reading), answerOf(service, get, reading)]);
+    const [read, { index, answer }] = both;
+    if (index === read.index) return { read, row: answer.row };
+  }
+  throw new ProblemError("OVERLOADED", "the counter changed too fast to say where it is; retry");
+}
+
+/** @throws {ProblemError} INVALID_QUERY, INVALID_KEY. */
+function filterOf({
+  key,
+  prefix,
+}: {
+  readonly key?: string | undefined;
+  readonly prefix?: string | undefined;
+}): WatchFilter {
+  if (key === undefined) return { kind: "prefix", prefix: prefix ?? "" };
+  if (prefix !== undefined) throw new ProblemError("INVALID_QUERY", "give either key or prefix, not both");
+  const problem = keyProblem(key);
+  if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
+  return { kind: "key", key };
+}
+
+/** The header wins: a browser that connects again sends it to the URL with which it began. */
+function afterOf(lastEventId: string | undefined, after: string | undefined): number | undefined {
+  const id = lastEventId?.trim() ?? "";
+  if (/^[0-9]{1,15}$/.test(id)) return Number(id);
+  if (id !== "")
+    throw new ProblemError("INVALID_HEADER", `Last-Event-ID must be the id of an event; got ${shown(id)}`);
+  const { data, error } = REVISION.safeParse(after);
+  if (error !== undefined) throw new ProblemError("INVALID_QUERY", `after ${error.issues[0]?.message}`);
+  return data;
+}
+
+const REVISION = wholeNumber(0, Number.MAX_SAFE_INTEGER - 1).optional();

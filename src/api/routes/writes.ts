@@ -1,0 +1,269 @@
+/** The routes that change one counter, other than increment. */
+
+import { z } from "zod";
+import type {
+  Add,
+  ExpectedRevision,
+  Expiry,
+  IdempotencyToken,
+  SetExpiry,
+  SetValue,
+} from "../../counter/index.ts";
+import { allocatedText, changedText } from "../answers.ts";
+import { jsonBody, noBody } from "../request/body.ts";
+import { expiry, int64, integer, onceId } from "../request/fields.ts";
+import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { type ParsedRequest, type RouteServices, route } from "../route.ts";
+import {
+  CHANGE_ANSWER,
+  commandOf,
+  counterHeaders,
+  headersOf,
+  onlyResult,
+  perform,
+  type WriteAnswer,
+} from "../write.ts";
+import { counterDone, jsonContent, POSITION, ROW } from "./content.ts";
+
+export function conditionOf(operation: { readonly ifRevision?: ExpectedRevision | undefined }): {
+  readonly ifRevision?: ExpectedRevision;
+} {
+  return operation.ifRevision === undefined ? {} : { ifRevision: operation.ifRevision };
+}
+
+export const setBody = z.strictObject({ value: int64, expires: expiry("keep").optional() });
+
+export function toSet(key: string, { value, expires }: z.output<typeof setBody>): SetValue {
+  const set = { kind: "set", key, value } as const;
+  if (expires === undefined) return set;
+  return expires === "keep" ? { ...set, keepExpiry: true } : { ...set, expiry: expires };
+}
+
+const setCounter = route({
+  method: "PUT",
+  path: "/v1/counters/:key",
+  permission: "write",
+  id: "setCounter",
+  tag: "Counting",
+  summary: "Set a counter, optionally only at a known revision",
+  description:
+    "With `If-Match` and the `ETag` of a read this is a compare-and-set. With `If-None-Match: *` it only creates.\n\n" +
+    'Takes the end of the counter away, unless `expires` gives it a new one or is `"keep"`.',
+  help: '{"value":5}; If-Match: "12" sets only that revision; DELETE likewise',
+  param: KEY,
+  headers: conditional({ creates: true }),
+  body: jsonBody({
+    name: "SetBody",
+    schema: setBody,
+    missing: 'setting a counter needs a body such as {"value":5}',
+    examples: { five: { value: 5 }, hour: { value: 5, expires: "1h" } },
+  }),
+  responses: {
+    200: counterDone("The counter is set.", "Changed", { set: { ...ROW, changed: true, ...POSITION } }),
+  },
+  errors: ["REVISION_MISMATCH", "UPGRADE_PENDING"],
+  curl: { options: `-X PUT --json '{"value":5}'`, target: "/v1/counters/visits" },
+  handle({ call, param: key, headers, body }, node) {
+    const command = commandOf({ ...toSet(key, body), ...conditionOf(headers) }, headers.idempotency);
+    return perform({ call, command, answer: CHANGE_ANSWER }, node);
+  },
+});
+
+export const expiryBody = z.strictObject({ expires: expiry("never") });
+
+export function toEnd(key: string, expires: Expiry | "never"): SetExpiry {
+  return { kind: "expire", key, expiry: expires === "never" ? undefined : expires };
+}
+
+const expireCounter = route({
+  method: "PUT",
+  path: "/v1/counters/:key/expiry",
+  permission: "write",
+  id: "expireCounter",
+  tag: "Counting",
+  summary: "Say when a counter ends",
+  description:
+    'The counter ends after a duration or at a moment, or with `"never"` not at all. Its value stays. This is a change with a ' +
+    "revision. A moment that has passed ends it at once.\n\n" +
+    "Ends follow the time of the cluster, on which a majority of the nodes agrees; no single wrong clock can end a counter. " +
+    "They come up to 100 ms late, or when the next leader is there.",
+  help: '{"expires":"1h"}: when it ends; increments take expires, too, as in {"max":100,"expires":"1m"}',
+  param: KEY,
+  headers: conditional({ creates: false }),
+  body: jsonBody({
+    name: "ExpiryBody",
+    schema: expiryBody,
+    missing: 'an end needs a body such as {"expires":"1h"}',
+    examples: {
+      never: { expires: "never" },
+      hour: { expires: "1h" },
+      moment: { expires: "2030-01-31T00:00:00Z" },
+    },
+  }),
+  responses: {
+    200: counterDone("The counter has this end.", "Changed", {
+      ending: { ...ROW, expiresAt: "2030-01-31T12:00:00.000Z", changed: true, ...POSITION },
+    }),
+  },
+  errors: ["COUNTER_NOT_FOUND", "REVISION_MISMATCH", "UPGRADE_PENDING"],
+  curl: { options: `-X PUT --json '{"expires":"1h"}'`, target: "/v1/counters/visits/expiry" },
+  handle({ call, param: key, headers, body }, node) {
+    const command = commandOf({ ...toEnd(key, body.expires), ...conditionOf(headers) }, headers.idempotency);
+    return perform({ call, command, answer: CHANGE_ANSWER }, node);
+  },
+});
+
+export const holdBody = z.strictObject({ once: onceId });
+
+const HOLD_BODY = jsonBody({
+  name: "MemberBody",
+  schema: holdBody,
+  missing: 'a hold is named by a body such as {"once":"order-17"}',
+  examples: { order: { once: "order-17" } },
+});
+
+type HoldRequest = ParsedRequest<string, undefined, IdempotencyToken | undefined, z.output<typeof holdBody>>;
+
+/** Ends a hold. @param confirms whether the held amount stays in the counter. */
+function resolveHold(
+  { call, param: key, headers: idempotency, body }: HoldRequest,
+  node: RouteServices,
+  confirms: boolean,
+): Promise<Response> {
+  const command = commandOf({ kind: "resolveHold", key, id: body.once, confirms }, idempotency);
+  return perform({ call, command, answer: CHANGE_ANSWER }, node);
+}
+
+const confirmHold = route({
+  method: "POST",
+  path: "/v1/counters/:key/confirm",
+  permission: "count",
+  id: "confirmHold",
+  tag: "Counting",
+  summary: "Keep what a member holds",
+  description:
+    "What an increment with `hold` has added stays, and its member counts for good. Refused with HOLD_NOT_FOUND once the time " +
+    "of the hold is over.",
+  help:
+    '{"once":"order-17"}: keep what {"by":-2,"min":0,"once":"order-17","hold":"15m"} took;\n' +
+    "POST /v1/counters/{key}/release gives it back before its time",
+  param: KEY,
+  headers: IDEMPOTENT,
+  body: HOLD_BODY,
+  responses: {
+    200: counterDone("The hold is confirmed.", "Changed", { kept: { ...ROW, changed: true, ...POSITION } }),
+  },
+  errors: ["HOLD_NOT_FOUND", "UPGRADE_PENDING"],
+  curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/confirm" },
+  handle: (request, node) => resolveHold(request, node, true),
+});
+
+const releaseHold = route({
+  method: "POST",
+  path: "/v1/counters/:key/release",
+  permission: "count",
+  id: "releaseHold",
+  tag: "Counting",
+  summary: "Give back what a member holds",
+  description:
+    "What an increment with `hold` has added is taken back at once, and its member may count again. `changed` is false if it was " +
+    "given back before.",
+  help: false,
+  param: KEY,
+  headers: IDEMPOTENT,
+  body: HOLD_BODY,
+  responses: {
+    200: counterDone("The hold has ended.", "Changed", { given: { ...ROW, changed: true, ...POSITION } }),
+  },
+  errors: ["HOLD_NOT_FOUND", "UPGRADE_PENDING"],
+  curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/release" },
+  handle: (request, node) => resolveHold(request, node, false),
+});
+
+const deleteCounter = route({
+  method: "DELETE",
+  path: "/v1/counters/:key",
+  permission: "write",
+  id: "deleteCounter",
+  tag: "Counting",
+  summary: "Delete a counter",
+  description:
+    "Deletes the counter and its `once` members. Deleting a counter that does not exist is no error; `changed` says " +
+    "whether it existed.",
+  help: false,
+  param: KEY,
+  headers: conditional({ creates: false }),
+  body: noBody("deleting a counter"),
+  responses: {
+    200: {
+      description: "The counter does not exist.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("Changed", {
+        deleted: { key: "visits", value: 0, revision: 13, changed: true, ...POSITION },
+      }),
+    },
+  },
+  errors: ["REVISION_MISMATCH"],
+  curl: { options: "-X DELETE", target: "/v1/counters/visits" },
+  handle({ call, param: key, headers }, node) {
+    const command = commandOf({ kind: "delete", key, ...conditionOf(headers) }, headers.idempotency);
+    // The response has no ETag, because the counter is gone.
+    const done: WriteAnswer["done"] = (_, outcome, at) =>
+      new Response(changedText(onlyResult(outcome), at), { headers: headersOf(call, outcome) });
+    return perform({ call, command, answer: { positions: false, done } }, node);
+  },
+});
+
+/** Numbers that one request can be handed out. */
+const ALLOCATE_MAX = 1_000_000_000;
+
+const allocateNumbers = route({
+  method: "POST",
+  path: "/v1/counters/:key/allocate",
+  permission: "count",
+  id: "allocateNumbers",
+  tag: "Counting",
+  summary: "Reserve a range of unique numbers",
+  description:
+    "Allocates `count` consecutive numbers, `from` to `to`, starting at 1 for a new counter. No other request gets any of " +
+    "them. A retry with the same idempotency key gets the same numbers. `max` is the last number to allocate. A client that " +
+    "dies leaves a gap. Numbers stay unique as long as nobody decreases or deletes the counter.",
+  help: '{"count":100}: a range of unique numbers',
+  param: KEY,
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "AllocateBody",
+    schema: z.strictObject({
+      count: integer(1n, BigInt(ALLOCATE_MAX)).meta({ type: "integer", minimum: 1, maximum: ALLOCATE_MAX }),
+      max: int64.optional(),
+    }),
+    missing: 'handing out numbers needs a body such as {"count":100}',
+    examples: { hundred: { count: 100 }, limited: { count: 1, max: 9999 } },
+  }),
+  responses: {
+    200: {
+      description: "These numbers are yours.",
+      headers: ["ETag", "Idempotency-Replayed"],
+      content: jsonContent("Allocated", {
+        hundred: { key: "orders", from: 1, to: 100, count: 100, value: 100, revision: 3, ...POSITION },
+      }),
+    },
+  },
+  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED"],
+  curl: { options: `--json '{"count":100}'`, target: "/v1/counters/orders/allocate" },
+  handle({ call, param: key, headers: idempotency, body: { count, max } }, node) {
+    const add: Add = { kind: "add", key, by: count, ...(max === undefined ? {} : { max }) };
+    const done: WriteAnswer["done"] = (_, outcome, at) =>
+      new Response(allocatedText(onlyResult(outcome), count, at), { headers: counterHeaders(call, outcome) });
+    return perform({ call, command: commandOf(add, idempotency), answer: { positions: false, done } }, node);
+  },
+});
+
+export const WRITE_ROUTES = [
+  setCounter,
+  expireCounter,
+  confirmHold,
+  releaseHold,
+  deleteCounter,
+  allocateNumbers,
+];

@@ -1,0 +1,141 @@
+/** The steps that all writes share: check the permission, apply the command at the leader, and build the response. */
+
+import { needsOfOperation } from "../access/index.ts";
+import { assertNever, defined } from "../base/index.ts";
+import {
+  type Change,
+  type Command,
+  changesOf,
+  type IdempotencyToken,
+  type Operation,
+  type Outcome,
+} from "../counter/index.ts";
+import type { NodeRefusal, NodeService, WriteResult } from "../service/index.ts";
+import { permit, refuseStrangers } from "./access.ts";
+import { changedText, type DoneOutcome, type Position } from "./answers.ts";
+import type { Call } from "./call.ts";
+import type { LeaderRedirect, NodeAccess } from "./forward.ts";
+import { prefersText } from "./headers.ts";
+import { problemResponse } from "./problem.ts";
+
+/** How to answer one kind of write. */
+export interface WriteAnswer {
+  /** Whether an error names the position of the operation. */
+  readonly positions: boolean;
+  done(call: Call, outcome: DoneOutcome, at: Position): Response;
+}
+
+interface Write {
+  readonly call: Call;
+  readonly command: Command;
+  readonly answer: WriteAnswer;
+}
+
+/** What a write needs of the node. */
+export interface WriteAccess extends Pick<NodeAccess, "toLeader"> {
+  readonly service: Pick<NodeService, "write" | "status">;
+}
+
+/** Applies the write, here or at the leader. */
+export function perform(
+  { call, command, answer }: Write,
+  { service, toLeader }: WriteAccess,
+): Promise<Response> {
+  const { caller } = call;
+  const undecided = caller !== undefined && "kind" in caller ? caller : undefined;
+  if (undecided === undefined) permit(call, () => needsOfOperation(command.operation), answer.positions);
+  if (command.idempotency?.kind === "session" || command.operation.kind === "openSession")
+    refuseStrangers(call);
+  return toLeader({
+    call,
+    // A node that cannot judge a write leaves it to the leader.
+    ask: () => (undecided === undefined ? service.write(command) : leaderOr(undecided, service)),
+    answer: (result) => answerWrite({ call, command, answer }, result),
+    repeatable: command.idempotency !== undefined,
+  });
+}
+
+async function leaderOr(
+  refusal: NodeRefusal,
+  service: WriteAccess["service"],
+): Promise<LeaderRedirect | NodeRefusal> {
+  const { id, leader } = await service.status();
+  // A client should leave a node whose state is wrong, and not come back with the next write.
+  const isElsewhere = refusal.code !== "STATE_DIVERGED" && leader !== undefined && leader.id !== id;
+  return isElsewhere ? { kind: "redirect", leader: leader.id, url: leader.url } : refusal;
+}
+
+export function commandOf(operation: Operation, once: IdempotencyToken | undefined): Command {
+  return once === undefined ? { operation } : { operation, idempotency: once };
+}
+
+/** The headers of every successful write. */
+export function headersOf(call: Call, outcome: DoneOutcome): Record<string, string> {
+  const headers: Record<string, string> = {
+    "Content-Type": "application/json",
+    "X-Request-Id": call.requestId(),
+  };
+  if (outcome.replayed) headers["Idempotency-Replayed"] = "true";
+  return headers;
+}
+
+function answerWrite(
+  { call, command, answer }: Write,
+  result: Exclude<WriteResult, LeaderRedirect>,
+): Response {
+  switch (result.kind) {
+    case "applied":
+      if (result.outcome.kind === "done") return answer.done(call, result.outcome, result);
+      return answerRefused(result.outcome, { call, command, answer });
+    case "failed":
+      return problemResponse(result.code, result, call.requestId());
+    default:
+      return assertNever(result);
+  }
+}
+
+const OF_THE_WHOLE = /^(?:IDEMPOTENCY|SESSION)_/;
+
+type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
+
+function answerRefused(outcome: RefusedOutcome, { call, command, answer }: Write): Response {
+  const { code, detail, position, replayed, limit } = outcome;
+  // Errors about the idempotency key or the session concern the whole batch.
+  const where = answer.positions && !OF_THE_WHOLE.test(code) ? { position } : {};
+  const change = changesOf(command.operation)[position];
+  const met = limit === undefined ? {} : { limit: { ...limit, remaining: remainingOf(change, limit.value) } };
+  return problemResponse(code, { detail, replayed, ...where, ...met }, call.requestId());
+}
+
+/** How much of what it wanted to add would still have fitted. */
+function remainingOf(change: Change | undefined, value: bigint): bigint {
+  if (change?.kind !== "add" || change.by === 0n) return 0n;
+  const { by, min = value, max = value } = change;
+  const room = by > 0n ? max - value : value - min;
+  return room > 0n ? room : 0n;
+}
+
+export function onlyResult({ results }: DoneOutcome): DoneOutcome["results"][number] {
+  return defined(results[0], "write: a single change has one result");
+}
+
+/** The headers of a write to one counter. A counter that does not exist has no revision, and therefore no ETag. */
+export function counterHeaders(call: Call, outcome: DoneOutcome): Record<string, string> {
+  const { revision } = onlyResult(outcome);
+  const headers = headersOf(call, outcome);
+  if (revision > 0) headers["ETag"] = `"${revision}"`;
+  return headers;
+}
+
+/** Responds with the changed counter, as JSON or as the bare number. */
+export const CHANGE_ANSWER: WriteAnswer = {
+  positions: false,
+  done(call, outcome, at) {
+    const changed = onlyResult(outcome);
+    const headers = counterHeaders(call, outcome);
+    if (!prefersText(call.header("accept")))
+      return new Response(changedText(changed, at), { status: 200, headers });
+    headers["Content-Type"] = "text/plain; charset=utf-8";
+    return new Response(`${changed.value}\n`, { status: 200, headers });
+  },
+};
