@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { SCHEME } from "../../src/api/forward.ts";
 import { ERRORS_PATH, problemType } from "../../src/api/problem.ts";
-import { escapeHtml } from "../../src/api/reference/docs-html.ts";
+import { escapeHtml, renderPage } from "../../src/api/reference/docs-html.ts";
 import { apiPage, errorsPage } from "../../src/api/reference/docs-page.ts";
 import { GUIDES } from "../../src/api/reference/guides.ts";
 import type { OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
@@ -139,16 +139,25 @@ describe("/docs", () => {
   });
 });
 
+describe("Markdown", () => {
+  it("shows HTML, images and links to other sites as text", () => {
+    const markdown =
+      "<div>\n\n<code><b>a</b></code> &lt; ![b](b.png) [c](javascript:c) <https://example.org> https://example.org";
+    const main = renderPage("/docs", `# Title\n\n${markdown}`).split("</h1>")[1] ?? "";
+    expect(main).not.toMatch(/<(?:div|b|img|a)\b/);
+    expect(main).toContain("&lt;code&gt;&lt;b&gt;a&lt;/b&gt;&lt;/code&gt; &amp;lt;");
+  });
+});
+
 describe("the type of a problem", () => {
   it.each(CODES)("of %s leads to a section that says what it means", async (code) => {
     const type = new URL(problemType(code), "http://127.0.0.1:4000/v1/counters/x");
     const html = await pageAt(type.pathname);
     expect(idsOf(html)).toContain(type.hash.slice(1));
-    const section =
-      html.slice(html.indexOf(`<h2 id="${type.hash.slice(1)}"`)).split("</section>", 1)[0] ?? "";
+    const section = html.slice(html.indexOf(`<h2 id="${type.hash.slice(1)}"`)).split("</pre>", 1)[0] ?? "";
     expect(section).toContain(escapeHtml(ERRORS[code].title));
-    expect(section).toContain(`<dd>${ERRORS[code].status}</dd>`);
-    expect(section).toContain("<dt>What to do</dt>");
+    expect(section).toContain(`<strong>Status:</strong> ${ERRORS[code].status}</li>`);
+    expect(section).toContain("<strong>What to do:</strong>");
   });
 
   it("is the same on the page as in the answer", async () => {

@@ -2,17 +2,17 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { apiMarkdown } from "../../src/api/reference/docs-markdown.ts";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import { ROUTES } from "../../src/api/routes/all.ts";
 import { COMMANDS } from "../../src/resp/commands.ts";
+import { apiReference } from "./api-reference.ts";
 import { generatedWire, WIRE_FILE } from "./client-wire.ts";
 
 /** The expected content of docs/api.md. */
 export function generatedApi(): string {
   const manifest = readFileSync(new URL("../../package.json", import.meta.url), "utf8");
   const { version } = JSON.parse(manifest) as { readonly version: string };
-  return apiMarkdown(openApiDocument(version, ROUTES));
+  return apiReference(openApiDocument(version, ROUTES));
 }
 
 /** The expected content of docs/redis.md: a table of commands between its two comments. */

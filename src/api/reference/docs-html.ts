@@ -1,6 +1,7 @@
-/** The HTML of the pages below /docs: the frame around each, and Markdown as HTML, such as the runbooks of docs/. */
+/** Renders Markdown as the HTML pages below /docs. The pages need no scripts and load nothing from other sites. */
 
 import { readFileSync } from "node:fs";
+import { Marked, Renderer } from "marked";
 import { ERRORS_PATH } from "../problem.ts";
 import { GUIDES } from "./guides.ts";
 
@@ -26,18 +27,18 @@ const PLACES: readonly (readonly [string, string])[] = [
   ["/", "Dashboard"],
 ];
 
-interface PageFrame {
-  readonly title: string;
-  readonly path: string;
-  /** What the page is about, below its title. */
-  readonly intro: string;
-  /** Links within the page: id and text. */
-  readonly contents: readonly (readonly [string, string])[];
-  readonly main: string;
-}
+/** An entry in a page's table of contents. */
+type ContentsEntry = readonly [id: string, text: string];
 
-/** A whole page. */
-export function frame({ title, path, intro, contents, main }: PageFrame): string {
+/**
+ * Renders a whole page. The first heading becomes the title. A heading that ends with `{#id}` gets that id, and any other
+ * heading gets the id that GitHub would give it.
+ * @param path where the page is served.
+ */
+export function renderPage(path: string, markdown: string): string {
+  const [, title = "", text = ""] = /^# (.*)\n([\s\S]*)$/.exec(markdown) ?? [];
+  const contents: ContentsEntry[] = [];
+  const main = createRenderer(contents).parse(text, { async: false });
   const places = PLACES.map(([href, text]) => {
     const current = href === path ? ' aria-current="page"' : "";
     return `<li><a href="${href}"${current}>${text}</a></li>`;
@@ -63,7 +64,6 @@ ${links.join("\n")}
 </ul></nav>
 <main id="main" tabindex="-1">
 <h1>${escapeHtml(title)}</h1>
-${intro}
 ${main}
 </main>
 </body>
@@ -71,82 +71,58 @@ ${main}
 `;
 }
 
-/** Where the documents are: beside `src` in a clone, beside `dist` in the package. */
-const DOCUMENTS = new URL("../../../docs/", import.meta.url);
+/** Markdown features that are switched off, so that HTML, bare URLs and `~` appear as plain text. */
+const off = (): undefined => undefined;
+const DISABLED_SYNTAX = { html: off, tag: off, url: off, autolink: off, del: off };
 
-/** GET /docs/NAME: a runbook, for readers without a copy of the repository. */
-export function guidePage(name: string): string {
-  const [title = "", ...blocks] = blocksOf(readFileSync(new URL(`${name}.md`, DOCUMENTS), "utf8"));
-  const sections = blocks.filter((block) => block.startsWith("## ")).map((block) => block.slice(3));
-  return frame({
-    title: title.slice(2),
-    path: `/docs/${name}`,
-    intro: "",
-    contents: sections.map((heading) => [headingAnchor(heading), heading.replaceAll("`", "")] as const),
-    main: blocks.map(blockHtml).join("\n"),
+/** @param contents receives the headings that belong in the table of contents. */
+function createRenderer(contents: ContentsEntry[]): Marked {
+  const marked = new Marked({ tokenizer: DISABLED_SYNTAX });
+  return marked.use({
+    renderer: {
+      text(token) {
+        return "tokens" in token && token.tokens
+          ? this.parser.parseInline(token.tokens)
+          : escapeHtml(token.text);
+      },
+      heading({ depth, text }) {
+        const [, words = text, givenId] = /^(.*) \{#(.+)\}$/.exec(text) ?? [];
+        const id = givenId ?? headingAnchor(words);
+        // Routes are the only subheadings that are listed.
+        if (depth === 2 || /^[A-Z]+ \//.test(words)) contents.push([id, words.replaceAll("`", "")]);
+        const html = marked.parseInline(words, { async: false });
+        return `<h${depth} id="${escapeHtml(id)}"><a href="#${escapeHtml(id)}">${html}</a></h${depth}>\n`;
+      },
+      table(token) {
+        return `<div class="wide">${Renderer.prototype.table.call(this, token)}</div>\n`;
+      },
+      link({ href, tokens }) {
+        return linkHtml(this.parser.parseInline(tokens), escapeHtml(href));
+      },
+      image: ({ href, text }) => linkHtml(escapeHtml(text), escapeHtml(href)),
+    },
   });
 }
 
-/** What Markdown of this project uses of it, as HTML. */
-export function markdownHtml(markdown: string): string {
-  return blocksOf(markdown).map(blockHtml).join("\n");
-}
-
-/** Paragraphs, lists, tables and headings stand between empty lines; code has a fence, and may have empty lines in it. */
-function blocksOf(markdown: string): readonly string[] {
-  return markdown.match(/^```[\s\S]*?^```$|^#.*$|^(?:(?!```|#).+\n?)+/gm) ?? [];
-}
-
-function blockHtml(block: string): string {
-  const text = block.trimEnd();
-  const heading = /^(#+) (.*)$/.exec(text);
-  if (heading !== null) {
-    const [, { length: level } = "", words = ""] = heading;
-    const id = escapeHtml(headingAnchor(words));
-    return `<h${level} id="${id}"><a href="#${id}">${inline(words)}</a></h${level}>`;
-  }
-  if (text.startsWith("```")) {
-    return `<pre><code>${escapeHtml(text.split("\n").slice(1, -1).join("\n"))}</code></pre>`;
-  }
-  if (text.startsWith("|")) return tableHtml(text.split("\n"));
-  const items = text.split(/^(?:[-*]|\d+\.) /m);
-  if (items.shift() !== "") return `<p>${inline(text)}</p>`;
-  const list = /^\d/.test(text) ? "ol" : "ul";
-  return `<${list}>${items.map((item) => `<li>${inline(item)}</li>`).join("\n")}</${list}>`;
-}
-
-/** The second line of a table only separates its head. */
-function tableHtml([head = "", _line, ...rows]: readonly string[]): string {
-  const row = (line: string, tag: string): string => {
-    const cells = line.slice(1, -1).split(/(?<!\\)\|/);
-    return `<tr>${cells.map((cell) => `<${tag}>${inline(cell.trim().replaceAll("\\|", "|"))}</${tag}>`).join("")}</tr>`;
-  };
-  const body = rows.map((line) => row(line, "td")).join("\n");
-  return `<div class="wide"><table><thead>${row(head, "th")}</thead><tbody>\n${body}\n</tbody></table></div>`;
-}
-
-/** One line of Markdown, with links, emphasis and code. */
-export function inline(text: string): string {
-  const codes: string[] = [];
-  const rest = text.replace(/`([^`]+)`/g, (_all, code: string) => `\uE000${codes.push(code) - 1}\uE000`);
-  return escapeHtml(rest)
-    .replace(/\[([^\]]+)\]\(([^)]+)\)/g, (_all, words: string, target: string) => linkHtml(words, target))
-    .replace(/\*\*([^*]+)\*\*/g, "<strong>$1</strong>")
-    .replace(/\*([^*]+)\*/g, "<em>$1</em>")
-    .replace(
-      /\uE000(\d+)\uE000/g,
-      (_all, at: string) => `<code>${escapeHtml(codes[Number(at)] ?? "")}</code>`,
-    );
-}
-
-/** What is no page of the node is named: a file by its place in the repository and in the package, another site by its URL. */
+/**
+ * Only pages of this node become links. A file is shown by its path in the repository, and another site by its URL.
+ * Both arguments must already be escaped.
+ */
 function linkHtml(words: string, target: string): string {
   const [, name, anchor = ""] = /^([\w-]+)\.md(#.*)?$/.exec(target) ?? [];
   if (name === "api") return `<a href="/docs">${words}</a>`;
   if (GUIDES.some((guide) => guide.name === name)) return `<a href="/docs/${name}${anchor}">${words}</a>`;
-  if (target.startsWith("#")) return `<a href="${target}">${words}</a>`;
-  const place = target.replace(/^\.\.\//, "");
-  return words === place ? `<code>${place}</code>` : `${words} (<code>${place}</code>)`;
+  if (target.startsWith("#") || target.startsWith(ERRORS_PATH)) return `<a href="${target}">${words}</a>`;
+  const file = target.replace(/^\.\.\//, "");
+  return words === file ? `<code>${file}</code>` : `${words} (<code>${file}</code>)`;
+}
+
+/** The docs folder is next to `src` in a clone, and next to `dist` in the package. */
+const DOCUMENTS = new URL("../../../docs/", import.meta.url);
+
+/** Renders docs/NAME.md, for readers without a copy of the repository. */
+export function guidePage(name: string): string {
+  return renderPage(`/docs/${name}`, readFileSync(new URL(`${name}.md`, DOCUMENTS), "utf8"));
 }
 
 /** As GitHub makes it, so that the links of the documents hold here too. */

@@ -1,10 +1,10 @@
 /** The style sheet of the pages below /docs. Contrast: at least 4.5 to 1 for text, light and dark. */
 export const DOCS_STYLE = `:root {
-  --text: #1b1f24; --soft: #57606a; --ground: #ffffff; --panel: #f3f5f7; --line: #d0d7de; --link: #0a58ca; --mark: #8a3b00;
+  --text: #1b1f24; --ground: #ffffff; --panel: #f3f5f7; --line: #d0d7de; --link: #0a58ca;
 }
 @media (prefers-color-scheme: dark) {
   :root {
-    --text: #e6edf3; --soft: #9aa4af; --ground: #0f1419; --panel: #1a2129; --line: #343d47; --link: #6cb0ff; --mark: #f0b06a;
+    --text: #e6edf3; --ground: #0f1419; --panel: #1a2129; --line: #343d47; --link: #6cb0ff;
   }
 }
 * { box-sizing: border-box; }
@@ -21,13 +21,12 @@ nav.contents {
 }
 nav.contents ul { margin: 0; padding: 0; list-style: none; }
 nav.contents a { display: block; padding: 0.25rem; overflow-wrap: anywhere; }
-nav.contents a[href^="#chapter-"], nav.contents a:is([href="#routes"], [href="#conventions"], [href="#forms"]) { margin-top: 0.75rem; font-weight: 600; }
+nav.contents a[href^="#chapter-"], nav.contents a:is([href="#routes"], [href="#conventions"], [href="#parameters"], [href="#forms"]) { margin-top: 0.75rem; font-weight: 600; }
 main { grid-area: main; padding: 1rem 1.5rem 4rem; max-width: 58rem; }
 main:focus { outline: none; }
 h1 { font-size: 1.7rem; line-height: 1.2; }
 h2 { font-size: 1.35rem; margin-top: 3rem; }
 h3 { font-size: 1.05rem; margin-top: 2.25rem; padding-top: 1rem; border-top: 1px solid var(--line); }
-h4 { font-size: 0.95rem; margin: 1.25rem 0 0.25rem; }
 h1, h2, h3 { overflow-wrap: anywhere; }
 h2 a, h3 a { color: inherit; text-decoration: none; }
 h2 a:hover, h3 a:hover { text-decoration: underline; }
@@ -38,17 +37,10 @@ pre {
   margin: 0.5rem 0; padding: 0.75rem; background: var(--panel); border: 1px solid var(--line); border-radius: 6px;
   white-space: pre-wrap; overflow-wrap: anywhere;
 }
-.lead, .summary { font-weight: 600; }
-.method { color: var(--mark); }
-.small, .type { color: var(--soft); font-size: 0.875rem; }
-.small code { overflow-wrap: anywhere; }
-dl { margin: 0.5rem 0; }
-dt { margin-top: 0.6rem; overflow-wrap: anywhere; }
-dd { margin: 0 0 0 1.25rem; overflow-wrap: anywhere; }
+p, li { overflow-wrap: anywhere; }
 .wide { overflow-x: auto; }
 table { border-collapse: collapse; margin: 0.5rem 0; }
 th, td { padding: 0.35rem 0.75rem; border: 1px solid var(--line); text-align: left; vertical-align: top; }
-.codes { display: flex; flex-wrap: wrap; gap: 0.25rem 1rem; padding: 0; list-style: none; font-size: 0.875rem; }
 .skip { position: absolute; left: -999px; }
 .skip:focus { left: 0.5rem; top: 0.5rem; padding: 0.5rem; background: var(--ground); z-index: 1; }
 @media (max-width: 52rem) {

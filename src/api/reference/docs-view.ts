@@ -33,15 +33,15 @@ const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] =
   ["For scripts written for other counter services", ["Forms of other services"]],
 ];
 
-/**
- * What both the page and docs/api.md open with, as Markdown: the table of all routes, and what holds for each of them.
- * @param anchorOf where a route is described.
- */
-export function openingOf(document: OpenApiDocument, anchorOf: (entry: RouteEntry) => string): string {
+/** The start of the reference, as Markdown: the tables of routes, and the conventions that apply to all of them. */
+export function openingOf(document: OpenApiDocument): string {
   const tables = READERS.map(([reader, tags]) => {
     const rows = tags
       .flatMap((tag) => entriesOf(document, tag))
-      .map((entry) => `| [\`${entry.method} ${entry.path}\`](#${anchorOf(entry)}) | ${summaryOf(entry)} |`);
+      .map(
+        (entry) =>
+          `| [\`${entry.method} ${entry.path}\`](#${entry.operation.operationId}) | ${summaryOf(entry)} |`,
+      );
     return `### ${reader}\n\n| request | what it does |\n|---|---|\n${rows.join("\n")}`;
   });
   return ["## Routes", ...tables, "## Conventions", document.info.description].join("\n\n");
@@ -73,32 +73,27 @@ export function nameOf({ $ref }: Reference): string {
   return $ref.slice($ref.lastIndexOf("/") + 1);
 }
 
-/** How the words of a type are written. */
-export interface TypeWriter {
-  /** The name of a schema under components/schemas. */
-  link(name: string): string;
-  /** Anything else. */
-  text(words: string): string;
+export function schemaLink(name: string): string {
+  return `[${name}](#form-${name})`;
 }
 
 /** A schema's type in words. */
-export function typeText(schema: JsonSchema, to: TypeWriter): string {
-  if (schema.$ref !== undefined) return to.link(nameOf({ $ref: schema.$ref }));
-  if (schema.const !== undefined) return to.text(JSON.stringify(schema.const));
-  if (schema.enum !== undefined)
-    return to.text(schema.enum.map((value) => JSON.stringify(value)).join(" or "));
+export function typeText(schema: JsonSchema): string {
+  if (schema.$ref !== undefined) return schemaLink(nameOf({ $ref: schema.$ref }));
+  if (schema.const !== undefined) return JSON.stringify(schema.const);
+  if (schema.enum !== undefined) return schema.enum.map((value) => JSON.stringify(value)).join(" or ");
   const choice = schema.oneOf ?? schema.anyOf;
-  if (choice !== undefined) return choice.map((one) => typeText(one, to)).join(" or ");
+  if (choice !== undefined) return choice.map((one) => typeText(one)).join(" or ");
   if (schema.type === "array") {
-    return schema.items === undefined ? "list" : `list of ${typeText(schema.items, to)}`;
+    return schema.items === undefined ? "list" : `list of ${typeText(schema.items)}`;
   }
   if (schema.type === "object" && schema.properties !== undefined) {
     const fields = fieldsOf(schema).map(
-      ({ name, required, schema: field }) => `${to.text(name)}${required ? "" : "?"}: ${typeText(field, to)}`,
+      ({ name, required, schema: field }) => `${name}${required ? "" : "?"}: ${typeText(field)}`,
     );
     return `{ ${fields.join(", ")} }`;
   }
-  return to.text([schema.type ?? "any", ...limitsOf(schema)].join(", "));
+  return [schema.type ?? "any", ...limitsOf(schema)].join(", ");
 }
 
 function limitsOf({ format, minimum, maximum, default: initial }: JsonSchema): readonly string[] {
@@ -122,15 +117,14 @@ export function wordsOf(schema: JsonSchema): string {
 }
 
 export interface ExampleText {
-  readonly name: string;
   readonly text: string;
 }
 
 /** The examples of a body or an answer as text: JSON in lines, text as it is. */
 export function samplesOf(document: OpenApiDocument, media: MediaTypeObject): readonly ExampleText[] {
-  return Object.entries(media.examples ?? {}).map(([name, given]) => {
+  return Object.values(media.examples ?? {}).map((given) => {
     const { value } = "$ref" in given ? exampleAt(document, given) : given;
-    return { name, text: typeof value === "string" ? value.trimEnd() : jsonLines(value) };
+    return { text: typeof value === "string" ? value.trimEnd() : jsonLines(value) };
   });
 }
 
