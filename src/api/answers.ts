@@ -3,7 +3,8 @@
  */
 
 import { type Changed, type CounterRow, eachResult, type Outcome } from "../counter/index.ts";
-import type { MemberStatus, MembershipPlan, MembershipResult, NodeStatus } from "../service/index.ts";
+import type { ResponseBody } from "../schemas/index.ts";
+import type { MemberStatus, MembershipPlan, MembershipResult, NodeId, NodeStatus } from "../service/index.ts";
 
 export type DoneOutcome = Extract<Outcome, { readonly kind: "done" }>;
 
@@ -151,7 +152,11 @@ export function sessionText(session: number, at: Position): string {
 
 /** Of GET /v1/cluster. Unknown fields are left out. */
 export function statusText(status: NodeStatus, accessRequired: boolean, withDigest: boolean): string {
-  return JSON.stringify({ ...status, digest: withDigest ? status.digest : undefined, accessRequired });
+  return JSON.stringify({
+    ...status,
+    digest: withDigest ? status.digest : undefined,
+    accessRequired,
+  } satisfies ResponseBody<"NodeStatus">);
 }
 
 function ageText(ageMs: number | undefined): string {
@@ -160,26 +165,25 @@ function ageText(ageMs: number | undefined): string {
 
 /** Of GET /v1/cluster/members. Unknown fields are left out. */
 export function membersText(members: readonly MemberStatus[], { id, leader }: NodeStatus): string {
-  return JSON.stringify({ members, seenBy: id, leader });
+  return JSON.stringify({ members, seenBy: id, leader } satisfies ResponseBody<"Members">);
 }
 
 /** Of a change of the membership that is in force. */
 export function changeText({ index, configuration }: Extract<MembershipResult, { kind: "changed" }>): string {
-  return JSON.stringify({ index, configuration });
+  return JSON.stringify({ index, configuration } satisfies ResponseBody<"MembershipChange">);
 }
 
 /** Of `?dryRun=true`. */
 export function planText({ before, after, refusal }: MembershipPlan): string {
-  const { code, detail, retryAfterMs } = refusal ?? {};
   return JSON.stringify({
     dryRun: true,
     before,
     after,
-    refusal: refusal === undefined ? undefined : { code, detail, retryAfterMs },
-  });
+    refusal: refusal && { code: refusal.code, detail: refusal.detail, retryAfterMs: refusal.retryAfterMs },
+  } satisfies ResponseBody<"MembershipPlan">);
 }
 
 /** Of transferring leadership. */
-export function transferText(id: string, url: string): string {
-  return JSON.stringify({ leader: { id, url } });
+export function transferText(id: NodeId, url: string): string {
+  return JSON.stringify({ leader: { id, url } } satisfies ResponseBody<"Transferred">);
 }

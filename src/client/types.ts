@@ -453,18 +453,7 @@ export type PictureEntry = wire.NodePicture["tail"][number];
 export type PictureMessages = wire.NodePicture["messages"][number];
 
 /** Counted since the node's process started. */
-export interface PictureTally {
-  readonly acknowledgedWrites: number;
-  /** Changes of counters in them. Each advanced the revision by one: a counter counts once for each command. */
-  readonly acknowledgedChanges: number;
-  /** Writes answered from an earlier attempt: duplicates that did not count twice. */
-  readonly replays: number;
-  readonly reads: number;
-  readonly refused: number;
-  readonly unknown: number;
-  /** The revision of the node's state when it started. */
-  readonly revisionAtStart: number;
-}
+export type PictureTally = wire.Tally;
 
 /**
  * A status snapshot of one node. Fields whose value the node does not know are absent. `checks` are the readiness checks.

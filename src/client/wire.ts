@@ -726,3 +726,19 @@ export interface NodePicture {
   }[];
   readonly memoryBytes: number;
 }
+
+export interface Tally {
+  /** Writes that this node acknowledged */
+  readonly acknowledgedWrites: number;
+  /** The revisions that those writes created: one per counter and command, without replays */
+  readonly acknowledgedChanges: number;
+  /** Retries that got the result of the first attempt instead of being applied again */
+  readonly replays: number;
+  readonly reads: number;
+  /** Writes that were refused */
+  readonly refused: number;
+  /** Writes whose outcome is unknown */
+  readonly unknown: number;
+  /** The revision of this node's state when it started */
+  readonly revisionAtStart: number;
+}

@@ -50,22 +50,39 @@ const spread = z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ desc
 const picture = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
   atMs: whole.meta({ description: "Unix time in ms, by the node's clock" }),
+  /** The readiness checks. */
   checks: z.array(z.object({ name: z.string(), ok: z.boolean(), detail: z.string() })),
   election: z
     .object({ elapsedMs: ms, timeoutMs: ms })
     .meta({ description: "How long the node has not heard from a leader, and its election timeout" })
     .optional(),
+  /** At most 40 entries. */
   tail: z
     .array(z.object({ index: whole, term: whole, kind: z.enum(["command", "noop", "configuration"]) }))
     .meta({ description: "The last entries of the log, oldest first" }),
   stable: whole.meta({ description: "The last entry on this node's disk" }),
+  // The percentiles and message counts cover the time since the previous status snapshot.
   commitLatency: spread.optional(),
   fsync: spread.optional(),
   apply: spread.optional(),
   eventLoopDelay: spread.optional(),
   messages: z.array(z.looseObject({ to: nodeId, kind: z.string(), count: whole })),
+  /** The state digests at the most recently compared indexes: at most 8, newest last. */
   digests: z.array(z.object({ index: whole, digest: z.number() })),
   memoryBytes: whole,
+});
+
+/** The field `tally` of a status snapshot: request counts since the process started. The OpenAPI document does not list it. */
+export const tally = z.object({
+  acknowledgedWrites: whole.describe("Writes that this node acknowledged"),
+  acknowledgedChanges: whole.describe(
+    "The revisions that those writes created: one per counter and command, without replays",
+  ),
+  replays: whole.describe("Retries that got the result of the first attempt instead of being applied again"),
+  reads: whole,
+  refused: whole.describe("Writes that were refused"),
+  unknown: whole.describe("Writes whose outcome is unknown"),
+  revisionAtStart: whole.describe("The revision of this node's state when it started"),
 });
 
 /** By name under components/schemas. */

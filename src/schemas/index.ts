@@ -11,6 +11,6 @@
  * | fields.ts | the field types that both use |
  * | types.ts | TypeScript types inferred from the schemas |
  */
-export { EVENT_SCHEMAS } from "./events.ts";
+export { EVENT_SCHEMAS, tally } from "./events.ts";
 export { RESPONSE_SCHEMAS } from "./responses.ts";
 export type { Complete, ResponseBody } from "./types.ts";

@@ -102,6 +102,7 @@ const configuration = z.object({
     .optional(),
 });
 const memberStatus = member.extend({
+  /** `joining` and `leaving`: the member votes in only one half of a joint configuration. */
   role: z.enum(["voter", "learner", "joining", "leaving"]),
   leads: z.boolean(),
   reachable: z.boolean().meta({ description: "Whether the answering node is connected to it" }),
@@ -141,14 +142,22 @@ const peer = z.object({
   reachable: z.boolean(),
   roundTripMs: z.number().optional(),
   match: whole.describe("Only on the leader").optional(),
+  /** The replication state. Only the leader knows it. */
   state: z.enum(["probe", "replicate", "snapshot"]).optional(),
 });
 const status = z.object({
   id: nodeId,
+  /** The random identity of the data directory. Empty until the directory is open. */
   incarnation: z.string(),
   clusterId: z.string().meta({ description: "Empty until the node knows its cluster" }),
+  /** The configured host:port for peers. */
   peerAddress: z.string(),
+  /** The configured URL for clients. */
   apiUrl: z.string(),
+  /**
+   * `joining`: the node is asking a running cluster to add it. `forming`: it is waiting for the other initial members.
+   * `running`: it takes part in the cluster, possibly as a learner.
+   */
   state: z.enum(["joining", "forming", "running"]),
   version: z.string(),
   role: z.enum(["follower", "preCandidate", "candidate", "leader", "learner"]),
@@ -171,8 +180,10 @@ const status = z.object({
     .optional(),
   rememberedKeys: whole.describe("The number of remembered idempotency keys"),
   idempotencyWindowMs: whole.describe("How long a key is remembered, in ms of log time"),
+  /** Cached settings stay valid while this number is unchanged. */
   settingsChanged: whole.describe("How often a setting of the cluster has changed"),
   configuration,
+  /** 0 until the node is running. */
   clusterVersion: whole.describe(
     "The committed cluster version, which decides the features that can be used",
   ),

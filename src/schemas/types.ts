@@ -1,10 +1,10 @@
 /** TypeScript types inferred from the schemas. */
 
 import type { z } from "zod";
-import type { EVENT_SCHEMAS } from "./events.ts";
+import type { EVENT_SCHEMAS, tally } from "./events.ts";
 import type { RESPONSE_SCHEMAS } from "./responses.ts";
 
-type Schemas = typeof RESPONSE_SCHEMAS & typeof EVENT_SCHEMAS;
+type Schemas = typeof RESPONSE_SCHEMAS & typeof EVENT_SCHEMAS & { readonly Tally: typeof tally };
 type Primitive = string | number | bigint | boolean | undefined;
 
 /** Makes `T` deeply readonly, and drops the index signature of a loose object. */
@@ -22,4 +22,8 @@ export type Complete<T> = T extends Primitive
   ? T
   : T extends readonly (infer Item)[]
     ? readonly Complete<Item>[]
-    : { readonly [Name in keyof T & string]: Complete<T[Name]> };
+    : {
+        readonly [Name in keyof Required<T>]:
+          | Complete<T[Name]>
+          | (undefined extends T[Name] ? undefined : never);
+      };

@@ -3,7 +3,7 @@
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { ERRORS } from "../../src/base/index.ts";
-import { EVENT_SCHEMAS as EVENTS, RESPONSE_SCHEMAS as RESPONSES } from "../../src/schemas/index.ts";
+import { EVENT_SCHEMAS as EVENTS, RESPONSE_SCHEMAS as RESPONSES, tally } from "../../src/schemas/index.ts";
 
 export const WIRE_FILE: string = fileURLToPath(new URL("../../src/client/wire.ts", import.meta.url));
 
@@ -44,7 +44,7 @@ const DECODED = {
 };
 
 /** The client passes these on as they arrive, so each gets only a type. */
-const TYPED = { NodePicture: EVENTS.NodePicture };
+const TYPED = { NodePicture: EVENTS.NodePicture, Tally: tally };
 
 /** The part of JSON Schema that the response schemas produce. */
 interface JsonSchema {
