@@ -21,13 +21,13 @@ function quoted(key: string): string {
   return PLAIN.test(key) ? `"${key}"` : JSON.stringify(key);
 }
 
-function fieldsOf({ key, value, revision, expiresAt: ends }: CounterRow): string {
-  return `"key":${quoted(key)},"value":${value},"revision":${revision}${endText(ends)}`;
+function counterFields({ key, value, revision, expiresAt }: CounterRow): string {
+  return `"key":${quoted(key)},"value":${value},"revision":${revision}${expiryField(expiresAt)}`;
 }
 
 /** @param ends ms since 1970. */
-function endText(ends: number | undefined): string {
-  return ends === undefined ? "" : `,"expiresAt":"${formatTimestamp(ends)}"`;
+function expiryField(expiresAtMs: number | undefined): string {
+  return expiresAtMs === undefined ? "" : `,"expiresAt":"${formatTimestamp(expiresAtMs)}"`;
 }
 
 /** As RFC 3339 has it. */
@@ -35,32 +35,32 @@ export function formatTimestamp(ms: number): string {
   return new Date(ms).toISOString();
 }
 
-function placeOf(at: Position): string {
+function positionFields(at: Position): string {
   return `"index":${at.index},"term":${at.term}`;
 }
 
 /** Of an increment, a set and a delete. */
 export function changedText(changed: Changed, at: Position): string {
-  return `{${fieldsOf(changed)},"changed":${changed.changed},${appliedText(changed)}${placeOf(at)}}`;
+  return `{${counterFields(changed)},"changed":${changed.changed},${appliedField(changed)}${positionFields(at)}}`;
 }
 
 /** Of an add that saturates. */
-function appliedText({ applied }: Changed): string {
+function appliedField({ applied }: Changed): string {
   return applied === undefined ? "" : `"applied":${applied},`;
 }
 
 /** Of allocating numbers: the last `count` numbers up to the counter's value. */
 export function allocatedText({ key, value, revision }: Changed, count: bigint, at: Position): string {
   const range = `"from":${value - count + 1n},"to":${value},"count":${count}`;
-  return `{"key":${JSON.stringify(key)},${range},"value":${value},"revision":${revision},${placeOf(at)}}`;
+  return `{"key":${JSON.stringify(key)},${range},"value":${value},"revision":${revision},${positionFields(at)}}`;
 }
 
 /** Of a batch. For a thousand results, appending piece by piece is faster than nested templates or joining. */
 export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: Position): string {
   let list = "";
   if (outcome.series === undefined) {
-    for (const { key, value, revision, changed, applied, expiresAt: ends } of outcome.results) {
-      list += `,{"key":${quoted(key)},"value":${digitsOf(value)},"revision":${revision}${endText(ends)}`;
+    for (const { key, value, revision, changed, applied, expiresAt } of outcome.results) {
+      list += `,{"key":${quoted(key)},"value":${formatValue(value)},"revision":${revision}${expiryField(expiresAt)}`;
       list += `,"changed":${changed}${applied === undefined ? "" : `,"applied":${applied}`}}`;
     }
   } else {
@@ -72,23 +72,23 @@ export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: 
       }),
       ({ before, after }, value) => {
         list += before;
-        list += digitsOf(value);
+        list += formatValue(value);
         list += after;
       },
     );
   }
-  return `{"results":[${list.slice(1)}],${placeOf(at)}}`;
+  return `{"results":[${list.slice(1)}],${positionFields(at)}}`;
 }
 
 /** Formatting a number is faster than formatting a bigint. */
-function digitsOf(value: bigint): string {
+function formatValue(value: bigint): string {
   const small = Number(value);
   return Number.isSafeInteger(small) ? `${small}` : `${value}`;
 }
 
 /** Of reading one counter. @param ageMs for a stale read, and if it is known. */
 export function counterText(row: CounterRow, at: Position, ageMs: number | undefined): string {
-  return `{${fieldsOf(row)},${placeOf(at)}${ageText(ageMs)}}`;
+  return `{${counterFields(row)},${positionFields(at)}${ageField(ageMs)}}`;
 }
 
 interface PageFields {
@@ -101,9 +101,9 @@ interface PageFields {
 
 /** Of listing counters. */
 export function pageText(page: PageFields, at: Position): string {
-  const list = page.rows.map((row) => `{${fieldsOf(row)}}`);
+  const list = page.rows.map((row) => `{${counterFields(row)}}`);
   const next = page.next === undefined ? "" : `"next":${JSON.stringify(page.next)},`;
-  return `{"counters":[${list.join(",")}],${next}${placeOf(at)}${ageText(page.ageMs)}}`;
+  return `{"counters":[${list.join(",")}],${next}${positionFields(at)}${ageField(page.ageMs)}}`;
 }
 
 interface SumFields {
@@ -123,11 +123,11 @@ interface SumGroup {
 /** Of a sum. */
 export function sumText({ total, groups, more }: SumFields, at: Position, ageMs: number | undefined): string {
   const list = groups.map((group) => `{${groupFields(group)}}`).join(",");
-  return `{${groupFields(total)},"groups":[${list}],"more":${more},${placeOf(at)}${ageText(ageMs)}}`;
+  return `{${groupFields(total)},"groups":[${list}],"more":${more},${positionFields(at)}${ageField(ageMs)}}`;
 }
 
 function groupFields({ prefix, sum, counters, ends }: SumGroup): string {
-  return `"prefix":${JSON.stringify(prefix)},"sum":${sum},"counters":${counters}${endText(ends)}`;
+  return `"prefix":${JSON.stringify(prefix)},"sum":${sum},"counters":${counters}${expiryField(ends)}`;
 }
 
 interface SelectionFields {
@@ -141,13 +141,13 @@ export function selectionText(
   at: Position,
   ageMs: number | undefined,
 ): string {
-  const list = rows.map((row) => `{${fieldsOf(row)}}`).join(",");
-  return `{"counters":[${list}],${more ? '"more":true,' : ""}${placeOf(at)}${ageText(ageMs)}}`;
+  const list = rows.map((row) => `{${counterFields(row)}}`).join(",");
+  return `{"counters":[${list}],${more ? '"more":true,' : ""}${positionFields(at)}${ageField(ageMs)}}`;
 }
 
 /** Of opening a session. */
 export function sessionText(session: number, at: Position): string {
-  return `{"session":${session},${placeOf(at)}}`;
+  return `{"session":${session},${positionFields(at)}}`;
 }
 
 /** Of GET /v1/cluster. Unknown fields are left out. */
@@ -159,7 +159,7 @@ export function statusText(status: NodeStatus, accessRequired: boolean, withDige
   } satisfies ResponseBody<"NodeStatus">);
 }
 
-function ageText(ageMs: number | undefined): string {
+function ageField(ageMs: number | undefined): string {
   return ageMs === undefined ? "" : `,"ageMs":${Math.round(ageMs)}`;
 }
 

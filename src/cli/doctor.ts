@@ -6,7 +6,7 @@ import { EXIT } from "./command.ts";
 import type { doctorCommand } from "./commands/diagnostics.ts";
 import { judgeCluster, summary } from "./doctor/cluster.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
-import { lookAtCluster, type NodeLook } from "./doctor/look.ts";
+import { pollCluster, type NodePoll } from "./doctor/poll.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { printable, type Terminal, wrap } from "./output.ts";
 
@@ -14,7 +14,7 @@ export async function doctor(parsed: ParsedBy<typeof doctorCommand>, terminal: T
   const { data, url, timeout, json, token } = parsed.values;
   const hasData = parsed.source("data") !== "default";
   const hasUrl = parsed.source("url") !== "default" || !hasData;
-  const nodes = hasUrl ? await lookAtCluster(withLocalNodes(url, data), timeout, token) : [];
+  const nodes = hasUrl ? await pollCluster(withLocalNodes(url, data), timeout, token) : [];
   const cluster = hasUrl ? examineCluster(nodes, url) : NOTHING;
   const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
   const findings = [...cluster.findings, ...directory.findings];
@@ -32,7 +32,7 @@ export async function doctor(parsed: ParsedBy<typeof doctorCommand>, terminal: T
   return wrong.length > 0 ? EXIT.unhealthy : EXIT.healthy;
 }
 
-function examineCluster(nodes: readonly NodeLook[], urls: readonly string[]): Examined {
+function examineCluster(nodes: readonly NodePoll[], urls: readonly string[]): Examined {
   if (nodes.every(({ status }) => status === undefined)) {
     const reasons = nodes.map(({ url, reason = "no answer" }) => `${url}: ${reason}`).join("; ");
     const subject = urls.length === 1 ? "The node that was named does not answer" : "No node answers";

@@ -3,7 +3,7 @@
 import { PERMISSIONS } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
-import { whenText } from "./checks.ts";
+import { formatTime } from "./checks.ts";
 import { decodeAccess, decodeNewToken, decodeTokens } from "./decode.ts";
 import { OutcomeUnknown, Refused } from "./errors.ts";
 import { type Json, printExact } from "./json.ts";
@@ -28,7 +28,7 @@ export async function createToken(
   { name, may, expires }: { readonly name: string; readonly may: Rights; readonly expires?: string | Date },
   limits: CallLimits,
 ): Promise<NewToken> {
-  const body = printExact({ name, may: rightsBody(may), expires: whenText(expires) });
+  const body = printExact({ name, may: permissionsBody(may), expires: formatTime(expires) });
   const request: HttpRequest = { method: "POST", path: TOKENS, headers: WITH_BODY, body };
   const effect = { kind: "change" } as const;
   const attemptTimeoutMs = CHANGE_ATTEMPT_MS;
@@ -58,7 +58,7 @@ export async function revokeToken(caller: Caller, name: string, limits: CallLimi
 }
 
 export function setAccess(caller: Caller, anyone: Anyone, limits: CallLimits): Promise<Anyone> {
-  const body = printExact({ anyone: anyone === "everything" ? anyone : rightsBody(anyone) });
+  const body = printExact({ anyone: anyone === "everything" ? anyone : permissionsBody(anyone) });
   const request: HttpRequest = { method: "PUT", path: "/v1/access", headers: WITH_BODY, body };
   const effect = { kind: "change" } as const;
   return caller.run({
@@ -71,8 +71,8 @@ export function setAccess(caller: Caller, anyone: Anyone, limits: CallLimits): P
 }
 
 /** @throws {Refused} INVALID_BODY, so that a typo does not silently drop a permission. */
-function rightsBody(rights: Rights): Json {
-  PERMISSIONS.check(rights);
-  const { read, count, write, operate } = rights;
+function permissionsBody(permissions: Rights): Json {
+  PERMISSIONS.check(permissions);
+  const { read, count, write, operate } = permissions;
   return { read, count, write, operate };
 }

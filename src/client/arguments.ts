@@ -172,7 +172,7 @@ type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
 const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
 const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
 const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER };
-const SETTLE: Fields<SettleOperation> = { ...OPERATION, once: STRING };
+const RESOLVE_HOLD: Fields<SettleOperation> = { ...OPERATION, once: STRING };
 
 /** The operations of a batch, by their `op`. */
 export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
@@ -183,8 +183,8 @@ export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
   ],
   ["delete", body<OperationOf<"delete">>("a delete", CONDITIONAL, IN_BATCH)],
   ["expire", body<ExpireOperation>("an expire", { ...CONDITIONAL, expires: EXPIRY }, IN_BATCH)],
-  ["confirm", body<SettleOperation>("a confirm", SETTLE, IN_BATCH)],
-  ["release", body<SettleOperation>("a release", SETTLE, IN_BATCH)],
+  ["confirm", body<SettleOperation>("a confirm", RESOLVE_HOLD, IN_BATCH)],
+  ["release", body<SettleOperation>("a release", RESOLVE_HOLD, IN_BATCH)],
 ]);
 
 const PREFIXES: FieldType = { expected: "an array of key prefixes", accepts: Array.isArray };

@@ -1,7 +1,7 @@
 /** One HTTP request to one node, and whether the node may have acted on it. */
 
 import { type CertificateProblem, certificateProblem } from "../base/index.ts";
-import { baseUrlOf } from "./base-url.ts";
+import { normalizeBaseUrl } from "./base-url.ts";
 import { type Json, tryParse } from "./json.ts";
 import { lenient, object, pick } from "./readers.ts";
 import * as wire from "./wire.ts";
@@ -20,7 +20,7 @@ export interface HttpRequest {
 export type AttemptResult =
   /** `json` is undefined if the body was not JSON. */
   | {
-      readonly kind: "answer";
+      readonly kind: "response";
       readonly status: number;
       readonly headers: Headers;
       readonly json: Json | undefined;
@@ -31,14 +31,14 @@ export type AttemptResult =
     }
   | { readonly kind: "redirect"; readonly to: string }
   /** The node sent the request on and did nothing with it, and where to could not be found out. */
-  | { readonly kind: "nowhere"; readonly reason: string }
+  | { readonly kind: "leaderUnknown"; readonly reason: string }
   /** The request cannot have reached the node. */
   | { readonly kind: "notSent"; readonly reason: string; readonly cause: unknown }
   /** No answer came: the node may or may not have acted. */
   | { readonly kind: "lost"; readonly reason: string; readonly cause: unknown };
 
 /** An answer of whatever status. */
-export type HttpResponse = Extract<AttemptResult, { kind: "answer" }>;
+export type HttpResponse = Extract<AttemptResult, { kind: "response" }>;
 
 /** Thrown by a `fetch` that has sent nothing. */
 export class NotSent extends Error {
@@ -68,7 +68,7 @@ export async function attempt(
   try {
     if (options.signal?.aborted === true) return { kind: "notSent", reason: "aborted", cause: undefined };
     const result = await send(base, request, options.fetch, controller.signal);
-    isStreaming = result.kind === "answer" && result.stream !== undefined;
+    isStreaming = result.kind === "response" && result.stream !== undefined;
     return result;
   } catch (cause) {
     if (cause instanceof NotSent) return { kind: "notSent", reason: cause.message, cause };
@@ -77,10 +77,10 @@ export async function attempt(
       const seconds = ((performance.now() - silentSinceMs) / 1_000).toFixed(1);
       return { kind: "lost", reason: aborted ? "aborted" : `no answer in ${seconds} s`, cause };
     }
-    const code = codeOf(cause);
+    const code = findErrorCode(cause);
     const neverSent =
       NEVER_SENT.has(code ?? "") || certificateProblem(code) !== undefined || isBadPort(cause);
-    return { kind: neverSent ? "notSent" : "lost", reason: explain(cause), cause };
+    return { kind: neverSent ? "notSent" : "lost", reason: describeError(cause), cause };
   } finally {
     clearTimeout(timer);
     // Who reads a stream may still abort it.
@@ -91,51 +91,53 @@ export async function attempt(
 async function send(
   base: string,
   request: HttpRequest,
-  fetchIt: typeof fetch,
+  fetchFn: typeof fetch,
   signal: AbortSignal,
 ): Promise<AttemptResult> {
   const init: RequestInit = { method: request.method, headers: { ...request.headers }, signal };
   if (request.body !== undefined) init.body = request.body;
-  const response = await fetchIt(base + request.path, { ...init, redirect: "manual" });
+  const response = await fetchFn(base + request.path, { ...init, redirect: "manual" });
   // Browsers hide where a redirect leads. To let one follow by itself would make a request from one foreign origin to
   // another, whose Origin is then "null", and no node allows that.
-  if (response.type === "opaqueredirect") return findLeader(base, fetchIt, signal);
-  const answered = response.redirected ? (baseOf(response.url, base, request.path) ?? base) : base;
+  if (response.type === "opaqueredirect") return findLeader(base, fetchFn, signal);
+  const respondingBase = response.redirected
+    ? (redirectBase(response.url, base, request.path) ?? base)
+    : base;
   const { status, headers, body } = response;
   if (request.streamed === true && response.ok && body !== null) {
-    return { kind: "answer", status, headers, json: undefined, base: answered, stream: body };
+    return { kind: "response", status, headers, json: undefined, base: respondingBase, stream: body };
   }
   const text = await response.text();
   const location = headers.get("location");
   if (status === 307 && location !== null) {
-    const to = baseOf(location, base, request.path);
+    const to = redirectBase(location, base, request.path);
     if (to !== undefined) return { kind: "redirect", to };
   }
-  return { kind: "answer", status, headers, json: tryParse(text), base: answered };
+  return { kind: "response", status, headers, json: tryParse(text), base: respondingBase };
 }
 
 /** Nodes redirect only to the leader. */
-async function findLeader(base: string, fetchIt: typeof fetch, signal: AbortSignal): Promise<AttemptResult> {
+async function findLeader(base: string, fetchFn: typeof fetch, signal: AbortSignal): Promise<AttemptResult> {
   const reason = "it does not lead, and does not say who does";
   try {
     const headers = { accept: "application/json" };
-    const response = await fetchIt(`${base}/v1/cluster`, { headers, signal });
-    const to = response.ok ? leaderUrlOf(tryParse(await response.text())) : undefined;
-    return to === undefined ? { kind: "nowhere", reason } : { kind: "redirect", to };
+    const response = await fetchFn(`${base}/v1/cluster`, { headers, signal });
+    const to = response.ok ? findLeaderUrl(tryParse(await response.text())) : undefined;
+    return to === undefined ? { kind: "leaderUnknown", reason } : { kind: "redirect", to };
   } catch {
-    return { kind: "nowhere", reason };
+    return { kind: "leaderUnknown", reason };
   }
 }
 
 const readLeader = lenient(object({ leader: object(pick(wire.Leader, "url")) }));
 
-function leaderUrlOf(json: Json | undefined): string | undefined {
+function findLeaderUrl(json: Json | undefined): string | undefined {
   const status = readLeader(json, "status");
-  return status && baseUrlOf(status.leader.url);
+  return status && normalizeBaseUrl(status.leader.url);
 }
 
 /** The base URL of the node that a redirect leads to; undefined if it leads to some other path. */
-function baseOf(location: string, base: string, path: string): string | undefined {
+function redirectBase(location: string, base: string, path: string): string | undefined {
   if (!URL.canParse(location, base)) return undefined;
   const target = new URL(location, base).href;
   return target.endsWith(path) ? target.slice(0, target.length - path.length) : undefined;
@@ -158,13 +160,13 @@ function isBadPort(error: unknown): boolean {
 
 /** What is wrong with the node's certificate, if that is what `error` says. The next attempt will not change it. */
 export function distrust(error: unknown): CertificateProblem | undefined {
-  return certificateProblem(codeOf(error));
+  return certificateProblem(findErrorCode(error));
 }
 
-function codeOf(error: unknown): string | undefined {
+function findErrorCode(error: unknown): string | undefined {
   if (typeof error !== "object" || error === null) return undefined;
   if ("code" in error && typeof error.code === "string") return error.code;
-  return "cause" in error ? codeOf(error.cause) : undefined;
+  return "cause" in error ? findErrorCode(error.cause) : undefined;
 }
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -177,8 +179,8 @@ const REASONS: Readonly<Record<string, string>> = {
   UND_ERR_SOCKET: "the connection broke",
 };
 
-function explain(error: unknown): string {
-  const code = codeOf(error);
+function describeError(error: unknown): string {
+  const code = findErrorCode(error);
   if (code !== undefined) return REASONS[code] ?? certificateProblem(code)?.reason ?? code;
   if (isBadPort(error)) return "fetch refuses to use this port, which belongs to another protocol";
   return error instanceof Error ? error.message : String(error);

@@ -4,10 +4,10 @@
  * Undefined if `text` is no URL of http or https, or has a query, a fragment, or a user and password, with which fetch
  * sends nothing.
  */
-export function baseUrlOf(text: string): string | undefined {
+export function normalizeBaseUrl(text: string): string | undefined {
   if (!URL.canParse(text)) return undefined;
   const { protocol, username, password, search, hash, href } = new URL(text);
-  const web = protocol === "http:" || protocol === "https:";
-  const bare = username === "" && password === "" && search === "" && hash === "";
-  return web && bare ? href.replace(/\/+$/, "") : undefined;
+  const isHttp = protocol === "http:" || protocol === "https:";
+  const isBare = username === "" && password === "" && search === "" && hash === "";
+  return isHttp && isBare ? href.replace(/\/+$/, "") : undefined;
 }

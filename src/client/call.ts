@@ -2,7 +2,7 @@
 
 import { ERRORS, type ErrorCode } from "../base/index.ts";
 import { type AttemptResult, attempt, distrust, type HttpRequest, type HttpResponse } from "./attempt.ts";
-import { membersOf } from "./decode.ts";
+import { decodeMembers } from "./decode.ts";
 import {
   type Attempt,
   type FailureCode,
@@ -41,7 +41,7 @@ type Effect =
 interface Call<T> {
   readonly request: HttpRequest;
   readonly effect: Effect;
-  readonly decode: (answer: HttpResponse) => T;
+  readonly decode: (response: HttpResponse) => T;
   readonly signal: AbortSignal | undefined;
   readonly timeoutMs: number | undefined;
   /** Replaces that of the caller, for what takes a node longer. */
@@ -80,19 +80,19 @@ type Verdict<T> =
       readonly prefixes: readonly string[] | undefined;
     }
   | {
-      readonly kind: "again";
+      readonly kind: "retry";
       readonly code: FailureCode;
       readonly detail: string;
       /** Whether this attempt may have been carried out. */
       readonly unknown: boolean;
       /** Whether asking this node the same again may end otherwise. */
-      readonly hope: boolean;
+      readonly retryable: boolean;
       /** The node's `Retry-After`. */
       readonly retryAfterMs: number;
       readonly cause?: unknown;
     };
 
-type Again = Extract<Verdict<never>, { kind: "again" }>;
+type Retry = Extract<Verdict<never>, { kind: "retry" }>;
 
 /** The state of a call. */
 interface CallProgress {
@@ -102,21 +102,21 @@ interface CallProgress {
   readonly silentSinceMs: Map<string, number>;
   /** When the first attempt that may have been carried out was sent; undefined if there is none. */
   unknownSinceMs: number | undefined;
-  last: Again | undefined;
+  last: Retry | undefined;
 }
 
 /** How a round over all nodes ended. */
-type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; readonly hope: boolean };
+type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; readonly retryable: boolean };
 
 /** After trouble the members are looked up early, but not more often than this, ms. */
-const DISCOVER_AGAIN_MS = 1_000;
+const REDISCOVER_MS = 1_000;
 
 /** Shared by all calls of a client: remembers which node answered last, or was said to lead. */
 export class Caller {
   readonly #options: CallerOptions;
   readonly #nodes: Nodes;
   #discoveredMs = performance.now();
-  #hadTrouble = false;
+  #hadFailure = false;
 
   constructor(options: CallerOptions) {
     this.#options = options;
@@ -145,16 +145,16 @@ export class Caller {
       // Half fixed, half random, so that clients that failed together do not come back together.
       const pause = Math.max(backoff * (0.5 + Math.random() / 2), ended.retryAfterMs);
       const late = performance.now() + pause >= deadline;
-      if (late || !ended.hope || isAborted(call.signal)) throw failure(call, progress);
+      if (late || !ended.retryable || isAborted(call.signal)) throw failure(call, progress);
       await sleep(pause, call.signal);
       if (isAborted(call.signal)) throw failure(call, progress);
     }
   }
 
   /** The stream from the node at `base` broke: the next call begins at another node. */
-  brokeOff(base: string): void {
+  streamFailed(base: string): void {
     this.#nodes.failed(base, true);
-    this.#hadTrouble = true;
+    this.#hadFailure = true;
   }
 
   /** Asks each node once, the likely leader first, until one gives a definite answer. */
@@ -163,7 +163,7 @@ export class Caller {
     const failed = new Set<string>();
     let redirects = 0;
     let retryAfterMs = 0;
-    let hope = false;
+    let retryable = false;
     for (let base = queue.shift(); base !== undefined; base = queue.shift()) {
       if (failed.has(base)) continue;
       const left = Math.ceil(progress.deadline - performance.now());
@@ -185,121 +185,122 @@ export class Caller {
       const result = await attempt(base, call.request, options);
       if (result.kind === "lost") progress.silentSinceMs.set(base, silentSinceMs);
       else progress.silentSinceMs.delete(base);
-      const verdict = judge(result, call.decode);
+      const verdict = classify(result, call.decode);
       progress.attempts.push({ url: base, result: describe(verdict) });
       if (progress.attempts.length > ATTEMPTS_KEPT) progress.attempts.shift();
       if (verdict.kind === "done") {
-        this.#nodes.answered(base);
+        this.#nodes.responded(base);
         this.#nodes.prefer(verdict.base);
         this.#discover(verdict.base);
         return { done: verdict.value };
       }
       if (verdict.kind === "refused") {
-        this.#nodes.answered(base);
+        this.#nodes.responded(base);
         throw refusal(call, progress, verdict);
       }
       if (verdict.kind === "redirect") {
-        this.#hadTrouble ||= !this.#nodes.knows(verdict.to);
-        this.#nodes.answered(base);
+        this.#hadFailure ||= !this.#nodes.knows(verdict.to);
+        this.#nodes.responded(base);
         this.#nodes.prefer(verdict.to);
-        hope = true;
+        retryable = true;
         if (++redirects <= REDIRECTS_MAX && !failed.has(verdict.to)) queue.unshift(verdict.to);
         continue;
       }
       failed.add(base);
       this.#nodes.failed(base, verdict.code === "UNREACHABLE");
-      this.#hadTrouble = true;
+      this.#hadFailure = true;
       if (verdict.unknown) progress.unknownSinceMs ??= sentMs;
       progress.last = verdict;
-      hope ||= verdict.hope;
+      retryable ||= verdict.retryable;
       retryAfterMs = Math.max(retryAfterMs, verdict.retryAfterMs);
     }
-    return { retryAfterMs, hope };
+    return { retryAfterMs, retryable };
   }
 
   /**
    * Looks up the members at a node that answers, if it is time. No call waits for this; the result serves later calls.
    */
   #discover(base: string): void {
-    const { discoverMs, fetch: fetchIt, attemptTimeoutMs: timeoutMs } = this.#options;
+    const { discoverMs, fetch: fetchFn, attemptTimeoutMs: timeoutMs } = this.#options;
     const passedMs = performance.now() - this.#discoveredMs;
-    const isDue = passedMs >= discoverMs || (this.#hadTrouble && passedMs >= DISCOVER_AGAIN_MS);
+    const isDue = passedMs >= discoverMs || (this.#hadFailure && passedMs >= REDISCOVER_MS);
     if (discoverMs === 0 || !isDue) return;
     this.#discoveredMs = performance.now();
-    this.#hadTrouble = false;
+    this.#hadFailure = false;
     const request: HttpRequest = {
       method: "GET",
       path: "/v1/cluster",
       headers: { accept: "application/json" },
     };
-    const look = async (): Promise<void> => {
-      const result = await attempt(base, request, { fetch: fetchIt, timeoutMs, signal: undefined });
-      const members = result.kind === "answer" && result.status === 200 ? membersOf(result.json) : undefined;
+    const poll = async (): Promise<void> => {
+      const result = await attempt(base, request, { fetch: fetchFn, timeoutMs, signal: undefined });
+      const members =
+        result.kind === "response" && result.status === 200 ? decodeMembers(result.json) : undefined;
       if (members !== undefined) this.#nodes.learn(base, members);
     };
-    void look();
+    void poll();
   }
 }
 
 /** @param decode takes an answer apart; throws {@link Malformed} if it is not what was expected. */
-export function judge<T>(result: AttemptResult, decode: (answer: HttpResponse) => T): Verdict<T> {
+export function classify<T>(result: AttemptResult, decode: (response: HttpResponse) => T): Verdict<T> {
   switch (result.kind) {
     case "redirect":
       return result;
-    case "nowhere": {
+    case "leaderUnknown": {
       const { reason: detail } = result;
-      return { kind: "again", code: "NO_LEADER", detail, unknown: false, hope: true, retryAfterMs: 0 };
+      return { kind: "retry", code: "NO_LEADER", detail, unknown: false, retryable: true, retryAfterMs: 0 };
     }
     case "notSent":
     case "lost":
       return {
-        kind: "again",
+        kind: "retry",
         code: "UNREACHABLE",
         detail: result.reason,
         unknown: result.kind === "lost",
-        hope: distrust(result.cause) === undefined,
+        retryable: distrust(result.cause) === undefined,
         retryAfterMs: 0,
         cause: result.cause,
       };
-    case "answer":
-      return result.status >= 200 && result.status < 300 ? accepted(result, decode) : failed(result);
+    case "response":
+      return result.status >= 200 && result.status < 300 ? classifySuccess(result, decode) : failed(result);
   }
 }
 
-function accepted<T>(answer: HttpResponse, decode: (answer: HttpResponse) => T): Verdict<T> {
+function classifySuccess<T>(response: HttpResponse, decode: (response: HttpResponse) => T): Verdict<T> {
   try {
-    return { kind: "done", value: decode(answer), base: answer.base };
+    return { kind: "done", value: decode(response), base: response.base };
   } catch (cause) {
     // An unread body would keep the connection busy.
-    void answer.stream?.cancel().catch(() => undefined);
+    void response.stream?.cancel().catch(() => undefined);
     if (!(cause instanceof Malformed)) throw cause;
-    return unexpected(`status ${answer.status}, but ${cause.message}`, false);
+    return unexpected(`status ${response.status}, but ${cause.message}`, false);
   }
 }
 
-function failed(answer: HttpResponse): Verdict<never> {
-  const problem = readProblem(answer.json);
+function failed(response: HttpResponse): Verdict<never> {
+  const problem = readProblem(response.json);
   if (problem === undefined) {
-    const transient = answer.status >= 500 || [408, 425, 429].includes(answer.status);
-    return unexpected(`status ${answer.status} without a Raftally problem document`, transient);
+    const transient = response.status >= 500 || [408, 425, 429].includes(response.status);
+    return unexpected(`status ${response.status} without a Raftally problem document`, transient);
   }
   const { code, detail, position, limit, prefixes, retryAfterMs } = problem;
   const info = ERRORS[code];
   const unknown = problem.outcome === "unknown";
   if (!unknown && !info.retry) return { kind: "refused", code, detail, position, limit, prefixes };
   return {
-    kind: "again",
+    kind: "retry",
     code,
     detail,
     unknown,
-    hope: info.retry,
-    retryAfterMs: retryAfterMs ?? retryAfterHeaderMs(answer.headers),
+    retryable: info.retry,
+    retryAfterMs: retryAfterMs ?? retryAfterHeaderMs(response.headers),
   };
 }
 
 /** Another server, or a proxy in between: whether it acted on a write cannot be known. */
-function unexpected(detail: string, hope: boolean): Verdict<never> {
-  return { kind: "again", code: "UNEXPECTED_ANSWER", detail, unknown: true, hope, retryAfterMs: 0 };
+function unexpected(detail: string, retryable: boolean): Verdict<never> {
+  return { kind: "retry", code: "UNEXPECTED_ANSWER", detail, unknown: true, retryable, retryAfterMs: 0 };
 }
 
 interface ProblemFields {
@@ -380,7 +381,7 @@ function unknown(
   return new OutcomeUnknown(effect.idempotencyKey, detail, attempts, cause, effect.place);
 }
 
-function summary(attempts: readonly Attempt[], last: Again | undefined): string {
+function summary(attempts: readonly Attempt[], last: Retry | undefined): string {
   const latest = new Map(attempts.map(({ url, result }) => [url, result]));
   if (latest.size === 0) return "the deadline had passed before the first attempt";
   const tried = [...latest].map(([url, result]) => `${url}: ${result}`).join("; ");
@@ -396,7 +397,7 @@ function describe(verdict: Verdict<unknown>): string {
       return `says that ${verdict.to} leads`;
     case "refused":
       return verdict.code;
-    case "again":
+    case "retry":
       return verdict.code === "UNREACHABLE" ? verdict.detail : `${verdict.code} (${verdict.detail})`;
   }
 }

@@ -1,6 +1,6 @@
 /** What a call is given, checked before anything is sent, and put into the form in which it travels. */
 
-import { baseUrlOf } from "./base-url.ts";
+import { normalizeBaseUrl } from "./base-url.ts";
 import { Refused } from "./errors.ts";
 import type { CallLimits } from "./operations.ts";
 import type { CallOptions } from "./types.ts";
@@ -22,7 +22,7 @@ const TIMEOUT_MS_MAX = 2_147_483_647;
 export function int64(name: string, value: Int64): bigint {
   // JavaScript callers may pass anything, and BigInt() converts much of it to a number.
   if (typeof value !== "bigint" && typeof value !== "number") {
-    throw new Refused("INVALID_BODY", `${name} must be a bigint or a number, not ${kindOf(value)}`, []);
+    throw new Refused("INVALID_BODY", `${name} must be a bigint or a number, not ${describeType(value)}`, []);
   }
   if (typeof value === "number" && !Number.isSafeInteger(value)) {
     throw new Refused("INVALID_BODY", `${name} must be a whole number; beyond 2^53 give a bigint`, []);
@@ -35,7 +35,7 @@ export function int64(name: string, value: Int64): bigint {
 }
 
 /** Describes the type of `value` for a message. */
-export function kindOf(value: unknown): string {
+export function describeType(value: unknown): string {
   if (value === null) return "null";
   if (typeof value !== "object") return typeof value;
   if (Array.isArray(value)) return "an array";
@@ -45,7 +45,8 @@ export function kindOf(value: unknown): string {
 
 /** @throws {Refused} with `code`. */
 export function checkArray(name: string, value: unknown, code: "INVALID_BODY" | "INVALID_QUERY"): void {
-  if (!Array.isArray(value)) throw new Refused(code, `${name} must be an array, not ${kindOf(value)}`, []);
+  if (!Array.isArray(value))
+    throw new Refused(code, `${name} must be an array, not ${describeType(value)}`, []);
 }
 
 /** As {@link int64}; what was not given stays so. */
@@ -59,7 +60,8 @@ export function optionalInt64(name: string, value: Int64 | undefined): bigint | 
  */
 export function checkKey(key: string): void {
   // JavaScript callers may pass undefined, which must not become the key "undefined".
-  if (typeof key !== "string") throw new Refused("INVALID_KEY", `a key is text, not ${kindOf(key)}`, []);
+  if (typeof key !== "string")
+    throw new Refused("INVALID_KEY", `a key is text, not ${describeType(key)}`, []);
   if (key === "" || key === "." || key === "..") {
     throw new Refused("INVALID_KEY", 'a key is 1 to 512 bytes of UTF-8, and not "." or ".."', []);
   }
@@ -76,7 +78,7 @@ export function counterPath(key: string): string {
 }
 
 /** A log index or a revision as text. @throws {Refused} INVALID_QUERY. @param name as the refusal calls it. */
-export function countText(name: string, value: number | undefined): string | undefined {
+export function formatCount(name: string, value: number | undefined): string | undefined {
   if (value === undefined) return undefined;
   if (Number.isSafeInteger(value) && value >= 0) return String(value);
   throw new Refused("INVALID_QUERY", `${name} must be a whole number, 0 or more`, []);
@@ -88,27 +90,28 @@ export function countText(name: string, value: number | undefined): string | und
  */
 export function checkText(name: string, text: string): void {
   if (typeof text !== "string") {
-    throw new Refused("INVALID_QUERY", `${name} must be a string, not ${kindOf(text)}`, []);
+    throw new Refused("INVALID_QUERY", `${name} must be a string, not ${describeType(text)}`, []);
   }
   if (HALF_SURROGATE.test(text))
     throw new Refused("INVALID_QUERY", `${name} holds half a surrogate pair`, []);
 }
 
 /** `?a=b&c=d`, without those that are undefined; empty if none is left. @throws {Refused} INVALID_QUERY. */
-export function queryText(parameters: Readonly<Record<string, string | undefined>>): string {
+export function formatQuery(parameters: Readonly<Record<string, string | undefined>>): string {
   const given = Object.entries(parameters).filter((pair): pair is [string, string] => pair[1] !== undefined);
   for (const [name, value] of given) checkText(name, value);
   return given.length === 0 ? "" : `?${new URLSearchParams(given).toString()}`;
 }
 
 /** @throws {RangeError} with a sentence. */
-export function limitsOf({ signal, timeoutMs }: CallOptions): CallLimits {
+export function callLimits({ signal, timeoutMs }: CallOptions): CallLimits {
   return { signal, timeoutMs: timeoutMs === undefined ? undefined : milliseconds("timeoutMs", timeoutMs) };
 }
 
 /** @throws {RangeError} with a sentence. */
 export function milliseconds(name: string, value: number): number {
-  if (typeof value !== "number") throw new RangeError(`${name} must be a number of ms, not ${kindOf(value)}`);
+  if (typeof value !== "number")
+    throw new RangeError(`${name} must be a number of ms, not ${describeType(value)}`);
   if (!(value > 0 && value <= TIMEOUT_MS_MAX)) {
     throw new RangeError(`${name} must be more than 0 and at most ${TIMEOUT_MS_MAX} ms`);
   }
@@ -116,15 +119,15 @@ export function milliseconds(name: string, value: number): number {
 }
 
 /** A moment as text; other texts are for the node to read. @throws {Refused} INVALID_BODY. */
-export function whenText(when: string | Date | undefined): string | undefined {
-  if (!(when instanceof Date)) return when;
-  if (!Number.isNaN(when.getTime())) return when.toISOString();
+export function formatTime(time: string | Date | undefined): string | undefined {
+  if (!(time instanceof Date)) return time;
+  if (!Number.isNaN(time.getTime())) return time.toISOString();
   throw new Refused("INVALID_BODY", "expires is a Date that is no moment", []);
 }
 
 /** @throws {RangeError} with a sentence that says what is wrong with `url`. */
-export function baseUrl(url: string): string {
-  const base = baseUrlOf(url);
+export function parseBaseUrl(url: string): string {
+  const base = normalizeBaseUrl(url);
   if (base !== undefined) return base;
   // Credentials and the query are removed as text: an unescaped sign in a password would mislead the URL parser.
   const redacted = String(url)

@@ -5,29 +5,29 @@ import { checkVariant, INCREMENT_CHANGE, NEW_ADDRESSES, OPERATIONS, OPTIONS } fr
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import { Caller, type CallerOptions } from "./call.ts";
 import {
-  baseUrl,
+  callLimits,
   checkArray,
   checkKey,
   checkText,
   counterPath,
-  countText,
+  describeType,
+  formatCount,
+  formatQuery,
+  formatTime,
   type Int64,
   int64,
-  kindOf,
-  limitsOf,
   milliseconds,
   optionalInt64,
-  queryText,
-  whenText,
+  parseBaseUrl,
 } from "./checks.ts";
-import { Combining, type CombiningOptions, resultsOf, type SendBatch } from "./combine.ts";
+import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./combine.ts";
 import {
   decodeAllocation,
   decodeBatchDone,
+  decodeForwarded,
   decodeIncremented,
   decodeNodeView,
   decodePage,
-  decodePassedOn,
   decodeReading,
   decodeSelection,
   decodeSum,
@@ -86,7 +86,7 @@ import type {
 /** As nodes have it: a key that curl was given in quotes may hold spaces inside. */
 const IDEMPOTENCY_KEY = /^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/;
 
-function fetchOf({ fetch: given, ca }: ClientOptions): typeof fetch {
+function selectFetch({ fetch: given, ca }: ClientOptions): typeof fetch {
   if (given !== undefined && ca !== undefined) throw new RangeError("give either fetch or ca, not both");
   if (ca !== undefined) return fetchTrusting(ca);
   // Browsers insist that fetch is called on the global object.
@@ -105,8 +105,8 @@ export class RaftallyClient {
     if (options.urls.length === 0) throw new RangeError("urls must name at least one node");
     const { discoverMs = 1_000 } = options;
     this.#options = {
-      urls: [...new Set(options.urls.map(baseUrl))],
-      fetch: withToken(fetchOf(options), options.token),
+      urls: [...new Set(options.urls.map(parseBaseUrl))],
+      fetch: withToken(selectFetch(options), options.token),
       timeoutMs: milliseconds("timeoutMs", options.timeoutMs ?? 10_000),
       attemptTimeoutMs: milliseconds("attemptTimeoutMs", options.attemptTimeoutMs ?? 1_500),
       backoffMsMin: milliseconds("backoffMsMin", options.backoffMsMin ?? 50),
@@ -157,7 +157,7 @@ export class RaftallyClient {
    */
   async confirm(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
     OPTIONS.write.check(options);
-    return this.#write(settleRequest(key, "confirm", once), options, decodeIncremented);
+    return this.#write(resolveHoldRequest(key, "confirm", once), options, decodeIncremented);
   }
 
   /**
@@ -167,7 +167,7 @@ export class RaftallyClient {
    */
   async release(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
     OPTIONS.write.check(options);
-    return this.#write(settleRequest(key, "release", once), options, decodeIncremented);
+    return this.#write(resolveHoldRequest(key, "release", once), options, decodeIncremented);
   }
 
   /**
@@ -212,7 +212,7 @@ export class RaftallyClient {
   combining(options: CombiningOptions = {}): Combining {
     OPTIONS.combining.check(options);
     const send: SendBatch = (request, operations, limits) =>
-      this.#write(request, limits, resultsOf(operations));
+      this.#write(request, limits, batchDecoder(operations));
     return new Combining(send, options, this.#options.timeoutMs);
   }
 
@@ -223,7 +223,7 @@ export class RaftallyClient {
   async get(key: string, options: GetOptions = {}): Promise<Reading | undefined> {
     OPTIONS.get.check(options);
     const { per, zone } = options;
-    const path = `${counterPath(key)}${queryText({ per, zone, ...reading(options) })}`;
+    const path = `${counterPath(key)}${formatQuery({ per, zone, ...readParameters(options) })}`;
     try {
       return await this.#read(path, options, decodeReading);
     } catch (error) {
@@ -239,8 +239,8 @@ export class RaftallyClient {
   async list(options: ListOptions = {}): Promise<Page> {
     OPTIONS.list.check(options);
     const { prefix, match, order, limit, cursor } = options;
-    const asked = { prefix, match, order, limit: limit?.toString(), cursor, ...reading(options) };
-    return this.#read(`/v1/counters${queryText(asked)}`, options, decodePage);
+    const parameters = { prefix, match, order, limit: limit?.toString(), cursor, ...readParameters(options) };
+    return this.#read(`/v1/counters${formatQuery(parameters)}`, options, decodePage);
   }
 
   /** Every counter, page by page. Each page is read at its own moment. Throws as {@link list} does. */
@@ -260,9 +260,9 @@ export class RaftallyClient {
    */
   async sum(options: SumOptions = {}): Promise<Sum> {
     OPTIONS.sum.check(options);
-    const depth = countText("depth", options.depth);
-    const asked = { prefix: options.prefix, depth, ...reading(options) };
-    return this.#read(`/v1/sum${queryText(asked)}`, options, decodeSum);
+    const depth = formatCount("depth", options.depth);
+    const parameters = { prefix: options.prefix, depth, ...readParameters(options) };
+    return this.#read(`/v1/sum${formatQuery(parameters)}`, options, decodeSum);
   }
 
   /**
@@ -274,7 +274,7 @@ export class RaftallyClient {
     OPTIONS.query.check(options);
     checkArray("the names", names, "INVALID_QUERY");
     const expression = names.map(encodeName).join(",");
-    const rest = queryText(reading(options)).replace("?", "&");
+    const rest = formatQuery(readParameters(options)).replace("?", "&");
     return this.#read(`/v1/query?expression=${expression}${rest}`, options, decodeSelection);
   }
 
@@ -304,7 +304,7 @@ export class RaftallyClient {
     OPTIONS.clusterEvents.check(options);
     const { url } = options;
     if (url === undefined) return clusterEvents(this.#caller, options);
-    const only = new Caller({ ...this.#options, urls: [baseUrl(url)], discoverMs: 0 });
+    const only = new Caller({ ...this.#options, urls: [parseBaseUrl(url)], discoverMs: 0 });
     return clusterEvents(only, options);
   }
 
@@ -323,7 +323,7 @@ export class RaftallyClient {
    */
   async members(options: CallOptions = {}): Promise<Membership> {
     OPTIONS.call.check(options);
-    return listMembers(this.#caller, limitsOf(options));
+    return listMembers(this.#caller, callLimits(options));
   }
 
   /**
@@ -333,7 +333,7 @@ export class RaftallyClient {
    */
   async change(change: MembershipChange, options: CallOptions = {}): Promise<MembershipDone> {
     OPTIONS.call.check(options);
-    return makeChange(this.#caller, change, limitsOf(options));
+    return makeChange(this.#caller, change, callLimits(options));
   }
 
   /**
@@ -342,7 +342,7 @@ export class RaftallyClient {
    */
   async plan(change: MembershipChange, options: CallOptions = {}): Promise<MembershipPlan> {
     OPTIONS.call.check(options);
-    return planChange(this.#caller, change, limitsOf(options));
+    return planChange(this.#caller, change, callLimits(options));
   }
 
   /** The new node becomes a learner. As {@link change}. */
@@ -380,7 +380,7 @@ export class RaftallyClient {
     options: CallOptions = {},
   ): Promise<{ readonly id: string; readonly url: string }> {
     OPTIONS.call.check(options);
-    return transfer(this.#caller, to, limitsOf(options));
+    return transfer(this.#caller, to, callLimits(options));
   }
 
   /**
@@ -390,7 +390,7 @@ export class RaftallyClient {
    */
   async backup(options: CallOptions = {}): Promise<BackupDownload> {
     OPTIONS.call.check(options);
-    return openBackup(this.#caller, limitsOf(options));
+    return openBackup(this.#caller, callLimits(options));
   }
 
   /**
@@ -399,7 +399,7 @@ export class RaftallyClient {
    */
   async tokens(options: CallOptions = {}): Promise<Tokens> {
     OPTIONS.call.check(options);
-    return listTokens(this.#caller, limitsOf(options));
+    return listTokens(this.#caller, callLimits(options));
   }
 
   /**
@@ -412,7 +412,7 @@ export class RaftallyClient {
     OPTIONS.createToken.check(options);
     const { expires } = options;
     const token = { name, may, ...(expires === undefined ? {} : { expires }) };
-    return createToken(this.#caller, token, limitsOf(options));
+    return createToken(this.#caller, token, callLimits(options));
   }
 
   /**
@@ -421,7 +421,7 @@ export class RaftallyClient {
    */
   async revokeToken(name: string, options: CallOptions = {}): Promise<void> {
     OPTIONS.call.check(options);
-    return revokeToken(this.#caller, name, limitsOf(options));
+    return revokeToken(this.#caller, name, callLimits(options));
   }
 
   /**
@@ -431,7 +431,7 @@ export class RaftallyClient {
    */
   async setAccess(anyone: Anyone, options: CallOptions = {}): Promise<Anyone> {
     OPTIONS.call.check(options);
-    return setAccess(this.#caller, anyone, limitsOf(options));
+    return setAccess(this.#caller, anyone, callLimits(options));
   }
 
   /**
@@ -447,17 +447,17 @@ export class RaftallyClient {
       headers: { "raftally-forwarded-by": by },
       body: printExact({ operation }),
     };
-    return this.#write(request, options, decodePassedOn);
+    return this.#write(request, options, decodeForwarded);
   }
 
   async #write<T>(
     request: HttpRequest,
     options: WriteOptions,
-    decode: (answer: HttpResponse) => T,
+    decode: (response: HttpResponse) => T,
   ): Promise<T> {
     const headers: Record<string, string> = { ...request.headers, accept: "application/json" };
     if (request.body !== undefined) headers["content-type"] = "application/json";
-    const limits = limitsOf(options);
+    const limits = callLimits(options);
     const { place } = options;
     if (this.#sessions !== undefined && options.idempotencyKey === undefined) {
       return this.#sessions.write({ request: { ...request, headers }, decode, limits, place });
@@ -478,19 +478,22 @@ export class RaftallyClient {
     return this.#caller.run({ request: { ...request, headers }, effect, decode, ...limits });
   }
 
-  async #read<T>(path: string, options: CallOptions, decode: (answer: HttpResponse) => T): Promise<T> {
+  async #read<T>(path: string, options: CallOptions, decode: (response: HttpResponse) => T): Promise<T> {
     return this.#caller.run({
       request: { method: "GET", path, headers: { accept: "application/json" } },
       effect: { kind: "none" },
       decode,
-      ...limitsOf(options),
+      ...callLimits(options),
     });
   }
 }
 
 /** Query parameters that all reads share. */
-function reading({ consistency, minIndex }: ReadOptions): Readonly<Record<string, string | undefined>> {
-  return { consistency, minIndex: countText("minIndex", minIndex) };
+function readParameters({
+  consistency,
+  minIndex,
+}: ReadOptions): Readonly<Record<string, string | undefined>> {
+  return { consistency, minIndex: formatCount("minIndex", minIndex) };
 }
 
 /** Commas part the names, so those within are encoded, and the others are not. */
@@ -508,7 +511,11 @@ export function escapeGlob(text: string): string {
 function incrementRequest(key: string, change: Increment | Int64): HttpRequest {
   const isAmount = typeof change === "number" || typeof change === "bigint";
   if (!isAmount && typeof change !== "object") {
-    throw new Refused("INVALID_BODY", `the amount must be a bigint or a number, not ${kindOf(change)}`, []);
+    throw new Refused(
+      "INVALID_BODY",
+      `the amount must be a bigint or a number, not ${describeType(change)}`,
+      [],
+    );
   }
   if (!isAmount) INCREMENT_CHANGE.check(change);
   const body = printExact(isAmount ? { by: int64("the amount", change) } : incrementBody(change));
@@ -525,21 +532,22 @@ function setRequest(key: string, value: Int64, options: SetOptions): HttpRequest
   const headers: Record<string, string> = {};
   if (ifAbsent === true || ifRevision === 0) headers["if-none-match"] = "*";
   else if (ifExists === true) headers["if-match"] = "*";
-  else if (ifRevision !== undefined) headers["if-match"] = tagOf(ifRevision);
-  const body = printExact({ value: int64("value", value), expires: whenText(options.expires) });
+  else if (ifRevision !== undefined) headers["if-match"] = formatETag(ifRevision);
+  const body = printExact({ value: int64("value", value), expires: formatTime(options.expires) });
   return { method: "PUT", path: counterPath(key), headers, body };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY, INVALID_HEADER. */
 function expireRequest(key: string, expires: string | Date, { ifRevision }: ExpireOptions): HttpRequest {
-  const headers: Record<string, string> = ifRevision === undefined ? {} : { "if-match": tagOf(ifRevision) };
-  const body = printExact({ expires: whenText(expires) });
+  const headers: Record<string, string> =
+    ifRevision === undefined ? {} : { "if-match": formatETag(ifRevision) };
+  const body = printExact({ expires: formatTime(expires) });
   return { method: "PUT", path: `${counterPath(key)}/expiry`, headers, body };
 }
 
 /** @throws {Refused} INVALID_KEY. */
-function settleRequest(key: string, how: "confirm" | "release", once: string): HttpRequest {
-  return { method: "POST", path: `${counterPath(key)}/${how}`, headers: {}, body: printExact({ once }) };
+function resolveHoldRequest(key: string, action: "confirm" | "release", once: string): HttpRequest {
+  return { method: "POST", path: `${counterPath(key)}/${action}`, headers: {}, body: printExact({ once }) };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_HEADER. */
@@ -549,7 +557,7 @@ function deleteRequest(key: string, { ifRevision, ifExists }: DeleteOptions): Ht
   }
   const headers: Record<string, string> = {};
   if (ifExists === true) headers["if-match"] = "*";
-  else if (ifRevision !== undefined) headers["if-match"] = tagOf(ifRevision);
+  else if (ifRevision !== undefined) headers["if-match"] = formatETag(ifRevision);
   return { method: "DELETE", path: counterPath(key), headers };
 }
 
@@ -574,13 +582,13 @@ function operationBody(operation: Operation | ExpireOperation | SettleOperation)
   switch (op) {
     case "set": {
       const { value, expires, ifRevision } = operation;
-      return { op, key, value: int64("value", value), expires: whenText(expires), ifRevision };
+      return { op, key, value: int64("value", value), expires: formatTime(expires), ifRevision };
     }
     case "confirm":
     case "release":
       return { op, key, once: operation.once };
     case "expire":
-      return { op, key, expires: whenText(operation.expires), ifRevision: operation.ifRevision };
+      return { op, key, expires: formatTime(operation.expires), ifRevision: operation.ifRevision };
     case "delete":
       return { op, key, ifRevision: operation.ifRevision };
     default:
@@ -588,7 +596,7 @@ function operationBody(operation: Operation | ExpireOperation | SettleOperation)
   }
 }
 
-function tagOf(revision: number): string {
+function formatETag(revision: number): string {
   if (Number.isSafeInteger(revision) && revision >= 1) return `"${revision}"`;
   throw new Refused(
     "INVALID_HEADER",

@@ -123,7 +123,7 @@ export class Combining {
   /** What was not sent, the oldest first. Only the last one gets new sums; all may grow. */
   #queue: CombinedRequest[] = [];
   /** What was sent and has no outcome, and the latest of these. */
-  readonly #out = new Set<CombinedRequest>();
+  readonly #inFlight = new Set<CombinedRequest>();
   #latest: CombinedRequest | undefined;
   #isScheduled = false;
   /** Whether the last request to end found no node in time. */
@@ -136,10 +136,10 @@ export class Combining {
     this.#send = send;
     // 0 is no time for a timer, but a good answer here.
     this.#lingerMs = lingerMs === undefined || lingerMs === 0 ? lingerMs : milliseconds("lingerMs", lingerMs);
-    this.#keysMax = whole("maxKeys", options.maxKeys ?? KEYS_MAX, KEYS_MAX);
-    this.#inFlightMax = whole("maxInFlight", options.maxInFlight ?? 4, IN_FLIGHT_MAX);
-    this.#pendingMax = whole("maxPending", options.maxPending ?? PENDING_MAX);
-    this.#bytesMax = whole("maxPendingBytes", options.maxPendingBytes ?? PENDING_BYTES_MAX);
+    this.#keysMax = checkPositiveInteger("maxKeys", options.maxKeys ?? KEYS_MAX, KEYS_MAX);
+    this.#inFlightMax = checkPositiveInteger("maxInFlight", options.maxInFlight ?? 4, IN_FLIGHT_MAX);
+    this.#pendingMax = checkPositiveInteger("maxPending", options.maxPending ?? PENDING_MAX);
+    this.#bytesMax = checkPositiveInteger("maxPendingBytes", options.maxPendingBytes ?? PENDING_BYTES_MAX);
     this.#timeoutMs = milliseconds("timeoutMs", options.timeoutMs ?? timeoutMs);
     this.#signal = signal;
     this.#onFailure = options.onFailure;
@@ -188,7 +188,7 @@ export class Combining {
       last.isDue = true;
       this.#schedule();
     }
-    const failures = await Promise.all([...this.#out, ...this.#queue].map((combined) => combined.ended));
+    const failures = await Promise.all([...this.#inFlight, ...this.#queue].map((combined) => combined.ended));
     for (const failure of failures) if (failure !== undefined) throw failure[0];
   }
 
@@ -237,7 +237,7 @@ export class Combining {
     this.#pending += 1;
     this.#bytes += sum.memoryBytes;
     this.#sums.set(key, sum);
-    this.#place(sum);
+    this.#enqueue(sum);
     return sum.promise;
   }
 
@@ -263,7 +263,7 @@ export class Combining {
   }
 
   /** Puts a new sum into the request that is being gathered, or begins the next one. */
-  #place(sum: PendingSum): void {
+  #enqueue(sum: PendingSum): void {
     const last = this.#queue.at(-1);
     const combined = last?.hasRoomFor(sum, this.#keysMax) === true ? last : this.#beginRequest();
     combined.add(sum);
@@ -294,20 +294,20 @@ export class Combining {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    soon(() => {
+    nextTurn(() => {
       this.#isScheduled = false;
       this.#pump();
     });
   }
 
   #pump(): void {
-    while (this.#out.size < this.#inFlightMax && this.#isReady()) {
+    while (this.#inFlight.size < this.#inFlightMax && this.#isReady()) {
       const combined = this.#queue.shift();
       if (combined === undefined) return;
       clearTimeout(combined.timer);
       if (this.#queue.length === 0) this.#sums = new Map();
       else for (const sum of combined.sums) if (this.#sums.get(sum.key) === sum) this.#sums.delete(sum.key);
-      this.#out.add(combined);
+      this.#inFlight.add(combined);
       this.#latest = combined;
       void this.#deliver(combined);
     }
@@ -317,7 +317,7 @@ export class Combining {
   async #deliver(combined: CombinedRequest): Promise<void> {
     let left: readonly PendingSum[] = combined.sums;
     while (left.length > 0) left = await this.#attempt(combined, left);
-    this.#out.delete(combined);
+    this.#inFlight.delete(combined);
     if (this.#latest === combined) this.#latest = undefined;
     combined.end();
     if (this.#isReady()) this.#schedule();
@@ -329,7 +329,7 @@ export class Combining {
     try {
       const timeoutMs = this.#timeLeft(combined);
       const options = this.#signal === undefined ? { timeoutMs } : { timeoutMs, signal: this.#signal };
-      done = await this.#send(requestOf(sums), sums.length, options);
+      done = await this.#send(batchRequest(sums), sums.length, options);
     } catch (error) {
       this.#isDown = error instanceof Unavailable || error instanceof OutcomeUnknown;
       const refused = error instanceof Refused ? sums[error.position ?? -1] : undefined;
@@ -337,7 +337,7 @@ export class Combining {
         this.#fail(combined, sums, error);
         return [];
       }
-      this.#fail(combined, [refused], refusalOf(refused, error));
+      this.#fail(combined, [refused], refusalForSum(refused, error));
       return sums.filter((sum) => sum !== refused);
     }
     this.#isDown = false;
@@ -352,8 +352,8 @@ export class Combining {
    * For a request that leaves now. A call is to end within the time of a call, counted from when its request was begun.
    * @throws {Unavailable} if that is over, and those before it did not get through either.
    */
-  #timeLeft({ begunMs }: CombinedRequest): number {
-    const deadline = begunMs + (this.#lingerMs ?? 0) + this.#timeoutMs;
+  #timeLeft({ startedMs }: CombinedRequest): number {
+    const deadline = startedMs + (this.#lingerMs ?? 0) + this.#timeoutMs;
     const left = Math.min(deadline - performance.now(), this.#timeoutMs);
     const grace = Math.min(GRACE_MS, this.#timeoutMs / 10);
     if (left >= grace || !this.#isDown) return Math.max(left, grace);
@@ -399,7 +399,7 @@ export class Combining {
 }
 
 /** Its position in the request is nothing to its callers. */
-function refusalOf(sum: PendingSum, error: unknown): unknown {
+function refusalForSum(sum: PendingSum, error: unknown): unknown {
   if (!(error instanceof Refused)) return error;
   const { calls } = sum;
   const detail = calls === 1 ? error.message : `${error.message} (That is the sum of ${calls} calls.)`;
@@ -407,7 +407,7 @@ function refusalOf(sum: PendingSum, error: unknown): unknown {
 }
 
 /** @throws {RangeError} with a sentence. */
-function whole(name: string, value: number, max: number = Number.MAX_SAFE_INTEGER): number {
+function checkPositiveInteger(name: string, value: number, max: number = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value;
   throw new RangeError(`${name} must be a whole number, 1 to ${max}`);
 }
@@ -416,7 +416,7 @@ function whole(name: string, value: number, max: number = Number.MAX_SAFE_INTEGE
 const { setImmediate: immediately } = globalThis as { readonly setImmediate?: (run: () => void) => unknown };
 
 /** Runs it when this turn of the event loop, and what follows from it by promises, is over. */
-function soon(run: () => void): void {
+function nextTurn(run: () => void): void {
   if (immediately === undefined) setTimeout(run, 0);
   else immediately(run);
 }
@@ -429,7 +429,7 @@ class CombinedRequest {
   /** In the order of their first calls. Nothing is added once it was sent. */
   readonly sums: PendingSum[] = [];
   /** When it was begun, by performance.now(). */
-  readonly begunMs: number;
+  readonly startedMs: number;
   /** Resolves when every sum has its outcome, with the first failure if there was one. */
   readonly ended: Promise<readonly [error: unknown] | undefined>;
   /** True if it is to be sent as soon as there is room. */
@@ -440,8 +440,8 @@ class CombinedRequest {
   #failure: readonly [error: unknown] | undefined;
   #end: (failure: readonly [error: unknown] | undefined) => void = () => undefined;
 
-  constructor(begunMs: number) {
-    this.begunMs = begunMs;
+  constructor(startedMs: number) {
+    this.startedMs = startedMs;
     this.ended = new Promise((resolve) => {
       this.#end = resolve;
     });
@@ -467,16 +467,16 @@ class CombinedRequest {
 }
 
 /** All or none of the sums. */
-function requestOf(sums: readonly PendingSum[]): HttpRequest {
+function batchRequest(sums: readonly PendingSum[]): HttpRequest {
   let body = "";
   for (const sum of sums) body += body === "" ? sum.operation : `,${sum.operation}`;
   return { method: "POST", path: "/v1/batch", headers: {}, body: `{"operations":[${body}]}` };
 }
 
 /** Decodes the answer to a batch. The number of results must be that of the operations. */
-export function resultsOf(operations: number): (answer: HttpResponse) => BatchDone {
-  return (answer) => {
-    const done = decodeBatchDone(answer);
+export function batchDecoder(operations: number): (response: HttpResponse) => BatchDone {
+  return (response) => {
+    const done = decodeBatchDone(response);
     if (done.results.length === operations) return done;
     throw new Malformed(`"results" has ${done.results.length} members for ${operations} operations`);
   };
@@ -514,7 +514,7 @@ class PendingSum {
     this.#total = by;
     this.#keyText = JSON.stringify(key);
     this.memoryBytes = SUM_BYTES + 2 * key.length;
-    this.bodyBytes = OPERATION_BYTES + bytesOf(this.#keyText);
+    this.bodyBytes = OPERATION_BYTES + maxUtf8Bytes(this.#keyText);
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -573,7 +573,7 @@ function compact(exact: bigint): number | bigint {
   return Number.isSafeInteger(near) ? near : exact;
 }
 
-function bytesOf(text: string): number {
+function maxUtf8Bytes(text: string): number {
   if (text.length <= UNITS_MAX) return text.length * UNIT_BYTES_MAX;
   return new TextEncoder().encode(text).length;
 }

@@ -95,7 +95,7 @@ function wasReplayed({ headers }: HttpResponse): boolean {
 }
 
 /** Returns the encoded outcome of forwarded operations. */
-export function decodePassedOn({ json }: HttpResponse): string {
+export function decodeForwarded({ json }: HttpResponse): string {
   return wire.CarriedOut.outcome(anyObject(json, BODY)["outcome"], "outcome");
 }
 
@@ -198,7 +198,7 @@ const readDiscovery = lenient(
 );
 
 /** Extracts the members' URLs from a node's status. Returns undefined if `json` does not list them. */
-export function membersOf(json: Json | undefined): Members | undefined {
+export function decodeMembers(json: Json | undefined): Members | undefined {
   const status = readDiscovery(json, BODY);
   if (status === undefined) return undefined;
   const { clusterId, commit, configuration } = status;

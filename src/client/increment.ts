@@ -1,6 +1,6 @@
 /** The options of an increment. To add one, give it a field in `Increment` and a row in `INCREMENT`. */
 
-import { type Int64, int64, whenText } from "./checks.ts";
+import { formatTime, type Int64, int64 } from "./checks.ts";
 import type { Json } from "./json.ts";
 import { BOOLEAN, CHECKED_LATER, EXPIRY, type FieldType, STRING } from "./shape.ts";
 
@@ -48,7 +48,7 @@ interface Option<Value> extends FieldType {
 }
 
 const AMOUNT: Option<Int64> = { ...CHECKED_LATER, encode: (value, name) => int64(name, value) };
-const TIME: Option<string | Date> = { ...EXPIRY, encode: whenText };
+const TIME: Option<string | Date> = { ...EXPIRY, encode: formatTime };
 
 /** How each option is checked and sent, in `increment()` and in a batch. */
 export const INCREMENT: { readonly [Name in keyof Increment]-?: Option<NonNullable<Increment[Name]>> } = {

@@ -1,6 +1,6 @@
 /** The nodes that a client may ask: those it was given, and those that the cluster names while it works. */
 
-import { baseUrlOf } from "./base-url.ts";
+import { normalizeBaseUrl } from "./base-url.ts";
 
 /** What a node says of its cluster, as far as it matters here. */
 export interface Members {
@@ -17,20 +17,20 @@ export interface Members {
  * as soon as the cluster does not name it any more.
  */
 export class Nodes {
-  readonly #given: readonly string[];
-  #learnt: readonly string[] = [];
+  readonly #configured: readonly string[];
+  #discovered: readonly string[] = [];
   #latest: { readonly clusterId: string; readonly commit: number } | undefined;
   /** Those that gave no answer when they were asked last. */
   readonly #failing = new Set<string>();
   #preferred: string | undefined;
 
-  constructor(given: readonly string[]) {
-    this.#given = given;
+  constructor(configured: readonly string[]) {
+    this.#configured = configured;
   }
 
   /** Whether `url` is known, or only a redirect has named it. */
   knows(url: string): boolean {
-    return this.#given.includes(url) || this.#learnt.includes(url);
+    return this.#configured.includes(url) || this.#discovered.includes(url);
   }
 
   /** The likely leader first, then the others in a fixed order that begins after it, those that failed last. */
@@ -38,17 +38,17 @@ export class Nodes {
     const all = this.#all();
     const at = this.#preferred === undefined ? -1 : all.indexOf(this.#preferred);
     const others = [...all.slice(at + 1), ...all.slice(0, Math.max(at, 0))];
-    const sound = others.filter((url) => !this.#failing.has(url));
+    const healthy = others.filter((url) => !this.#failing.has(url));
     const rest = others.filter((url) => this.#failing.has(url));
-    return this.#preferred === undefined ? [...sound, ...rest] : [this.#preferred, ...sound, ...rest];
+    return this.#preferred === undefined ? [...healthy, ...rest] : [this.#preferred, ...healthy, ...rest];
   }
 
   #all(): readonly string[] {
-    const named = this.#learnt.some((url) => !this.#failing.has(url));
-    const given = this.#given.filter(
-      (url) => !named || this.#learnt.includes(url) || !this.#failing.has(url),
+    const named = this.#discovered.some((url) => !this.#failing.has(url));
+    const configured = this.#configured.filter(
+      (url) => !named || this.#discovered.includes(url) || !this.#failing.has(url),
     );
-    return [...given, ...this.#learnt.filter((url) => !given.includes(url))];
+    return [...configured, ...this.#discovered.filter((url) => !configured.includes(url))];
   }
 
   /** `url` is said to lead, or has just answered for the leader. */
@@ -57,7 +57,7 @@ export class Nodes {
   }
 
   /** `url` has answered, if only to refuse. */
-  answered(url: string): void {
+  responded(url: string): void {
     this.#failing.delete(url);
     this.#preferred ??= url;
   }
@@ -74,13 +74,13 @@ export class Nodes {
    * cluster and is not one of those that were given.
    */
   learn(base: string, { clusterId, commit, apis }: Members): void {
-    const learnt = apis.map(baseUrlOf).filter((url) => url !== undefined);
-    if (learnt.length === 0) return;
+    const discovered = apis.map(normalizeBaseUrl).filter((url) => url !== undefined);
+    if (discovered.length === 0) return;
     if (this.#latest?.clusterId === clusterId) {
       if (commit < this.#latest.commit) return;
-    } else if (this.#latest !== undefined && !this.#given.includes(base)) return;
+    } else if (this.#latest !== undefined && !this.#configured.includes(base)) return;
     this.#latest = { clusterId, commit };
-    this.#learnt = [...new Set(learnt)];
+    this.#discovered = [...new Set(discovered)];
     for (const url of this.#failing) if (!this.knows(url)) this.#failing.delete(url);
     const preferred = this.#preferred;
     if (preferred !== undefined && preferred !== base && !this.knows(preferred)) this.#preferred = undefined;

@@ -45,7 +45,7 @@ export function planChange(
   change: MembershipChange,
   limits: CallLimits,
 ): Promise<MembershipPlan> {
-  const request = requestOf(change, "?dryRun=true");
+  const request = changeRequest(change, "?dryRun=true");
   return caller.run({ ...limits, request, effect: { kind: "none" }, decode: decodeMembershipPlan });
 }
 
@@ -57,16 +57,16 @@ export async function makeChange(
 ): Promise<MembershipDone> {
   const effect = { kind: "change" } as const;
   const attemptTimeoutMs = CHANGE_ATTEMPT_MS;
-  const request = requestOf(change, "");
+  const request = changeRequest(change, "");
   try {
     return await caller.run({ ...limits, request, effect, attemptTimeoutMs, decode: decodeMembershipDone });
   } catch (error) {
     if (!(error instanceof OutcomeUnknown)) throw error;
     const now = await listMembers(caller, limits).catch(() => undefined);
-    if (now === undefined || !isMade(change, now)) throw error;
-    const having = (role: string): readonly string[] =>
+    if (now === undefined || !isApplied(change, now)) throw error;
+    const idsWithRole = (role: string): readonly string[] =>
       now.members.filter((member) => member.role === role).map(({ id }) => id);
-    return { index: undefined, voters: having("voter"), learners: having("learner") };
+    return { index: undefined, voters: idsWithRole("voter"), learners: idsWithRole("learner") };
   }
 }
 
@@ -105,7 +105,7 @@ export function openBackup(caller: Caller, limits: CallLimits): Promise<BackupDo
   });
 }
 
-function requestOf(change: MembershipChange, query: string): HttpRequest {
+function changeRequest(change: MembershipChange, query: string): HttpRequest {
   checkVariant(CHANGES, change, "kind", change?.kind);
   switch (change.kind) {
     case "add": {
@@ -141,7 +141,7 @@ function checkedId(id: string): string {
 }
 
 /** Whether the members are as `change` wanted them, and no change is under way. */
-function isMade(change: MembershipChange, { members }: Membership): boolean {
+function isApplied(change: MembershipChange, { members }: Membership): boolean {
   if (members.some(({ role }) => role === "joining" || role === "leaving")) return false;
   const find = (id: string): Membership["members"][number] | undefined =>
     members.find((member) => member.id === id);

@@ -22,7 +22,7 @@ export const SESSION_PENDING_MAX = 256;
 /** One write in a session. */
 interface SessionWrite<T> {
   readonly request: HttpRequest;
-  readonly decode: (answer: HttpResponse) => T;
+  readonly decode: (response: HttpResponse) => T;
   readonly limits: CallLimits;
   /** Of an earlier call for the same write, whose outcome stayed unknown. */
   readonly place: Place | undefined;
@@ -31,7 +31,7 @@ interface SessionWrite<T> {
 /** A session that is being opened, or was. */
 interface Opening {
   readonly session: Promise<Session>;
-  readonly beganMs: number;
+  readonly startedMs: number;
   readonly deadline: number;
 }
 
@@ -56,14 +56,14 @@ export class Sessions {
     const wait: Wait = { deadline: performance.now() + timeoutMs, signal };
     for (let fresh = false; ; fresh = true) {
       const [opening, session] = await this.#session(wait);
-      const repeated = write.place === undefined ? undefined : session.takeAgain(write.place);
+      const repeated = write.place === undefined ? undefined : session.retake(write.place);
       const seq = repeated ?? (await session.take(wait));
       try {
         return await this.#send(write, session, seq, wait);
       } catch (error) {
         if (!(error instanceof Refused && error.code === "SESSION_EXPIRED")) throw error;
         if (this.#current === opening) this.#current = undefined;
-        if (repeated !== undefined) throw gone({ session: session.id, seq }, error);
+        if (repeated !== undefined) throw sessionExpired({ session: session.id, seq }, error);
         // Refused at its first attempt: nothing has happened, and a fresh session makes it safe to send anew.
         if (fresh) throw error;
       }
@@ -73,7 +73,7 @@ export class Sessions {
   async #send<T>(write: SessionWrite<T>, session: Session, seq: number, wait: Wait): Promise<T> {
     const { request, decode } = write;
     const place: Place = { session: session.id, seq };
-    let isOpen = write.place !== undefined;
+    let isUnknown = write.place !== undefined;
     try {
       const value = await this.#caller.run({
         // Each attempt acknowledges the latest answers, which makes room in a session that is full.
@@ -86,14 +86,14 @@ export class Sessions {
         signal: wait.signal,
         timeoutMs: Math.max(1, wait.deadline - performance.now()),
       });
-      isOpen = false;
+      isUnknown = false;
       return value;
     } catch (error) {
       // Of a repeated write only what the counters said is the end of it.
-      isOpen = error instanceof OutcomeUnknown || (isOpen && !(error instanceof Refused));
+      isUnknown = error instanceof OutcomeUnknown || (isUnknown && !(error instanceof Refused));
       throw error;
     } finally {
-      if (isOpen) session.leaveOpen(seq);
+      if (isUnknown) session.markUnknown(seq);
       else session.end(seq);
     }
   }
@@ -104,11 +104,11 @@ export class Sessions {
       const known = this.#current;
       const opening = known ?? this.#open(wait.deadline);
       try {
-        return [opening, await patiently(opening.session, wait, "no session could be opened in time")];
+        return [opening, await awaitSession(opening.session, wait, "no session could be opened in time")];
       } catch (error) {
-        const { beganMs, deadline } = opening;
+        const { startedMs, deadline } = opening;
         // What is hopeless ends at once.
-        const isOverdue = performance.now() - beganMs >= (deadline - beganMs) / 2;
+        const isOverdue = performance.now() - startedMs >= (deadline - startedMs) / 2;
         if (!(error instanceof Unavailable) || known === undefined || !isOverdue) throw error;
         if (performance.now() >= wait.deadline) throw error;
       }
@@ -116,9 +116,9 @@ export class Sessions {
   }
 
   #open(deadline: number): Opening {
-    const beganMs = performance.now();
-    const session = openSession(this.#caller, Math.max(1, deadline - beganMs));
-    const opening = { session, beganMs, deadline };
+    const startedMs = performance.now();
+    const session = openSession(this.#caller, Math.max(1, deadline - startedMs));
+    const opening = { session, startedMs, deadline };
     this.#current = opening;
     // The waiting writes get the error; the next write tries again.
     session.catch(() => {
@@ -148,9 +148,9 @@ interface Wait {
 }
 
 /** Waits for the session until this caller's deadline. Other callers may wait longer. */
-async function patiently(opening: Promise<Session>, wait: Wait, late: string): Promise<Session> {
+async function awaitSession(opening: Promise<Session>, wait: Wait, timeoutMessage: string): Promise<Session> {
   try {
-    return await within(wait, late, (resolve, reject) => void opening.then(resolve, reject));
+    return await withDeadline(wait, timeoutMessage, (resolve, reject) => void opening.then(resolve, reject));
   } catch (error) {
     // The write itself was not sent, so it does not matter whether a session was opened.
     if (!(error instanceof OutcomeUnknown)) throw error;
@@ -164,9 +164,9 @@ async function patiently(opening: Promise<Session>, wait: Wait, late: string): P
 }
 
 /** @throws {Unavailable} with `late` after the deadline; the signal's reason when it aborts. */
-function within<T>(
+function withDeadline<T>(
   { deadline, signal }: Wait,
-  late: string,
+  timeoutMessage: string,
   begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void,
   giveUp?: () => void,
 ): Promise<T> {
@@ -183,7 +183,7 @@ function within<T>(
     const timer = setTimeout(
       () => {
         giveUp?.();
-        end(() => reject(new Unavailable("OVERLOADED", late, [])));
+        end(() => reject(new Unavailable("OVERLOADED", timeoutMessage, [])));
       },
       Math.max(0, deadline - performance.now()),
     );
@@ -197,7 +197,7 @@ function within<T>(
   });
 }
 
-function gone(place: Place, cause: RaftallyError): OutcomeUnknown {
+function sessionExpired(place: Place, cause: RaftallyError): OutcomeUnknown {
   const detail = "the session of this write has expired, and with it what was remembered of its outcome";
   return new OutcomeUnknown(undefined, detail, cause.attempts, cause, place);
 }
@@ -207,7 +207,7 @@ class Session {
   readonly id: number;
   #next = 1;
   /** Numbers without an answer, in order: a call is under way, or ended without one. */
-  readonly #pending = new Map<number, "underWay" | "unknown">();
+  readonly #pending = new Map<number, "inFlight" | "unknown">();
   readonly #waiting: ((seq: number) => void)[] = [];
 
   constructor(id: number) {
@@ -222,17 +222,17 @@ class Session {
 
   /** The number of a new write; waits while too many are in use. */
   take({ deadline, signal }: Wait): Promise<number> {
-    if (this.#waiting.length === 0 && this.#hasRoom()) return Promise.resolve(this.#draw());
-    let own: ((seq: number) => void) | undefined;
-    return within<number>(
+    if (this.#waiting.length === 0 && this.#hasRoom()) return Promise.resolve(this.#allocate());
+    let waiter: ((seq: number) => void) | undefined;
+    return withDeadline<number>(
       { deadline, signal },
       "too many writes of this session had no answer yet",
       (resolve) => {
-        own = resolve;
+        waiter = resolve;
         this.#waiting.push(resolve);
       },
       () => {
-        const at = own === undefined ? -1 : this.#waiting.indexOf(own);
+        const at = waiter === undefined ? -1 : this.#waiting.indexOf(waiter);
         if (at >= 0) this.#waiting.splice(at, 1);
       },
     );
@@ -242,36 +242,36 @@ class Session {
    * The number of a write that was sent before.
    * @throws {OutcomeUnknown} if its outcome may have been forgotten: sent again it would be refused, which says nothing.
    */
-  takeAgain(place: Place): number {
+  retake(place: Place): number {
     const { session, seq } = place;
     if (session !== this.id || this.#pending.get(seq) !== "unknown") {
       const detail =
         "what was remembered of this write's outcome has been let go of, or it is being asked for now";
       throw new OutcomeUnknown(undefined, detail, [], undefined, place);
     }
-    this.#pending.set(seq, "underWay");
+    this.#pending.set(seq, "inFlight");
     return seq;
   }
 
   /** The number will never be sent again. */
   end(seq: number): void {
     this.#pending.delete(seq);
-    this.#serve();
+    this.#wakeWaiters();
   }
 
   /** The write has no answer. Its outcome can be asked for until the room is needed. */
-  leaveOpen(seq: number): void {
+  markUnknown(seq: number): void {
     this.#pending.set(seq, "unknown");
-    this.#serve();
+    this.#wakeWaiters();
   }
 
-  #serve(): void {
-    while (this.#waiting.length > 0 && this.#hasRoom()) this.#waiting.shift()?.(this.#draw());
+  #wakeWaiters(): void {
+    while (this.#waiting.length > 0 && this.#hasRoom()) this.#waiting.shift()?.(this.#allocate());
   }
 
-  #draw(): number {
+  #allocate(): number {
     const seq = this.#next++;
-    this.#pending.set(seq, "underWay");
+    this.#pending.set(seq, "inFlight");
     return seq;
   }
 

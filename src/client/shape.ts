@@ -1,7 +1,7 @@
 /** Checks objects against a table of their fields, because no compiler checks a caller in JavaScript. */
 
 import { suggest } from "../base/index.ts";
-import { kindOf } from "./checks.ts";
+import { describeType } from "./checks.ts";
 
 export interface FieldType {
   /** Completes the message "NAME must be …". */
@@ -54,7 +54,7 @@ export class Shape {
   /** Throws unless `given` is an object with known fields of the right types. Undefined fields count as absent. */
   check(given: unknown): void {
     const { subject, toError, ignored } = this.#options;
-    if (!this.#isRecord(given)) throw toError(`${subject} must be an object, not ${kindOf(given)}`);
+    if (!this.#isRecord(given)) throw toError(`${subject} must be an object, not ${describeType(given)}`);
     for (const name of Object.keys(given)) {
       const value = given[name];
       if (value === undefined) continue;
@@ -65,7 +65,7 @@ export class Shape {
       }
       // The value is not shown, because it may be a token.
       if (!type.accepts(value)) {
-        throw toError(`${name} in ${subject} must be ${type.expected}; got ${kindOf(value)}`);
+        throw toError(`${name} in ${subject} must be ${type.expected}; got ${describeType(value)}`);
       }
     }
   }

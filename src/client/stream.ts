@@ -8,7 +8,7 @@
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import type { Caller } from "./call.ts";
-import { checkKey, countText, queryText } from "./checks.ts";
+import { checkKey, formatCount, formatQuery } from "./checks.ts";
 import { Refused, Unavailable } from "./errors.ts";
 import { type Json, parseExact } from "./json.ts";
 import { anyObject, type JsonObject, lenient, Malformed, object, pick, withDefault } from "./readers.ts";
@@ -30,8 +30,8 @@ export function watch(caller: Caller, options: WatchOptions): AsyncGenerator<Wat
     throw new Refused("INVALID_QUERY", "watch either a key or a prefix, not both", []);
   }
   if (key !== undefined) checkKey(key);
-  const path = `/v1/watch${queryText({ key, prefix, consistency })}`;
-  const lastId = countText("after", after);
+  const path = `/v1/watch${formatQuery({ key, prefix, consistency })}`;
+  const lastId = formatCount("after", after);
   return follow(caller, { path, lastId, decode: decodeWatchEvent }, options);
 }
 
@@ -48,7 +48,7 @@ const readResync = object<wire.WatchResync>({
 
 /** Returns undefined for an unknown kind of event. @throws {Malformed} */
 export function decodeWatchEvent({ name, data }: ServerSentEvent): WatchEvent | undefined {
-  const fields = fieldsOf(data);
+  const fields = parseEventData(data);
   switch (name) {
     case "open": {
       const { revision, value, exists = true, ...position } = readOpened(fields, "event");
@@ -76,8 +76,8 @@ export function clusterEvents(
   caller: Caller,
   options: ClusterEventOptions,
 ): AsyncGenerator<ClusterStreamEvent, void, void> {
-  const pictures = countText("pictures", options.pictures);
-  const path = `/v1/cluster/events${queryText({ pictures })}`;
+  const pictures = formatCount("pictures", options.pictures);
+  const path = `/v1/cluster/events${formatQuery({ pictures })}`;
   return follow(caller, { path, lastId: undefined, decode: decodeClusterEvent }, options);
 }
 
@@ -87,7 +87,7 @@ const checkSnapshot = object({ status: object(pick(wire.NodeStatus, "id")) });
 
 /** Returns undefined for an unknown kind of event. @throws {Malformed} */
 export function decodeClusterEvent({ name, data }: ServerSentEvent): ClusterStreamEvent | undefined {
-  const fields = name === "event" || name === "picture" ? fieldsOf(data) : {};
+  const fields = name === "event" || name === "picture" ? parseEventData(data) : {};
   switch (name) {
     case "event":
       checkEvent(fields, "event");
@@ -102,7 +102,7 @@ export function decodeClusterEvent({ name, data }: ServerSentEvent): ClusterStre
   }
 }
 
-function fieldsOf(data: string): JsonObject {
+function parseEventData(data: string): JsonObject {
   let json: Json;
   try {
     json = parseExact(data);
@@ -139,13 +139,13 @@ async function* follow<T>(
   let everConnected = false;
   let lostAt = performance.now();
   while (!isAborted(signal)) {
-    const link = new Link(signal);
+    const connection = new StreamConnection(signal);
     try {
-      const { stream, base } = await connect(caller, { path: kind.path, lastId }, link, giveUpMs);
+      const { stream, base } = await connect(caller, { path: kind.path, lastId }, connection, giveUpMs);
       everConnected = true;
       onConnection?.({ kind: "connected", url: base });
       try {
-        for await (const event of link.events(stream, silenceMs)) {
+        for await (const event of connection.events(stream, silenceMs)) {
           const value = kind.decode(event);
           lastId = event.id ?? lastId;
           pauseMs = PAUSE_MS_MIN;
@@ -155,18 +155,18 @@ async function* follow<T>(
         throw new Error("the node ended it");
       } catch (error) {
         if (isAborted(signal)) return;
-        caller.brokeOff(base);
+        caller.streamFailed(base);
         lostAt = performance.now();
-        onConnection?.({ kind: "lost", url: base, reason: reasonOf(error) });
+        onConnection?.({ kind: "lost", url: base, reason: describeError(error) });
       }
     } catch (error) {
       if (isAborted(signal)) return;
-      const patience = giveUpMs ?? (everConnected ? Number.POSITIVE_INFINITY : 0);
-      if (!(error instanceof Unavailable) || performance.now() - lostAt >= patience) throw error;
+      const retryForMs = giveUpMs ?? (everConnected ? Number.POSITIVE_INFINITY : 0);
+      if (!(error instanceof Unavailable) || performance.now() - lostAt >= retryForMs) throw error;
     } finally {
-      link.close();
+      connection.close();
     }
-    await link.pause(pauseMs, signal);
+    await connection.pause(pauseMs, signal);
     pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX);
   }
 }
@@ -179,7 +179,7 @@ interface Connected {
 async function connect(
   caller: Caller,
   { path, lastId }: { readonly path: string; readonly lastId: string | undefined },
-  link: Link,
+  connection: StreamConnection,
   timeoutMs: number | undefined,
 ): Promise<Connected> {
   const headers: Record<string, string> = { accept: "text/event-stream" };
@@ -188,13 +188,13 @@ async function connect(
   return caller.run({
     request,
     effect: { kind: "none" },
-    decode: connectionOf,
-    signal: link.signal,
+    decode: decodeConnection,
+    signal: connection.signal,
     timeoutMs,
   });
 }
 
-function connectionOf({ stream, headers, base }: HttpResponse): Connected {
+function decodeConnection({ stream, headers, base }: HttpResponse): Connected {
   const type = headers.get("content-type") ?? "";
   if (stream === undefined || !type.startsWith("text/event-stream")) {
     throw new Malformed("the answer is no stream of events");
@@ -203,7 +203,7 @@ function connectionOf({ stream, headers, base }: HttpResponse): Connected {
 }
 
 /** One connection, or the attempt to get one. */
-class Link {
+class StreamConnection {
   readonly #controller = new AbortController();
   readonly #outer: AbortSignal | undefined;
   readonly #stop = (): void => this.#controller.abort(this.#outer?.reason);
@@ -229,7 +229,7 @@ class Link {
     // Not every fetch that a client may be given heeds its signal.
     this.signal.addEventListener("abort", () => void reader.cancel().catch(() => undefined));
     while (!isAborted(this.signal)) {
-      const { done, value } = await soon(reader.read(), silenceMs);
+      const { done, value } = await withTimeout(reader.read(), silenceMs);
       if (done) return;
       yield* parser.push(decoder.decode(value, { stream: true }));
     }
@@ -257,14 +257,14 @@ class Link {
 }
 
 /** @throws {Error} if `read` takes longer. */
-function soon<T>(read: Promise<T>, ms: number): Promise<T> {
+function withTimeout<T>(read: Promise<T>, ms: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`nothing came for ${ms} ms`)), ms);
     void read.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
 
-function reasonOf(error: unknown): string {
+function describeError(error: unknown): string {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   return cause instanceof Error ? cause.message : String(cause);
 }

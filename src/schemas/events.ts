@@ -46,8 +46,8 @@ const clusterEvent = z.object({
 });
 const clusterResync = z.object({ reason: z.string() });
 
-const spread = z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ description: "ms" });
-const picture = z.looseObject({
+const percentiles = z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ description: "ms" });
+const statusSnapshot = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
   atMs: whole.meta({ description: "Unix time in ms, by the node's clock" }),
   /** The readiness checks. */
@@ -62,10 +62,10 @@ const picture = z.looseObject({
     .meta({ description: "The last entries of the log, oldest first" }),
   stable: whole.meta({ description: "The last entry on this node's disk" }),
   // The percentiles and message counts cover the time since the previous status snapshot.
-  commitLatency: spread.optional(),
-  fsync: spread.optional(),
-  apply: spread.optional(),
-  eventLoopDelay: spread.optional(),
+  commitLatency: percentiles.optional(),
+  fsync: percentiles.optional(),
+  apply: percentiles.optional(),
+  eventLoopDelay: percentiles.optional(),
   messages: z.array(z.looseObject({ to: nodeId, kind: z.string(), count: whole })),
   /** The state digests at the most recently compared indexes: at most 8, newest last. */
   digests: z.array(z.object({ index: whole, digest: z.number() })),
@@ -92,5 +92,5 @@ export const EVENT_SCHEMAS = {
   WatchResync: resync,
   ClusterEvent: clusterEvent,
   ClusterResync: clusterResync,
-  NodePicture: picture,
+  NodePicture: statusSnapshot,
 };

@@ -10,7 +10,7 @@ import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 const key = z.string().meta({ description: "The counter's key" });
 const value = int64.describe("The counter's value");
 const revision = whole.describe("The number of the latest change, and the ETag");
-const place = {
+const position = {
   index: whole.describe("The log entry that the answer belongs to; pass it as `minIndex` of a read"),
   term: whole.describe("The term of that entry"),
 };
@@ -31,14 +31,14 @@ const expiresAt = z.iso
 const counterRow = z.object({ key, value, revision, expiresAt });
 const leader = z.object({ id: nodeId, url: z.string() });
 
-const counter = counterRow.extend({ ...place, ...age });
-const incremented = counterRow.extend({ changed, applied, ...place });
-const changedCounter = counterRow.extend({ changed, ...place });
-const batchDone = z.object({ results: z.array(counterRow.extend({ changed, applied })), ...place });
-const session = z.object({ session: whole.describe("The id, for `Raftally-Session`"), ...place });
-const carriedOut = z.object({
+const counter = counterRow.extend({ ...position, ...age });
+const incremented = counterRow.extend({ changed, applied, ...position });
+const changedCounter = counterRow.extend({ changed, ...position });
+const batchDone = z.object({ results: z.array(counterRow.extend({ changed, applied })), ...position });
+const session = z.object({ session: whole.describe("The id, for `Raftally-Session`"), ...position });
+const forwarded = z.object({
   outcome: z.string().meta({ description: "In the form of the log, in base64" }),
-  ...place,
+  ...position,
 });
 const allocated = z.object({
   key,
@@ -47,7 +47,7 @@ const allocated = z.object({
   count: whole.describe("The size of the range"),
   value: int64.describe("The counter's value: the last allocated number"),
   revision,
-  ...place,
+  ...position,
 });
 const more = z.boolean().meta({ description: "Whether there are more than the answer has" });
 const hint = {
@@ -56,7 +56,7 @@ const hint = {
 const page = z.object({
   counters: z.array(counterRow),
   next: z.string().meta({ description: "The `cursor` of the next page; absent on the last" }).optional(),
-  ...place,
+  ...position,
   ...age,
   ...hint,
 });
@@ -72,14 +72,14 @@ const sum = z.object({
   counters: whole.describe("The number of counters"),
   groups: z.array(group),
   more,
-  ...place,
+  ...position,
   ...age,
   ...hint,
 });
 const selection = z.object({
   counters: z.array(counterRow),
   more: more.optional(),
-  ...place,
+  ...position,
   ...age,
   ...hint,
 });
@@ -248,14 +248,14 @@ const control = z.object({
   }),
 });
 
-const elsewhere = {
+const compatibility = {
   DataValue: z.object({ data: z.object({ value }) }),
   ItemsCounted: z.object({
     received: whole.describe("Items in the request"),
     counted: whole.describe("Items that had not been counted before"),
     counts: z.record(z.string(), value).meta({ description: "Each tenant's count" }),
-    index: place.index.optional(),
-    term: place.term.optional(),
+    index: position.index.optional(),
+    term: position.term.optional(),
   }),
   ItemCount: z.object({ count: value }),
   LabelValues: z.record(z.string(), value).meta({ description: "Each label's value" }),
@@ -274,27 +274,32 @@ const elsewhere = {
   }),
 };
 
-const moment = z.iso.datetime();
+const timestamp = z.iso.datetime();
 const prefixes = z.array(z.string()).optional();
-const rights = z.object({ read: prefixes, count: prefixes, write: prefixes, operate: prefixes });
-const anyone = z.union([z.literal("everything"), rights]);
+const permissions = z.object({ read: prefixes, count: prefixes, write: prefixes, operate: prefixes });
+const anyone = z.union([z.literal("everything"), permissions]);
 
-const backupDue = z.object({ due: moment });
+const backupDue = z.object({ due: timestamp });
 
 const access = {
   Tokens: z.object({
     tokens: z.array(
       z.object({
         name: z.string(),
-        may: rights,
-        created: moment,
-        expiresAt: moment.optional(),
-        lastUsed: moment.optional(),
+        may: permissions,
+        created: timestamp,
+        expiresAt: timestamp.optional(),
+        lastUsed: timestamp.optional(),
       }),
     ),
     anyone,
   }),
-  CreatedToken: z.object({ name: z.string(), token: z.string(), may: rights, expiresAt: moment.optional() }),
+  CreatedToken: z.object({
+    name: z.string(),
+    token: z.string(),
+    may: permissions,
+    expiresAt: timestamp.optional(),
+  }),
   RevokedToken: z.object({ revoked: z.string() }),
   Access: z.object({ anyone }),
 };
@@ -307,7 +312,7 @@ export const RESPONSE_SCHEMAS = {
   Changed: changedCounter,
   BatchDone: batchDone,
   Session: session,
-  CarriedOut: carriedOut,
+  CarriedOut: forwarded,
   Allocated: allocated,
   Page: page,
   Sum: sum,
@@ -326,5 +331,5 @@ export const RESPONSE_SCHEMAS = {
   Problem: problem,
   ...access,
   BackupDue: backupDue,
-  ...elsewhere,
+  ...compatibility,
 };

@@ -28,7 +28,7 @@ describe("the nodes to ask", () => {
     const nodes = new Nodes([A, B, C]);
     nodes.failed(A, true);
     expect(nodes.candidates()).toEqual([B, C, A]);
-    nodes.answered(A);
+    nodes.responded(A);
     expect(nodes.candidates()).toEqual([A, B, C]);
   });
 

@@ -2,78 +2,78 @@
 
 import { compareDigests, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { isLoopback } from "../values.ts";
-import { type Finding, listed, roomFinding, syncFinding } from "./finding.ts";
+import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.ts";
 import { lagFindings } from "./lag.ts";
-import { type Answering, bestInformed, type NodeLook, observe, type StatusLook } from "./look.ts";
-import { absent, links, quorum, shape, silent } from "./members.ts";
+import { absentMembers, configurationFindings, links, quorum, silentUrls } from "./members.ts";
+import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
 import { roundTrips } from "./round-trips.ts";
 
 /** Logs and certificates suffer if a clock is off by more than this, ms. Counts do not depend on one clock. */
 const CLOCK_MS_MAX = 2_000;
 
 /** The findings, in the order in which to deal with them. @param urls that the user gave. */
-export function judgeCluster(looks: readonly NodeLook[], urls: readonly string[]): readonly Finding[] {
-  const nodes = looks.filter((look): look is Answering => look.status !== undefined);
+export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]): readonly Finding[] {
+  const nodes = polls.filter((poll): poll is RespondingNode => poll.status !== undefined);
   if (nodes.length === 0) return [];
-  const clusters = strangers(nodes);
+  const clusters = foreignNodes(nodes);
   const main = clusters.main;
-  const own = nodes.filter(({ status }) => isOf(status, main));
-  const guide = bestInformed(own.map(({ status }) => status));
-  const seen = observe(own, guide?.members ?? []);
+  const own = nodes.filter(({ status }) => belongsTo(status, main));
+  const reference = bestInformed(own.map(({ status }) => status));
+  const seen = observe(own, reference?.members ?? []);
   return [
     ...clusters.findings,
     ...own.flatMap(alarms),
     ...digests(seen),
-    ...(guide === undefined ? [] : quorum(judgeHealth(seen, guide), guide, looks)),
-    ...(guide === undefined ? [] : absent(seen, looks, guide)),
-    ...(guide === undefined ? [] : silent(looks, urls, guide)),
-    ...(guide === undefined ? [] : links(seen, guide)),
+    ...(reference === undefined ? [] : quorum(judgeHealth(seen, reference), reference, polls)),
+    ...(reference === undefined ? [] : absentMembers(seen, polls, reference)),
+    ...(reference === undefined ? [] : silentUrls(polls, urls, reference)),
+    ...(reference === undefined ? [] : links(seen, reference)),
     ...own.flatMap((node) => lagFindings(node, own)),
-    ...own.flatMap((node) => readiness(node, guide?.voters ?? [])),
+    ...own.flatMap((node) => readiness(node, reference?.voters ?? [])),
     ...clocks(nodes),
-    ...roundTrips(own, guide?.voters ?? []),
+    ...roundTrips(own, reference?.voters ?? []),
     ...own.flatMap(disks),
     ...own.flatMap(certificates),
-    ...open(own),
+    ...openAccess(own),
     ...versions(own),
     ...own.flatMap(upgrade),
     ...own.flatMap(windows),
-    ...(guide === undefined ? [] : shape(guide)),
+    ...(reference === undefined ? [] : configurationFindings(reference)),
   ];
 }
 
 /** What was seen, in a sentence. */
-export function summary(looks: readonly NodeLook[]): string {
-  const nodes = looks.flatMap(({ status }) => status ?? []);
+export function summary(polls: readonly NodePoll[]): string {
+  const nodes = polls.flatMap(({ status }) => status ?? []);
   const main = mainCluster(nodes);
-  const own = nodes.filter((status) => isOf(status, main));
+  const own = nodes.filter((status) => belongsTo(status, main));
   const leader = own.find(({ role }) => role === "leader");
   const led = leader === undefined ? "nobody leads" : `${leader.id} leads term ${leader.term}`;
   const others = nodes
-    .filter((status) => !isOf(status, main))
+    .filter((status) => !belongsTo(status, main))
     .map(({ id, clusterId }) => `${id} of "${clusterId}"`);
   const beside = others.length === 0 ? "" : `, as did ${listed(others)}`;
   const names = `${listed(own.map(({ id }) => id).toSorted())} of cluster "${main}"`;
-  return `Asked ${looks.length} node${looks.length === 1 ? "" : "s"}; ${names} answered${beside}, and ${led}.`;
+  return `Asked ${polls.length} node${polls.length === 1 ? "" : "s"}; ${names} answered${beside}, and ${led}.`;
 }
 
-function isOf(status: StatusLook, cluster: string): boolean {
+function belongsTo(status: PolledStatus, cluster: string): boolean {
   return status.clusterId === cluster || status.clusterId === "";
 }
 
 /** The cluster of most nodes, or else the one that was named first. */
-function mainCluster(nodes: readonly StatusLook[]): string {
+function mainCluster(nodes: readonly PolledStatus[]): string {
   const ids = nodes.map(({ clusterId }) => clusterId).filter((id) => id !== "");
   const count = (id: string): number => ids.filter((each) => each === id).length;
   return ids.toSorted((a, b) => count(b) - count(a))[0] ?? "";
 }
 
-function strangers(nodes: readonly Answering[]): {
+function foreignNodes(nodes: readonly RespondingNode[]): {
   readonly main: string;
   readonly findings: readonly Finding[];
 } {
   const main = mainCluster(nodes.map(({ status }) => status));
-  const other = nodes.filter(({ status }) => !isOf(status, main));
+  const other = nodes.filter(({ status }) => !belongsTo(status, main));
   const findings = other.map(
     ({ url, status }): Finding => ({
       code: "wrong-cluster",
@@ -89,7 +89,7 @@ function strangers(nodes: readonly Answering[]): {
   return { main, findings };
 }
 
-function alarms({ status: { id, alarm } }: Answering): readonly Finding[] {
+function alarms({ status: { id, alarm } }: RespondingNode): readonly Finding[] {
   if (alarm === undefined) return [];
   return [
     {
@@ -125,7 +125,7 @@ function digests(seen: readonly ObservedNode[]): readonly Finding[] {
 }
 
 /** @param voters of the cluster; empty if there is no cluster yet. */
-function readiness({ status, failing, url }: Answering, voters: readonly string[]): readonly Finding[] {
+function readiness({ status, failing, url }: RespondingNode, voters: readonly string[]): readonly Finding[] {
   if (status.state !== "running") {
     // A node that still reads its log reports `forming`, too.
     const isStarting = status.state === "forming" && voters.includes(status.id);
@@ -157,9 +157,9 @@ function readiness({ status, failing, url }: Answering, voters: readonly string[
   ];
 }
 
-function clocks(nodes: readonly Answering[]): readonly Finding[] {
+function clocks(nodes: readonly RespondingNode[]): readonly Finding[] {
   const off = nodes.filter(
-    ({ clock }) => clock !== undefined && Math.abs(clock.aheadMs) - clock.exactMs > CLOCK_MS_MAX,
+    ({ clock }) => clock !== undefined && Math.abs(clock.aheadMs) - clock.marginMs > CLOCK_MS_MAX,
   );
   if (off.length === 0) return [];
   const ahead = off.map(({ clock }) => clock?.aheadMs ?? 0);
@@ -169,7 +169,7 @@ function clocks(nodes: readonly Answering[]): readonly Finding[] {
     "Neither counts nor the ends of counters depend on one clock; logs, dates and certificates do.";
   const todo = "Set the clock by NTP (chrony, systemd-timesyncd), and check that the service runs.";
   if (isHere) {
-    const what = `The clock of this machine is ${offText(-(ahead[0] ?? 0))} those of all nodes. ${unharmed}`;
+    const what = `The clock of this machine is ${formatOffset(-(ahead[0] ?? 0))} those of all nodes. ${unharmed}`;
     return [
       {
         code: "clock-off",
@@ -186,14 +186,14 @@ function clocks(nodes: readonly Answering[]): readonly Finding[] {
       code: "clock-off",
       severity: "warning",
       about: status.id,
-      what: `The clock of ${status.id} is ${offText(clock?.aheadMs ?? 0)} that of this machine. ${unharmed}`,
+      what: `The clock of ${status.id} is ${formatOffset(clock?.aheadMs ?? 0)} that of this machine. ${unharmed}`,
       todo,
       section: "Ask the doctor",
     }),
   );
 }
 
-function offText(aheadMs: number): string {
+function formatOffset(aheadMs: number): string {
   const seconds = Math.round(Math.abs(aheadMs) / 1_000);
   const length = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60).toLocaleString("en")} minutes`;
   return `${length} ${aheadMs > 0 ? "ahead of" : "behind"}`;
@@ -204,7 +204,7 @@ const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS_MIN = 14;
 
 /** Said once, because it is the cluster that is open. */
-function open(nodes: readonly Answering[]): readonly Finding[] {
+function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
   const exposed = nodes.find(({ status }) => status.accessRequired === false && !isLocal(status.apiUrl));
   if (exposed === undefined) return [];
   return [
@@ -223,7 +223,7 @@ function isLocal(url: string): boolean {
   return URL.canParse(url) && isLoopback(new URL(url).hostname);
 }
 
-function certificates({ status: { id }, certificateMs }: Answering): readonly Finding[] {
+function certificates({ status: { id }, certificateMs }: RespondingNode): readonly Finding[] {
   const days = (certificateMs ?? Number.POSITIVE_INFINITY) / DAY_MS;
   if (days >= CERTIFICATE_DAYS_MIN) return [];
   const when =
@@ -240,33 +240,33 @@ function certificates({ status: { id }, certificateMs }: Answering): readonly Fi
   ];
 }
 
-function disks({ status, picture, diskSpace }: Answering): readonly Finding[] {
-  const fsync = picture?.fsync;
+function disks({ status, snapshot, diskSpace }: RespondingNode): readonly Finding[] {
+  const fsync = snapshot?.fsync;
   return [
-    ...(diskSpace === undefined ? [] : roomFinding(status.id, diskSpace)),
+    ...(diskSpace === undefined ? [] : diskSpaceFinding(status.id, diskSpace)),
     ...(fsync === undefined ? [] : syncFinding(status.id, fsync, "as the node measured while it was asked")),
   ];
 }
 
-function versions(nodes: readonly Answering[]): readonly Finding[] {
+function versions(nodes: readonly RespondingNode[]): readonly Finding[] {
   const known = new Map<string, string[]>();
   for (const { status } of nodes)
     known.set(status.version, [...(known.get(status.version) ?? []), status.id]);
   if (known.size < 2) return [];
-  const said = [...known].toSorted().map(([version, ids]) => `${version} on ${listed(ids)}`);
+  const groups = [...known].toSorted().map(([version, ids]) => `${version} on ${listed(ids)}`);
   return [
     {
       code: "version-mix",
       severity: "warning",
       about: "the cluster",
-      what: `The nodes run different versions: ${said.join(", ")}.`,
+      what: `The nodes run different versions: ${groups.join(", ")}.`,
       todo: "Finish the upgrade: restart the other nodes with the newer version, one after the other, the leader last.",
       section: "Rolling restart and upgrade",
     },
   ];
 }
 
-function upgrade({ status: { version, upgradeAwaits } }: Answering): readonly Finding[] {
+function upgrade({ status: { version, upgradeAwaits } }: RespondingNode): readonly Finding[] {
   if (upgradeAwaits.length === 0) return [];
   const are = upgradeAwaits.length === 1 ? "is down or runs" : "are down or run";
   return [
@@ -283,7 +283,9 @@ function upgrade({ status: { version, upgradeAwaits } }: Answering): readonly Fi
 
 const WINDOW_MS = 600_000;
 
-function windows({ status: { id, idempotencyWindowMs = WINDOW_MS, role } }: Answering): readonly Finding[] {
+function windows({
+  status: { id, idempotencyWindowMs = WINDOW_MS, role },
+}: RespondingNode): readonly Finding[] {
   if (idempotencyWindowMs >= WINDOW_MS || role !== "leader") return [];
   return [
     {

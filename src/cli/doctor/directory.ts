@@ -2,16 +2,16 @@
 
 import type { DirectoryReport } from "../../node/index.ts";
 import { describeLoss, formatSkipCommand } from "../failing-entry.ts";
-import { bytesText, type Finding, listed, roomFinding, type Syncs, syncFinding } from "./finding.ts";
+import { diskSpaceFinding, type Finding, formatBytes, listed, type Syncs, syncFinding } from "./finding.ts";
 
-export interface DirectoryLook {
+export interface DirectoryInspection {
   readonly report: DirectoryReport;
   /** Undefined if they could not be measured. */
   readonly syncs: Syncs | undefined;
 }
 
 /** The findings, in the order in which to deal with them. */
-export function judgeDirectory({ report, syncs }: DirectoryLook): readonly Finding[] {
+export function judgeDirectory({ report, syncs }: DirectoryInspection): readonly Finding[] {
   const { directory, disk, unfinished } = report;
   // What an interrupted restore or recovery left is incomplete, not lost or damaged.
   const state =
@@ -19,9 +19,9 @@ export function judgeDirectory({ report, syncs }: DirectoryLook): readonly Findi
   return [
     ...state,
     ...leftovers(report),
-    ...roomFinding(directory, disk),
+    ...diskSpaceFinding(directory, disk),
     ...(syncs === undefined ? [] : syncFinding(directory, syncs, "measured just now")),
-    ...work(report),
+    ...replayBacklog(report),
   ];
 }
 
@@ -168,7 +168,7 @@ function leftovers(report: DirectoryReport): readonly Finding[] {
 /** With more entries than this to apply, a start takes a while. */
 const REPLAY_ENTRIES = 100_000;
 
-function work({ directory, log, state, disk }: DirectoryReport): readonly Finding[] {
+function replayBacklog({ directory, log, state, disk }: DirectoryReport): readonly Finding[] {
   if (log === undefined || state === undefined) return [];
   const behind = log.last - state.applied;
   if (behind < REPLAY_ENTRIES) return [];
@@ -178,7 +178,7 @@ function work({ directory, log, state, disk }: DirectoryReport): readonly Findin
       severity: "note",
       about: directory,
       what: `state.db is ${behind.toLocaleString("en")} entries behind the log. The next start applies them first.`,
-      todo: `Nothing. The next start takes longer, and needs space on the disk (${bytesText(disk.freeBytes)} are free).`,
+      todo: `Nothing. The next start takes longer, and needs space on the disk (${formatBytes(disk.freeBytes)} are free).`,
       section: "Ask the doctor",
     },
   ];

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { inspectDirectory } from "../../node/index.ts";
 import { storedPlan } from "../local/cluster-file.ts";
 import { systemReason } from "../output.ts";
-import { type DirectoryLook, judgeDirectory } from "./directory.ts";
+import { type DirectoryInspection, judgeDirectory } from "./directory.ts";
 import { type Finding, listed, type Syncs } from "./finding.ts";
-import type { NodeLook } from "./look.ts";
+import type { NodePoll } from "./poll.ts";
 import { probeSyncs } from "./probe.ts";
 
 export interface Examined {
@@ -20,18 +20,18 @@ export interface Examined {
 
 export const NOTHING: Examined = { findings: [], seen: [], blind: [] };
 
-/** @param looks at the cluster that the directory should belong to; empty if no node was asked. */
-export async function examineDirectory(data: string, looks: readonly NodeLook[]): Promise<Examined> {
+/** @param polls at the cluster that the directory should belong to; empty if no node was asked. */
+export async function examineDirectory(data: string, polls: readonly NodePoll[]): Promise<Examined> {
   if (!existsSync(data)) return { ...NOTHING, blind: [`There is no directory ${data}.`] };
   try {
-    const nodes = nodesOf(data);
+    const nodes = findLocalNodes(data);
     const syncs = probeSyncs(data);
-    if (nodes === undefined) return await examineNode(data, syncs, looks);
+    if (nodes === undefined) return await examineNode(data, syncs, polls);
     const names = listed(nodes.map(({ id }) => id));
     const parts: Examined[] = [{ ...NOTHING, seen: [`${data} holds a local cluster: ${names}.`] }];
     // The nodes share one disk, so only the first reports on it.
     for (const [at, { directory }] of nodes.entries()) {
-      const { findings, ...part } = await examineNode(directory, at === 0 ? syncs : undefined, looks);
+      const { findings, ...part } = await examineNode(directory, at === 0 ? syncs : undefined, polls);
       const own = at === 0 ? findings : findings.filter(({ code }) => code !== "disk-nearly-full");
       parts.push({ ...part, findings: own });
     }
@@ -49,7 +49,9 @@ export async function examineDirectory(data: string, looks: readonly NodeLook[])
  * The nodes of a local cluster; undefined if `data` is not its directory. Leaves out nodes that were replaced, and those
  * whose directory was deleted.
  */
-function nodesOf(data: string): readonly { readonly id: string; readonly directory: string }[] | undefined {
+function findLocalNodes(
+  data: string,
+): readonly { readonly id: string; readonly directory: string }[] | undefined {
   const plan = storedPlan(data);
   if (plan === undefined) return undefined;
   const replaced = new Set(plan.newcomers.filter(({ done }) => done).map(({ replaces }) => replaces));
@@ -61,40 +63,44 @@ function nodesOf(data: string): readonly { readonly id: string; readonly directo
 async function examineNode(
   data: string,
   syncs: Syncs | undefined,
-  looks: readonly NodeLook[],
+  polls: readonly NodePoll[],
 ): Promise<Examined> {
   const report = await inspectDirectory(data);
-  const look: DirectoryLook = { report, syncs };
-  return { findings: [...judgeDirectory(look), ...compare(look, looks)], seen: [seenOf(look)], blind: [] };
+  const inspection: DirectoryInspection = { report, syncs };
+  return {
+    findings: [...judgeDirectory(inspection), ...compare(inspection, polls)],
+    seen: [describeDirectory(inspection)],
+    blind: [],
+  };
 }
 
-function seenOf({ report, syncs }: DirectoryLook): string {
+function describeDirectory({ report, syncs }: DirectoryInspection): string {
   const { directory, identity, inUse, log, state, stateSkipped, snapshots } = report;
   if (identity === undefined) return `Looked at ${directory}, which holds no node.`;
   const who = `Looked at ${directory}, the directory of ${identity.id}, which ${inUse ? "is running" : "is stopped"}`;
   const entries =
     log === undefined
       ? ""
-      : `; ${log.entries} entries up to ${log.last} in ${several(log.segments, "segment")}`;
+      : `; ${log.entries} entries up to ${log.last} in ${pluralize(log.segments, "segment")}`;
   const counters =
     state === undefined
       ? ""
-      : `, ${several(state.counters, "counter")} as of ${state.applied}, each verified`;
+      : `, ${pluralize(state.counters, "counter")} as of ${state.applied}, each verified`;
   const skipped = stateSkipped === undefined ? "" : `; state.db was not read, because ${stateSkipped}`;
-  const kept = log === undefined ? "" : `; ${several(snapshots, "snapshot")}`;
+  const kept = log === undefined ? "" : `; ${pluralize(snapshots, "snapshot")}`;
   const disk = syncs === undefined ? "" : `; a sync takes ${syncs.p50.toFixed(1)} ms (p50)`;
   const skips = report.skipped.length === 0 ? "" : `; skipped entries: ${report.skipped.join(", ")}`;
   return `${who}${entries}${counters}${kept}${skips}${skipped}${disk}.`;
 }
 
-function several(count: number, thing: string): string {
+function pluralize(count: number, thing: string): string {
   return `${count.toLocaleString("en")} ${thing}${count === 1 ? "" : "s"}`;
 }
 
 /** Compares the directory with the cluster that it should belong to. */
-function compare({ report }: DirectoryLook, looks: readonly NodeLook[]): readonly Finding[] {
+function compare({ report }: DirectoryInspection, polls: readonly NodePoll[]): readonly Finding[] {
   const { identity, directory } = report;
-  const running = looks.flatMap(({ status }) => (status?.state === "running" ? status : []));
+  const running = polls.flatMap(({ status }) => (status?.state === "running" ? status : []));
   const [one] = running;
   if (identity === undefined || "joining" in identity || one === undefined) return [];
   const { id, clusterId, incarnation } = identity;

@@ -41,7 +41,7 @@ export function listed(names: readonly string[]): string {
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
-export function bytesText(bytes: number): string {
+export function formatBytes(bytes: number): string {
   if (bytes >= 1024 ** 3) return `${(bytes / 1024 ** 3).toFixed(1)} GiB`;
   return `${Math.round(bytes / 1024 ** 2)} MiB`;
 }
@@ -51,7 +51,7 @@ const FREE_SHARE_MIN = 0.05;
 const FREE_BYTES_MIN = 1024 ** 3;
 
 /** A share alone says little about a very large disk. */
-export function roomFinding(
+export function diskSpaceFinding(
   about: string,
   { freeBytes, totalBytes }: { readonly freeBytes: number; readonly totalBytes: number },
 ): readonly Finding[] {
@@ -64,7 +64,7 @@ export function roomFinding(
       severity: isFull ? "fault" : "warning",
       about,
       what:
-        `The disk of ${about} is nearly full: ${bytesText(freeBytes)} of ${bytesText(totalBytes)} are free. ` +
+        `The disk of ${about} is nearly full: ${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free. ` +
         "A node that cannot write its log stops.",
       todo: "Free some space, or stop the node and move its data directory to a larger disk.",
       section: "Ask the doctor",

@@ -1,13 +1,13 @@
 /** The doctor's findings about nodes that are behind the leader's commit index. Pure. */
 
 import type { Finding } from "./finding.ts";
-import type { Answering } from "./look.ts";
+import type { RespondingNode } from "./poll.ts";
 
 /** The readiness check with which a node reports that waiting will not help. */
 const CANNOT_CATCH_UP = /^catchup failed: this node cannot catch up: (.*)$/;
 
 /** @param nodes all nodes of the cluster that answered, including `node`. */
-export function lagFindings(node: Answering, nodes: readonly Answering[]): readonly Finding[] {
+export function lagFindings(node: RespondingNode, nodes: readonly RespondingNode[]): readonly Finding[] {
   const { id, state, applied } = node.status;
   // A healthy node has by now applied what the leader had committed at the first poll.
   const missing = Math.max(0, ...nodes.map(({ before }) => before?.commit ?? 0)) - applied;
@@ -17,7 +17,10 @@ export function lagFindings(node: Answering, nodes: readonly Answering[]): reado
   return [{ code, severity, about: id, what: `${lag} ${what}`, todo, section: "A follower is behind" }];
 }
 
-function diagnose(node: Answering, nodes: readonly Answering[]): Omit<Finding, "about" | "section"> {
+function diagnose(
+  node: RespondingNode,
+  nodes: readonly RespondingNode[],
+): Omit<Finding, "about" | "section"> {
   const { status, before, failing } = node;
   const [problem] = failing.flatMap((check) => CANNOT_CATCH_UP.exec(check)?.[1] ?? []);
   if (problem !== undefined) {

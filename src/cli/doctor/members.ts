@@ -2,13 +2,13 @@
 
 import { areLinked, type ClusterHealth, type MemberFields, type ObservedNode } from "../../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
-import type { NodeLook, StatusLook } from "./look.ts";
+import type { NodePoll, PolledStatus } from "./poll.ts";
 
-/** Whether the cluster can decide anything. @param guide the status of the node that knows best. */
+/** Whether the cluster can decide anything. @param reference the status of the node that knows best. */
 export function quorum(
   { state, quorum: { best, halves, voters } }: ClusterHealth,
-  guide: StatusLook,
-  looks: readonly NodeLook[],
+  reference: PolledStatus,
+  polls: readonly NodePoll[],
 ): readonly Finding[] {
   const about = "the cluster";
   if (voters.length === 0) {
@@ -36,12 +36,12 @@ export function quorum(
     ];
   }
   if (state !== "noQuorum") return [];
-  const answering = looks.flatMap(({ status }) => (status?.state === "running" ? status.id : []));
-  const neededOf = (half: readonly string[]): number => Math.floor(half.length / 2) + 1;
+  const responding = polls.flatMap(({ status }) => (status?.state === "running" ? status.id : []));
+  const majoritySize = (half: readonly string[]): number => Math.floor(half.length / 2) + 1;
   const lacking =
-    halves.find((ids) => ids.filter((id) => best.includes(id)).length < neededOf(ids)) ?? voters;
-  const up = lacking.filter((id) => answering.includes(id));
-  const needed = neededOf(lacking);
+    halves.find((ids) => ids.filter((id) => best.includes(id)).length < majoritySize(ids)) ?? voters;
+  const up = lacking.filter((id) => responding.includes(id));
+  const needed = majoritySize(lacking);
   const effect = "Nothing can be written, and only stale reads are answered.";
   if (up.length >= needed) {
     return [
@@ -55,7 +55,7 @@ export function quorum(
       },
     ];
   }
-  const gone = lacking.filter((id) => !up.includes(id)).map((id) => nameOf(id, guide, looks));
+  const gone = lacking.filter((id) => !up.includes(id)).map((id) => describeMember(id, reference, polls));
   return [
     {
       code: "no-quorum",
@@ -72,22 +72,22 @@ export function quorum(
   ];
 }
 
-function nameOf(id: string, { members }: StatusLook, looks: readonly NodeLook[]): string {
+function describeMember(id: string, { members }: PolledStatus, polls: readonly NodePoll[]): string {
   const api = members.find((member) => member.id === id)?.api;
-  const reason = looks.find(({ url }) => url === api)?.reason;
+  const reason = polls.find(({ url }) => url === api)?.reason;
   return reason === undefined ? id : `${id} (${reason})`;
 }
 
 /** Members that do not answer here. */
-export function absent(
+export function absentMembers(
   seen: readonly ObservedNode[],
-  looks: readonly NodeLook[],
-  { members, learners }: StatusLook,
+  polls: readonly NodePoll[],
+  { members, learners }: PolledStatus,
 ): readonly Finding[] {
   const missing = seen.filter(({ report }) => report === undefined);
   return missing.map(({ id, reachedBy }): Finding => {
     const api = members.find((member) => member.id === id)?.api;
-    const reason = looks.find(({ url }) => url === api)?.reason ?? "it does not answer";
+    const reason = polls.find(({ url }) => url === api)?.reason ?? "it does not answer";
     if (reachedBy.length > 0) {
       return {
         code: "unreachable-from-here",
@@ -114,17 +114,17 @@ export function absent(
 }
 
 /** Given URLs at which no node answers and no member is expected: clients with the same list ask there in vain. */
-export function silent(
-  looks: readonly NodeLook[],
+export function silentUrls(
+  polls: readonly NodePoll[],
   urls: readonly string[],
-  { members }: StatusLook,
+  { members }: PolledStatus,
 ): readonly Finding[] {
   if (members.length === 0) return [];
-  const vain = looks.filter(
+  const unused = polls.filter(
     ({ url, status }) =>
       status === undefined && urls.includes(url) && members.every(({ api }) => api !== url),
   );
-  return vain.map(
+  return unused.map(
     ({ url, reason = "it does not answer" }): Finding => ({
       code: "silent-url",
       severity: "warning",
@@ -139,7 +139,7 @@ export function silent(
 }
 
 /** Nodes that answer here, but do not reach each other. */
-export function links(seen: readonly ObservedNode[], { members }: StatusLook): readonly Finding[] {
+export function links(seen: readonly ObservedNode[], { members }: PolledStatus): readonly Finding[] {
   const running = seen.filter(({ report }) => report?.state === "running");
   const cut = running.flatMap((one, at) =>
     running
@@ -163,8 +163,8 @@ export function links(seen: readonly ObservedNode[], { members }: StatusLook): r
 }
 
 /** Findings about the configuration itself. */
-export function shape(guide: StatusLook): readonly Finding[] {
-  const { voters, outgoing, learners, members } = guide;
+export function configurationFindings(reference: PolledStatus): readonly Finding[] {
+  const { voters, outgoing, learners, members } = reference;
   const found: Finding[] = [];
   const about = "the cluster";
   if (outgoing.length > 0) {

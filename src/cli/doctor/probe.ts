@@ -18,7 +18,7 @@ const PROBE_MS = 1_500;
  * @returns undefined if no such file can be created.
  */
 export function probeSyncs(directory: string): Syncs | undefined {
-  const file = openNameless(directory);
+  const file = openProbeFile(directory);
   if (file === undefined) return undefined;
   const bytes = Buffer.alloc(WRITE_BYTES, 1);
   const times: number[] = [];
@@ -43,13 +43,13 @@ export function probeSyncs(directory: string): Syncs | undefined {
   return { count: times.length, p50: at(0.5), p99: at(0.99) };
 }
 
-interface Nameless {
+interface ProbeFile {
   readonly descriptor: number;
   readonly remove: () => void;
 }
 
 /** An unnamed file if the system supports it, otherwise one beside the directory, on the same file system. */
-function openNameless(directory: string): Nameless | undefined {
+function openProbeFile(directory: string): ProbeFile | undefined {
   if (process.platform === "linux") {
     try {
       return { descriptor: openSync(directory, constants.O_RDWR | O_TMPFILE, 0o600), remove: () => {} };

@@ -2,7 +2,7 @@
 
 import { RAFT_SETTINGS, TICK_MS } from "../../node/index.ts";
 import { type Finding, listed } from "./finding.ts";
-import type { StatusLook } from "./look.ts";
+import type { PolledStatus } from "./poll.ts";
 
 /** An election takes two round trips and two syncs, so a shorter election timeout than this many round trips is at risk. */
 const ROUND_TRIPS_MIN = 3;
@@ -12,12 +12,12 @@ const STEP_MS = 100;
 
 /** A node's current status, and the one from a moment before. */
 interface Sampled {
-  readonly status: StatusLook;
-  readonly before: StatusLook | undefined;
+  readonly status: PolledStatus;
+  readonly before: PolledStatus | undefined;
 }
 
 interface Link {
-  readonly ends: readonly string[];
+  readonly pair: readonly string[];
   readonly roundTripMs: number;
 }
 
@@ -35,7 +35,7 @@ export function roundTrips(nodes: readonly Sampled[], voters: readonly string[])
       severity: "warning",
       about: "the cluster",
       what:
-        `A round trip between ${listed(link.ends)} takes ${Math.round(link.roundTripMs)} ms, which is too long for an ` +
+        `A round trip between ${listed(link.pair)} takes ${Math.round(link.roundTripMs)} ms, which is too long for an ` +
         `election timeout of ${shortestMs} ms (${listed(tooShort.map(({ id }) => id).toSorted())}). Healthy leaders may ` +
         "be replaced, and leadership transfers may time out.",
       todo: `Restart the nodes one at a time with ${recommendedOptions(link.roundTripMs)}.`,
@@ -56,11 +56,11 @@ function slowestLink(nodes: readonly Sampled[], voters: readonly string[]): Link
   const links = new Map<string, Link>();
   for (const { status, before } of nodes) {
     for (const { id, roundTripMs } of [...status.peers, ...(before?.peers ?? [])]) {
-      const ends = [status.id, id].toSorted();
-      if (roundTripMs === undefined || !ends.every((end) => voters.includes(end))) continue;
-      const known = links.get(ends.join());
+      const pair = [status.id, id].toSorted();
+      if (roundTripMs === undefined || !pair.every((member) => voters.includes(member))) continue;
+      const known = links.get(pair.join());
       if (known === undefined || roundTripMs < known.roundTripMs)
-        links.set(ends.join(), { ends, roundTripMs });
+        links.set(pair.join(), { pair, roundTripMs });
     }
   }
   return [...links.values()].toSorted((a, b) => b.roundTripMs - a.roundTripMs)[0];

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { judgeHealth } from "../../base/index.ts";
 import type { MemberAddress } from "../../node/index.ts";
-import { askNodes, bestInformed, failingChecks, observe, type StatusLook } from "../doctor/look.ts";
+import { bestInformed, failingChecks, fetchStatuses, observe, type PolledStatus } from "../doctor/poll.ts";
 import { type ChildNode, failedByItself } from "./child-node.ts";
 
 /** The parts of a node that a rolling restart uses. */
@@ -99,7 +99,7 @@ async function restartOne(
  */
 function members(
   nodes: readonly Restartable[],
-  statuses: readonly StatusLook[],
+  statuses: readonly PolledStatus[],
   print: (line: string) => void,
 ): readonly Restartable[] {
   const known = memberIds(statuses);
@@ -109,7 +109,7 @@ function members(
   return nodes.filter(({ member }) => known.has(member.id));
 }
 
-function memberIds(statuses: readonly StatusLook[]): ReadonlySet<string> {
+function memberIds(statuses: readonly PolledStatus[]): ReadonlySet<string> {
   return new Set(statuses.flatMap(({ id, peers }) => [id, ...peers.map((peer) => peer.id)]));
 }
 
@@ -186,13 +186,13 @@ interface Survey {
   readonly problem: string | undefined;
   /** The launcher's nodes that are members and did not respond. */
   readonly silent: readonly Restartable[];
-  readonly statuses: readonly StatusLook[];
-  readonly leader: StatusLook | undefined;
+  readonly statuses: readonly PolledStatus[];
+  readonly leader: PolledStatus | undefined;
 }
 
 /** Asks every member whether it is up and ready. */
 async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<Survey> {
-  const options = await askNodes(
+  const options = await fetchStatuses(
     nodes.map(({ member }) => member.api),
     pollMs,
     token,
@@ -222,7 +222,7 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
 
 /** Why a node is not ready; undefined if it is. */
 async function unreadiness(
-  { url, status: { id } }: { readonly url: string; readonly status: StatusLook },
+  { url, status: { id } }: { readonly url: string; readonly status: PolledStatus },
   pollMs: number,
 ): Promise<string | undefined> {
   const failing = await failingChecks(url, pollMs);

@@ -2,11 +2,12 @@
 
 import { ERRORS } from "../../../src/base/index.ts";
 import type { HttpResponse } from "../../../src/client/attempt.ts";
-import { judge } from "../../../src/client/call.ts";
+import { classify } from "../../../src/client/call.ts";
 import {
   decodeAllocation,
   decodeBatchDone,
   decodeIncremented,
+  decodeMembers,
   decodeMembership,
   decodeMembershipDone,
   decodeMembershipPlan,
@@ -16,7 +17,6 @@ import {
   decodeSelection,
   decodeSession,
   decodeSum,
-  membersOf,
 } from "../../../src/client/decode.ts";
 import { type Json, parseExact } from "../../../src/client/json.ts";
 import { json, Pool } from "../pool.ts";
@@ -95,10 +95,10 @@ function feed(input: Buffer): Verdict {
     // As in the client, invalid JSON counts as no answer.
     json = undefined;
   }
-  membersOf(json);
+  decodeMembers(json);
   const headers = new Headers({ "retry-after": "1" });
-  const answer: HttpResponse = { kind: "answer", status, headers, json, base: "http://127.0.0.1:4000" };
-  const verdict = judge(answer, decode);
+  const answer: HttpResponse = { kind: "response", status, headers, json, base: "http://127.0.0.1:4000" };
+  const verdict = classify(answer, decode);
   switch (verdict.kind) {
     case "done":
       demand(status >= 200 && status < 300, "client: what is no success counts as done");
@@ -110,7 +110,7 @@ function feed(input: Buffer): Verdict {
         "client: a definite no to what may have happened",
       );
       return refused(verdict.code);
-    case "again":
+    case "retry":
       // The client itself limits negative and infinite values, by its pauses and the deadline of the call.
       demand(!Number.isNaN(verdict.retryAfterMs), "client: it does not know how long to wait");
       return refused(`again ${verdict.code}`);

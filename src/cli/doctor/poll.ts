@@ -19,73 +19,73 @@ type Defaulted =
   | ("term" | "commit" | "applied" | "upgradeAwaits" | "peers");
 
 /** A node's status, with defaults, and with the fields of its configuration at the top level. */
-export type StatusLook = StatusReport & Required<Pick<StatusReport, Defaulted>> & ConfigurationFields;
+export type PolledStatus = StatusReport & Required<Pick<StatusReport, Defaulted>> & ConfigurationFields;
 
-export interface NodeLook {
+export interface NodePoll {
   readonly url: string;
   /** Undefined if the node did not answer. Then `reason` says why. */
-  readonly status: StatusLook | undefined;
+  readonly status: PolledStatus | undefined;
   readonly reason: string | undefined;
   /** Its status half a second earlier. */
-  readonly before: StatusLook | undefined;
+  readonly before: PolledStatus | undefined;
   /** How far its clock is ahead of the local one, and the margin of error, ms. */
-  readonly clock: { readonly aheadMs: number; readonly exactMs: number } | undefined;
+  readonly clock: { readonly aheadMs: number; readonly marginMs: number } | undefined;
   /** The failed readiness checks, in its own words. */
   readonly failing: readonly string[];
-  readonly picture: NodePicture | undefined;
+  readonly snapshot: NodePicture | undefined;
   readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** How long its certificate for https is still valid, ms; undefined if it has none. */
   readonly certificateMs: number | undefined;
 }
 
 /** A node that answered. */
-export interface Answering extends NodeLook {
-  readonly status: StatusLook;
+export interface RespondingNode extends NodePoll {
+  readonly status: PolledStatus;
 }
 
 /** Between the two looks at a node. A healthy node has by then applied what was committed before, ms. */
-const BETWEEN_MS = 600;
+const POLL_INTERVAL_MS = 600;
 /** How long to wait for the end of an election, ms. */
 const ELECTION_MS = 3_000;
 
 /** Asks the nodes at these URLs, and all members that they name. */
-export async function lookAtCluster(
+export async function pollCluster(
   urls: readonly string[],
-  answerMs: number,
+  timeoutMs: number,
   token: string | undefined,
-): Promise<readonly NodeLook[]> {
-  const first = await askNodes(urls, answerMs, token);
-  if (first.every(({ status }) => status === undefined)) return first.map(unanswered);
+): Promise<readonly NodePoll[]> {
+  const first = await fetchStatuses(urls, timeoutMs, token);
+  if (first.every(({ status }) => status === undefined)) return first.map(withoutDetails);
   // A node that was silent until the timeout is not asked again.
-  const again = (): Promise<readonly AskedNode[]> => {
+  const pollAgain = (): Promise<readonly StatusResult[]> => {
     return Promise.all(
-      first.map((asked) => (asked.isSilent ? asked : askStatus(asked.url, answerMs, token))),
+      first.map((asked) => (asked.isSilent ? asked : fetchStatus(asked.url, timeoutMs, token))),
     );
   };
-  await sleep(BETWEEN_MS);
+  await sleep(POLL_INTERVAL_MS);
   const deadline = performance.now() + ELECTION_MS;
-  let second = await again();
+  let second = await pollAgain();
   while (!second.some(({ status }) => status?.leader !== undefined) && performance.now() < deadline) {
     await sleep(200);
-    second = await again();
+    second = await pollAgain();
   }
-  const looks = second.map(async (asked): Promise<NodeLook> => {
+  const polls = second.map(async (asked): Promise<NodePoll> => {
     const { url, status, reason, clock } = asked;
     const before = first.find((one) => one.url === url)?.status;
-    if (status === undefined) return { ...unanswered(asked), reason, before };
-    const [failing = [], picture, measured] = await Promise.all([
-      failingChecks(url, answerMs),
-      pictureOf(url, answerMs, token),
-      measuredBy(url, answerMs, token),
+    if (status === undefined) return { ...withoutDetails(asked), reason, before };
+    const [failing = [], snapshot, measured] = await Promise.all([
+      failingChecks(url, timeoutMs),
+      fetchSnapshot(url, timeoutMs, token),
+      fetchMetrics(url, timeoutMs, token),
     ]);
-    return { url, status, reason, before, clock, failing, picture, ...measured };
+    return { url, status, reason, before, clock, failing, snapshot, ...measured };
   });
-  return onePerNode(await Promise.all(looks));
+  return onePerNode(await Promise.all(polls));
 }
 
 /** The status that knows the members best: that of the leader, or else of the most advanced node. */
-export function bestInformed(statuses: readonly StatusLook[]): StatusLook | undefined {
-  const rank = ({ role, term, commit }: StatusLook): number =>
+export function bestInformed(statuses: readonly PolledStatus[]): PolledStatus | undefined {
+  const rank = ({ role, term, commit }: PolledStatus): number =>
     (role === "leader" ? 1e15 : 0) + term * 1e3 + commit / 1e9;
   return statuses.toSorted((a, b) => rank(b) - rank(a))[0];
 }
@@ -95,33 +95,33 @@ export function bestInformed(statuses: readonly StatusLook[]): StatusLook | unde
  * @param members of the newest configuration known.
  */
 export function observe(
-  answers: readonly { readonly status: StatusLook; readonly picture?: NodePicture | undefined }[],
+  responses: readonly { readonly status: PolledStatus; readonly snapshot?: NodePicture | undefined }[],
   members: readonly MemberFields[],
 ): readonly ObservedNode[] {
-  const ids = new Set([...members.map(({ id }) => id), ...answers.map(({ status }) => status.id)]);
+  const ids = new Set([...members.map(({ id }) => id), ...responses.map(({ status }) => status.id)]);
   return [...ids].map((id) => {
-    const own = answers.find(({ status }) => status.id === id);
+    const own = responses.find(({ status }) => status.id === id);
     const { applied = 0, digest } = own?.status ?? {};
     return {
       id,
       report: own?.status,
-      reachedBy: answers
+      reachedBy: responses
         .filter(({ status }) => status.peers.some((peer) => peer.id === id && peer.reachable))
         .map(({ status }) => status.id),
       digests: [
-        ...(own?.picture?.digests ?? []),
+        ...(own?.snapshot?.digests ?? []),
         ...(digest === undefined ? [] : [{ index: applied, digest }]),
       ],
     };
   });
 }
 
-interface AskedNode extends Pick<NodeLook, "url" | "status" | "reason" | "clock"> {
+interface StatusResult extends Pick<NodePoll, "url" | "status" | "reason" | "clock"> {
   /** Whether the connection was accepted, but no answer came in time. */
   readonly isSilent: boolean;
 }
 
-function unanswered({ url, status, reason, clock }: AskedNode): NodeLook {
+function withoutDetails({ url, status, reason, clock }: StatusResult): NodePoll {
   return {
     url,
     status,
@@ -129,15 +129,15 @@ function unanswered({ url, status, reason, clock }: AskedNode): NodeLook {
     clock,
     before: undefined,
     failing: [],
-    picture: undefined,
+    snapshot: undefined,
     ...UNMEASURED,
   };
 }
 
 /** The others may know a node by another URL than the given one. It counts once. */
-function onePerNode(looks: readonly NodeLook[]): readonly NodeLook[] {
+function onePerNode(polls: readonly NodePoll[]): readonly NodePoll[] {
   const seen = new Set<string>();
-  return looks.filter(({ status }) => {
+  return polls.filter(({ status }) => {
     if (status === undefined) return true;
     const name = `${status.clusterId}/${status.id}/${status.incarnation}`;
     const isNew = !seen.has(name);
@@ -147,30 +147,30 @@ function onePerNode(looks: readonly NodeLook[]): readonly NodeLook[] {
 }
 
 /** Asks the nodes at these URLs once, and all members that they name. */
-export async function askNodes(
+export async function fetchStatuses(
   urls: readonly string[],
   timeoutMs: number,
   token: string | undefined,
-): Promise<readonly AskedNode[]> {
+): Promise<readonly StatusResult[]> {
   const asked = await askOnwards(urls, timeoutMs, {
-    ask: (url, ms) => askStatus(url, ms, token),
+    ask: (url, ms) => fetchStatus(url, ms, token),
     named: ({ status }) => status?.members.map(({ api }) => api) ?? [],
   });
   // A node that answers at the given URL need not be reachable at its own.
-  const answered = new Set(
+  const aliasedUrls = new Set(
     asked.flatMap(({ url, status }) => (status && status.apiUrl !== url ? status.apiUrl : [])),
   );
-  return asked.filter(({ url }) => urls.includes(url) || !answered.has(url));
+  return asked.filter(({ url }) => urls.includes(url) || !aliasedUrls.has(url));
 }
 
 /** What to do about nodes that answer with 401 or 403. */
 const TOKEN_ADVICE = "give --secret-file with the secret of the cluster, or --token";
 
-async function askStatus(url: string, timeoutMs: number, token: string | undefined): Promise<AskedNode> {
+async function fetchStatus(url: string, timeoutMs: number, token: string | undefined): Promise<StatusResult> {
   const sentMs = Date.now();
   try {
     const { status, date } = await new NodeClient(url, { token }).status({ timeoutMs });
-    const clock = clockOf(date, sentMs, Date.now());
+    const clock = estimateClock(date, sentMs, Date.now());
     return { url, status: withDefaults(status), reason: undefined, clock, isSilent: false };
   } catch (error) {
     const isSilent = error instanceof NoResponse && error.timedOut;
@@ -192,7 +192,7 @@ function describeFailure(error: unknown, timeoutMs: number): string {
 /** A node that is starting knows no configuration yet. */
 const NO_CONFIGURATION: ConfigurationFields = { voters: [], outgoing: [], learners: [], members: [] };
 
-function withDefaults(status: StatusReport): StatusLook {
+function withDefaults(status: StatusReport): PolledStatus {
   const { voters, outgoing, learners, members } = status.configuration ?? NO_CONFIGURATION;
   return {
     ...({ incarnation: "", state: "running", version: "", role: "follower", apiUrl: "" } as const),
@@ -210,23 +210,23 @@ function ignoreFailure(error: unknown): undefined {
 }
 
 /** `Date` has whole seconds: on average the node's clock is half a second ahead of it. */
-function clockOf(date: string | undefined, sentMs: number, gotMs: number): NodeLook["clock"] {
-  const saidMs = Date.parse(date ?? "");
-  if (Number.isNaN(saidMs)) return undefined;
-  const aheadMs = saidMs + 500 - (sentMs + gotMs) / 2;
-  return { aheadMs, exactMs: 500 + (gotMs - sentMs) / 2 };
+function estimateClock(date: string | undefined, sentMs: number, receivedMs: number): NodePoll["clock"] {
+  const nodeMs = Date.parse(date ?? "");
+  if (Number.isNaN(nodeMs)) return undefined;
+  const aheadMs = nodeMs + 500 - (sentMs + receivedMs) / 2;
+  return { aheadMs, marginMs: 500 + (receivedMs - sentMs) / 2 };
 }
 
 /** The failed readiness checks of a node, in its own words; undefined if it does not answer. */
 export async function failingChecks(url: string, timeoutMs: number): Promise<readonly string[] | undefined> {
-  const got = await new NodeClient(url).probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
-  if (got === undefined) return undefined;
-  const failed = got.text.split("\n").flatMap((line) => /^\[-\](.*)$/.exec(line)?.[1] ?? []);
-  return got.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${got.status}`];
+  const response = await new NodeClient(url).probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
+  if (response === undefined) return undefined;
+  const failed = response.text.split("\n").flatMap((line) => /^\[-\](.*)$/.exec(line)?.[1] ?? []);
+  return response.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${response.status}`];
 }
 
 /** The second picture, because the first covers no time. Undefined if the node sends none. */
-async function pictureOf(
+async function fetchSnapshot(
   url: string,
   timeoutMs: number,
   token: string | undefined,
@@ -234,10 +234,10 @@ async function pictureOf(
   let latest: NodePicture | undefined;
   try {
     const signal = AbortSignal.timeout(timeoutMs);
-    let pictures = 0;
-    for await (const picture of new NodeClient(url, { token }).statusSnapshots(400, { signal, timeoutMs })) {
-      latest = picture;
-      if (++pictures >= 2) break;
+    let snapshots = 0;
+    for await (const snapshot of new NodeClient(url, { token }).statusSnapshots(400, { signal, timeoutMs })) {
+      latest = snapshot;
+      if (++snapshots >= 2) break;
     }
   } catch (error) {
     // The node does not answer any more, or sends no pictures.
@@ -246,20 +246,20 @@ async function pictureOf(
   return latest;
 }
 
-type Measured = Pick<NodeLook, "diskSpace" | "certificateMs">;
+type Measured = Pick<NodePoll, "diskSpace" | "certificateMs">;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
 /** From the metrics for Prometheus. */
-async function measuredBy(url: string, timeoutMs: number, token: string | undefined): Promise<Measured> {
+async function fetchMetrics(url: string, timeoutMs: number, token: string | undefined): Promise<Measured> {
   const metrics = await new NodeClient(url, { token }).metrics({ timeoutMs }).catch(ignoreFailure);
   if (metrics === undefined) return UNMEASURED;
   const value = (name: string): number =>
     Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);
   const freeBytes = value("disk_free_bytes");
   const totalBytes = value("disk_size_bytes");
-  const endsS = value("certificate_expiry_timestamp_seconds");
+  const expirySeconds = value("certificate_expiry_timestamp_seconds");
   return {
     diskSpace: Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes },
-    certificateMs: Number.isNaN(endsS) ? undefined : endsS * 1_000 - Date.now(),
+    certificateMs: Number.isNaN(expirySeconds) ? undefined : expirySeconds * 1_000 - Date.now(),
   };
 }
