@@ -1,5 +1,6 @@
 /**
- * The JSON of answers. It is concatenated by hand, because values are bigints, and because that is fast.
+ * Serializes response bodies. Bodies with counter values are concatenated by hand, because the values are bigints and
+ * because it is fast; the tests validate them against src/schemas. The compiler checks the other bodies.
  */
 
 import { type Changed, type CounterRow, eachResult, type Outcome } from "../counter/index.ts";
@@ -8,13 +9,13 @@ import type { MemberStatus, MembershipPlan, MembershipResult, NodeId, NodeStatus
 
 export type DoneOutcome = Extract<Outcome, { readonly kind: "done" }>;
 
-/** Which entry of the log an answer belongs to. */
+/** The log entry that a response belongs to. */
 export interface Position {
   readonly index: number;
   readonly term: number;
 }
 
-/** Keys that need no escaping in JSON: nearly all. */
+/** Matches keys that need no escaping in JSON, which is nearly all of them. */
 const PLAIN = /^[ !#-[\]-~]*$/;
 
 function quoted(key: string): string {
@@ -25,12 +26,11 @@ function counterFields({ key, value, revision, expiresAt }: CounterRow): string 
   return `"key":${quoted(key)},"value":${value},"revision":${revision}${expiryField(expiresAt)}`;
 }
 
-/** @param ends ms since 1970. */
 function expiryField(expiresAtMs: number | undefined): string {
   return expiresAtMs === undefined ? "" : `,"expiresAt":"${formatTimestamp(expiresAtMs)}"`;
 }
 
-/** As RFC 3339 has it. */
+/** Formats Unix time in ms as an RFC 3339 timestamp. */
 export function formatTimestamp(ms: number): string {
   return new Date(ms).toISOString();
 }
@@ -39,23 +39,23 @@ function positionFields(at: Position): string {
   return `"index":${at.index},"term":${at.term}`;
 }
 
-/** Of an increment, a set and a delete. */
+/** The response to an increment, a set or a delete. */
 export function changedText(changed: Changed, at: Position): string {
   return `{${counterFields(changed)},"changed":${changed.changed},${appliedField(changed)}${positionFields(at)}}`;
 }
 
-/** Of an add that saturates. */
+/** Only a saturating add reports the amount that it applied. */
 function appliedField({ applied }: Changed): string {
   return applied === undefined ? "" : `"applied":${applied},`;
 }
 
-/** Of allocating numbers: the last `count` numbers up to the counter's value. */
+/** The response to an allocation. The range is the last `count` numbers up to the counter's value. */
 export function allocatedText({ key, value, revision }: Changed, count: bigint, at: Position): string {
   const range = `"from":${value - count + 1n},"to":${value},"count":${count}`;
   return `{"key":${JSON.stringify(key)},${range},"value":${value},"revision":${revision},${positionFields(at)}}`;
 }
 
-/** Of a batch. For a thousand results, appending piece by piece is faster than nested templates or joining. */
+/** The response to a batch. For 1,000 results, appending piece by piece is faster than nested templates or `join`. */
 export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: Position): string {
   let list = "";
   if (outcome.series === undefined) {
@@ -86,7 +86,7 @@ function formatValue(value: bigint): string {
   return Number.isSafeInteger(small) ? `${small}` : `${value}`;
 }
 
-/** Of reading one counter. @param ageMs for a stale read, and if it is known. */
+/** The response to a read of one counter. @param ageMs set only for a stale read whose age is known. */
 export function counterText(row: CounterRow, at: Position, ageMs: number | undefined): string {
   return `{${counterFields(row)},${positionFields(at)}${ageField(ageMs)}}`;
 }
@@ -95,11 +95,11 @@ interface PageFields {
   readonly rows: readonly CounterRow[];
   /** The cursor of the next page. */
   readonly next: string | undefined;
-  /** For a stale read, and if it is known. */
+  /** Set only for a stale read whose age is known. */
   readonly ageMs: number | undefined;
 }
 
-/** Of listing counters. */
+/** The response to a request that lists counters. */
 export function pageText(page: PageFields, at: Position): string {
   const list = page.rows.map((row) => `{${counterFields(row)}}`);
   const next = page.next === undefined ? "" : `"next":${JSON.stringify(page.next)},`;
@@ -112,7 +112,7 @@ interface SumFields {
   readonly more: boolean;
 }
 
-/** Any prefix that ends a group, or none: the sum is exact and may leave the range of a counter. */
+/** The total of the counters with one prefix. The sum is exact, and may exceed 64 bits. */
 interface SumGroup {
   readonly ends?: number;
   readonly prefix: string;
@@ -120,7 +120,7 @@ interface SumGroup {
   readonly counters: number;
 }
 
-/** Of a sum. */
+/** The response to `GET /v1/sum`. */
 export function sumText({ total, groups, more }: SumFields, at: Position, ageMs: number | undefined): string {
   const list = groups.map((group) => `{${groupFields(group)}}`).join(",");
   return `{${groupFields(total)},"groups":[${list}],"more":${more},${positionFields(at)}${ageField(ageMs)}}`;
@@ -135,7 +135,7 @@ interface SelectionFields {
   readonly more: boolean;
 }
 
-/** Of an expression. `more` is present only if counters are missing. */
+/** The response to `GET /v1/query`. `more` is present only if the result was truncated. */
 export function selectionText(
   { rows, more }: SelectionFields,
   at: Position,
@@ -145,12 +145,12 @@ export function selectionText(
   return `{"counters":[${list}],${more ? '"more":true,' : ""}${positionFields(at)}${ageField(ageMs)}}`;
 }
 
-/** Of opening a session. */
+/** The response to a request that opens a session. */
 export function sessionText(session: number, at: Position): string {
   return `{"session":${session},${positionFields(at)}}`;
 }
 
-/** Of GET /v1/cluster. Unknown fields are left out. */
+/** The response to `GET /v1/cluster`. Undefined fields are left out. */
 export function statusText(status: NodeStatus, accessRequired: boolean, withDigest: boolean): string {
   return JSON.stringify({
     ...status,
@@ -163,17 +163,17 @@ function ageField(ageMs: number | undefined): string {
   return ageMs === undefined ? "" : `,"ageMs":${Math.round(ageMs)}`;
 }
 
-/** Of GET /v1/cluster/members. Unknown fields are left out. */
+/** The response to `GET /v1/cluster/members`. Undefined fields are left out. */
 export function membersText(members: readonly MemberStatus[], { id, leader }: NodeStatus): string {
   return JSON.stringify({ members, seenBy: id, leader } satisfies ResponseBody<"Members">);
 }
 
-/** Of a change of the membership that is in force. */
+/** The response to a membership change that has taken effect. */
 export function changeText({ index, configuration }: Extract<MembershipResult, { kind: "changed" }>): string {
   return JSON.stringify({ index, configuration } satisfies ResponseBody<"MembershipChange">);
 }
 
-/** Of `?dryRun=true`. */
+/** The response to a membership change with `?dryRun=true`. */
 export function planText({ before, after, refusal }: MembershipPlan): string {
   return JSON.stringify({
     dryRun: true,
@@ -183,7 +183,7 @@ export function planText({ before, after, refusal }: MembershipPlan): string {
   } satisfies ResponseBody<"MembershipPlan">);
 }
 
-/** Of transferring leadership. */
+/** The response to a leadership transfer. */
 export function transferText(id: NodeId, url: string): string {
   return JSON.stringify({ leader: { id, url } } satisfies ResponseBody<"Transferred">);
 }

@@ -6,7 +6,7 @@ import { EXIT } from "./command.ts";
 import type { doctorCommand } from "./commands/diagnostics.ts";
 import { judgeCluster, summary } from "./doctor/cluster.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
-import { pollCluster, type NodePoll } from "./doctor/poll.ts";
+import { type NodePoll, pollCluster } from "./doctor/poll.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { printable, type Terminal, wrap } from "./output.ts";
 

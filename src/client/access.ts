@@ -1,4 +1,4 @@
-/** Tokens of clients, and what those may do who show none. */
+/** Manages API tokens and the permissions of anonymous clients. */
 
 import { PERMISSIONS } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
@@ -14,7 +14,7 @@ import type { Anyone, NewToken, Rights, Tokens } from "./types.ts";
 const TOKENS = "/v1/tokens";
 const ACCEPT = { accept: "application/json" };
 const WITH_BODY = { ...ACCEPT, "content-type": "application/json" };
-/** As nodes have it, so that a path leads where it should. */
+/** The server's rule for token names. It is checked here so that a name cannot change the request's path. */
 const TOKEN_NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 
 export function listTokens(caller: Caller, limits: CallLimits): Promise<Tokens> {
@@ -22,7 +22,9 @@ export function listTokens(caller: Caller, limits: CallLimits): Promise<Tokens> 
   return caller.run({ ...limits, request, effect: { kind: "none" }, decode: decodeTokens });
 }
 
-/** If an answer is lost, the token that was in it is lost with it, and only revoking it helps. */
+/**
+ * The server sends a token's secret only once. If the response is lost, the token must be revoked and created again.
+ */
 export async function createToken(
   caller: Caller,
   { name, may, expires }: { readonly name: string; readonly may: Rights; readonly expires?: string | Date },
@@ -51,7 +53,7 @@ export async function revokeToken(caller: Caller, name: string, limits: CallLimi
   try {
     await caller.run({ ...limits, request, effect, attemptTimeoutMs: CHANGE_ATTEMPT_MS, decode });
   } catch (error) {
-    // The answer to the first attempt was lost, and the next one found nothing left to revoke.
+    // The first attempt's response was lost, and the retry found the token already revoked.
     const isGone = error instanceof OutcomeUnknown && error.attempts.at(-1)?.result === "TOKEN_NOT_FOUND";
     if (!isGone) throw error;
   }
@@ -70,7 +72,7 @@ export function setAccess(caller: Caller, anyone: Anyone, limits: CallLimits): P
   });
 }
 
-/** @throws {Refused} INVALID_BODY, so that a typo does not silently drop a permission. */
+/** Rejects unknown names, so that a typo does not silently drop a permission. @throws {Refused} INVALID_BODY. */
 function permissionsBody(permissions: Rights): Json {
   PERMISSIONS.check(permissions);
   const { read, count, write, operate } = permissions;

@@ -43,7 +43,7 @@ import type {
 
 const SIGNAL = orNull({
   expected: "an AbortSignal",
-  // Polyfills and other realms have their own class.
+  // Polyfills and other realms have their own AbortSignal class, so `instanceof` would reject them.
   accepts: (value) => typeof (value as Partial<AbortSignal>).addEventListener === "function",
 });
 
@@ -57,7 +57,10 @@ const STREAM: Fields<StreamOptions> = {
   onConnection: CALLBACK,
 };
 
-/** Writes are always linearizable, and reads are always safe to repeat. */
+/**
+ * Writes ignore the read options because they are always linearizable. Reads ignore the write options because they are
+ * always safe to repeat.
+ */
 const READ_ONLY_OPTIONS: readonly string[] = ["consistency", "minIndex"];
 const WRITE_ONLY_OPTIONS: readonly string[] = ["idempotencyKey", "place"];
 
@@ -84,7 +87,7 @@ const CLIENT: Fields<ClientOptions> = {
   fetch: CALLBACK,
   ca: {
     expected: "PEM text",
-    // Node.js also accepts the Buffer that readFileSync returns, and a list.
+    // Node.js also accepts a Buffer, as returned by readFileSync, and an array of certificates.
     accepts: (value) => typeof value === "string" || ArrayBuffer.isView(value) || Array.isArray(value),
   },
   token: {
@@ -196,7 +199,7 @@ export const PERMISSIONS: Shape = body<Rights>("the permissions", {
   operate: PREFIXES,
 });
 
-/** A program may pass on a member as `members()` returned it, with these fields. */
+/** These fields are ignored, so that a program can pass a member exactly as `members()` returned it. */
 const FROM_MEMBERS: Extras = {
   ignored: ["id", "incarnation", "peer", "api", "role", "leads", "reachable", "match", "catchUp"],
 };
@@ -217,7 +220,7 @@ export const CHANGES: ReadonlyMap<unknown, Shape> = new Map([
   ["move", body<ChangeOf<"move">>(CHANGE, { ...BY_ID, ...ADDRESSES }, FROM_MEMBERS)],
 ]);
 
-/** Checks `given` against the shape that `tag`, the value of its field `tagName`, selects. @throws {Refused} */
+/** Checks `given` against the shape for `tag`, which is the value of its field `tagName`. @throws {Refused} */
 export function checkVariant(
   shapes: ReadonlyMap<unknown, Shape>,
   given: unknown,

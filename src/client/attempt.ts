@@ -1,4 +1,4 @@
-/** One HTTP request to one node, and whether the node may have acted on it. */
+/** Sends one HTTP request to one node, and determines whether the node may have acted on it. */
 
 import { type CertificateProblem, certificateProblem } from "../base/index.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
@@ -12,11 +12,11 @@ export interface HttpRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** The caller reads the body of a 2xx answer as a stream. */
+  /** If set, the body of a 2xx response is returned as a stream. */
   readonly streamed?: true;
 }
 
-/** How one attempt ended. */
+/** The result of one HTTP request. */
 export type AttemptResult =
   /** `json` is undefined if the body was not JSON. */
   | {
@@ -24,23 +24,23 @@ export type AttemptResult =
       readonly status: number;
       readonly headers: Headers;
       readonly json: Json | undefined;
-      /** The base URL that answered: differs from the asked one where the runtime followed a redirect. */
+      /** The base URL that responded. It differs from the requested one if the runtime followed a redirect. */
       readonly base: string;
-      /** The body of a streamed answer. */
+      /** The body of a streamed response. */
       readonly stream?: ReadableStream<Uint8Array>;
     }
   | { readonly kind: "redirect"; readonly to: string }
-  /** The node sent the request on and did nothing with it, and where to could not be found out. */
+  /** The node redirected the request without acting on it, and the client could not find the leader. */
   | { readonly kind: "leaderUnknown"; readonly reason: string }
   /** The request cannot have reached the node. */
   | { readonly kind: "notSent"; readonly reason: string; readonly cause: unknown }
-  /** No answer came: the node may or may not have acted. */
+  /** No response arrived, so the node may or may not have acted. */
   | { readonly kind: "lost"; readonly reason: string; readonly cause: unknown };
 
-/** An answer of whatever status. */
+/** A response with any HTTP status. */
 export type HttpResponse = Extract<AttemptResult, { kind: "response" }>;
 
-/** Thrown by a `fetch` that has sent nothing. */
+/** A `fetch` wrapper throws this if it failed before sending the request. */
 export class NotSent extends Error {
   override readonly name: string = "NotSent";
 }
@@ -49,11 +49,11 @@ interface AttemptOptions {
   readonly fetch: typeof fetch;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
-  /** Time of the first unanswered attempt at this node, by `performance.now()`; now, if left out. */
+  /** The `performance.now()` time of the first unanswered attempt at this node. Defaults to now. */
   readonly silentSinceMs?: number;
 }
 
-/** Never rejects: what went wrong is part of the result. */
+/** Never rejects: failures are reported in the result. */
 export async function attempt(
   base: string,
   request: HttpRequest,
@@ -83,7 +83,7 @@ export async function attempt(
     return { kind: neverSent ? "notSent" : "lost", reason: describeError(cause), cause };
   } finally {
     clearTimeout(timer);
-    // Who reads a stream may still abort it.
+    // A streamed response keeps the listener, so that the signal can still abort the stream.
     if (!isStreaming) options.signal?.removeEventListener("abort", stop);
   }
 }
@@ -97,8 +97,8 @@ async function send(
   const init: RequestInit = { method: request.method, headers: { ...request.headers }, signal };
   if (request.body !== undefined) init.body = request.body;
   const response = await fetchFn(base + request.path, { ...init, redirect: "manual" });
-  // Browsers hide where a redirect leads. To let one follow by itself would make a request from one foreign origin to
-  // another, whose Origin is then "null", and no node allows that.
+  // Browsers hide the target of a redirect. If the browser followed it, the cross-origin redirect would set Origin to
+  // "null", which no node allows.
   if (response.type === "opaqueredirect") return findLeader(base, fetchFn, signal);
   const respondingBase = response.redirected
     ? (redirectBase(response.url, base, request.path) ?? base)
@@ -116,7 +116,7 @@ async function send(
   return { kind: "response", status, headers, json: tryParse(text), base: respondingBase };
 }
 
-/** Nodes redirect only to the leader. */
+/** Finds the target of a hidden redirect by asking the node for the leader. Nodes redirect only to the leader. */
 async function findLeader(base: string, fetchFn: typeof fetch, signal: AbortSignal): Promise<AttemptResult> {
   const reason = "it does not lead, and does not say who does";
   try {
@@ -136,14 +136,17 @@ function findLeaderUrl(json: Json | undefined): string | undefined {
   return status && normalizeBaseUrl(status.leader.url);
 }
 
-/** The base URL of the node that a redirect leads to; undefined if it leads to some other path. */
+/** Returns the base URL of a redirect's target, or undefined if the redirect leads to a different path. */
 function redirectBase(location: string, base: string, path: string): string | undefined {
   if (!URL.canParse(location, base)) return undefined;
   const target = new URL(location, base).href;
   return target.endsWith(path) ? target.slice(0, target.length - path.length) : undefined;
 }
 
-/** Errors of Node's fetch that come before a connection stands. Browsers do not say, so there it counts as lost. */
+/**
+ * Error codes of Node's fetch that occur before a connection is established. Browsers report no codes, so there every
+ * failed request counts as lost.
+ */
 const NEVER_SENT: ReadonlySet<string> = new Set([
   "ECONNREFUSED",
   "ENOTFOUND",
@@ -153,12 +156,12 @@ const NEVER_SENT: ReadonlySet<string> = new Set([
   "UND_ERR_CONNECT_TIMEOUT",
 ]);
 
-/** Ports of other protocols that fetch refuses to speak to, by its standard; Node gives this error no code. */
+/** The Fetch standard blocks the ports of some other protocols. Node gives this error no code. */
 function isBadPort(error: unknown): boolean {
   return error instanceof TypeError && error.cause instanceof Error && error.cause.message === "bad port";
 }
 
-/** What is wrong with the node's certificate, if that is what `error` says. The next attempt will not change it. */
+/** Describes the problem if `error` is a rejected TLS certificate. Retrying will not fix such an error. */
 export function distrust(error: unknown): CertificateProblem | undefined {
   return certificateProblem(findErrorCode(error));
 }

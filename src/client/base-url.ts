@@ -1,8 +1,8 @@
-/** The base URL of a node in the one form in which it is compared: no trailing slash, host in lower case. */
+/** Normalizes a node's base URL so that URLs can be compared: no trailing slash, and a lower-case host. */
 
 /**
- * Undefined if `text` is no URL of http or https, or has a query, a fragment, or a user and password, with which fetch
- * sends nothing.
+ * Returns undefined unless `text` is an http or https URL without a query, a fragment or credentials. `fetch` refuses
+ * URLs with credentials.
  */
 export function normalizeBaseUrl(text: string): string | undefined {
   if (!URL.canParse(text)) return undefined;

@@ -20,7 +20,7 @@ import * as wire from "./wire.ts";
 
 export interface CallerOptions {
   readonly urls: readonly string[];
-  /** How often the members are looked up while calls are made, ms; 0: never. */
+  /** How often the member list is refreshed while calls are made, in ms. 0 turns discovery off. */
   readonly discoverMs: number;
   readonly fetch: typeof fetch;
   readonly timeoutMs: number;
@@ -29,44 +29,44 @@ export interface CallerOptions {
   readonly backoffMsMax: number;
 }
 
-/** What a call does beyond giving an answer. */
+/** The side effect of a call, which determines how a lost response is handled. */
 type Effect =
   | { readonly kind: "none" }
-  /** A write: the key, or the place in a session, makes its attempts one. */
+  /** A write. Its idempotency key or session sequence number ensures that it is applied at most once. */
   | { readonly kind: "once"; readonly idempotencyKey: string | undefined; readonly place?: Place }
-  /** A change of the cluster. Made twice it is refused the second time. */
+  /** A change to the cluster's membership or settings. A repeat of a change that was applied is refused. */
   | { readonly kind: "change" };
 
-/** A request, and how to read its answer. */
+/** A request, and how to decode its response. */
 interface Call<T> {
   readonly request: HttpRequest;
   readonly effect: Effect;
   readonly decode: (response: HttpResponse) => T;
   readonly signal: AbortSignal | undefined;
   readonly timeoutMs: number | undefined;
-  /** Replaces that of the caller, for what takes a node longer. */
+  /** Overrides the client's attempt timeout, for requests that take a node longer. */
   readonly attemptTimeoutMs?: number;
 }
 
 /** A call may retry for hours. Its latest attempts are enough to explain a failure. */
 const ATTEMPTS_KEPT = 64;
 
-/** More redirects than this in one round mean that nodes disagree about who leads; then a pause helps. */
+/** More redirects than this in one round mean that the nodes disagree about the leader, so the client backs off. */
 const REDIRECTS_MAX = 4;
 
 /**
- * With less time left, a write that surely has not happened is not sent again: its answer would hardly come in
- * time, and a definite "not applied" would become an "unknown". In ms.
+ * A write that was definitely not applied is not retried with less time left than this, in ms. The response would
+ * probably be late, which would turn "not applied" into "unknown".
  */
 const LAST_ATTEMPT_MS_MIN = 100;
 
 /**
- * The cluster remembers an idempotency key for ten minutes. When so much time has passed since an attempt that may have counted, the
- * next one might count again, ms.
+ * A write is not retried this many ms after an attempt that may have been applied. The cluster forgets an idempotency
+ * key after ten minutes, so a later retry could be applied twice.
  */
 const KEY_MS_MAX = 540_000;
 
-/** What one attempt means for the call. */
+/** What the call should do after one attempt. */
 type Verdict<T> =
   | { readonly kind: "done"; readonly value: T; readonly base: string }
   | { readonly kind: "redirect"; readonly to: string }
@@ -83,9 +83,9 @@ type Verdict<T> =
       readonly kind: "retry";
       readonly code: FailureCode;
       readonly detail: string;
-      /** Whether this attempt may have been carried out. */
+      /** Whether this attempt may have been applied. */
       readonly unknown: boolean;
-      /** Whether asking this node the same again may end otherwise. */
+      /** Whether sending the same request to this node again could succeed. */
       readonly retryable: boolean;
       /** The node's `Retry-After`. */
       readonly retryAfterMs: number;
@@ -94,24 +94,25 @@ type Verdict<T> =
 
 type Retry = Extract<Verdict<never>, { kind: "retry" }>;
 
-/** The state of a call. */
 interface CallProgress {
   readonly deadline: number;
   readonly attempts: Attempt[];
-  /** Time of the first unanswered attempt at each node, by URL. A single attempt covers only a part of that time. */
+  /**
+   * The time of the first unanswered attempt at each node, by URL. Error messages report the total silence since then.
+   */
   readonly silentSinceMs: Map<string, number>;
-  /** When the first attempt that may have been carried out was sent; undefined if there is none. */
+  /** When the first attempt that may have been applied was sent. Undefined if there is no such attempt. */
   unknownSinceMs: number | undefined;
   last: Retry | undefined;
 }
 
-/** How a round over all nodes ended. */
+/** The result of trying every node once. */
 type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; readonly retryable: boolean };
 
-/** After trouble the members are looked up early, but not more often than this, ms. */
+/** After a failure the member list is refreshed early, but at most once in this many ms. */
 const REDISCOVER_MS = 1_000;
 
-/** Shared by all calls of a client: remembers which node answered last, or was said to lead. */
+/** Runs the calls of one client. It remembers which node responded last or was named as the leader. */
 export class Caller {
   readonly #options: CallerOptions;
   readonly #nodes: Nodes;
@@ -124,8 +125,10 @@ export class Caller {
   }
 
   /**
-   * @throws {Refused} if the cluster refuses; {Unavailable} if no node could serve in time and nothing has changed;
-   * {OutcomeUnknown} if a write may have counted; the signal's reason if aborted before that.
+   * @throws {Refused} if the cluster refuses the request.
+   * @throws {Unavailable} if no node served it in time and nothing has changed.
+   * @throws {OutcomeUnknown} if a write may have been applied.
+   * @throws the signal's reason if the call is aborted before anything may have been applied.
    */
   async run<T>(call: Call<T>): Promise<T> {
     const { backoffMsMin, backoffMsMax } = this.#options;
@@ -142,7 +145,7 @@ export class Caller {
       const ended = await this.#round(call, progress, attemptMs * 2 ** Math.min(round, 8));
       if ("done" in ended) return ended.done;
       const backoff = Math.min(backoffMsMin * 2 ** Math.min(round, 20), backoffMsMax);
-      // Half fixed, half random, so that clients that failed together do not come back together.
+      // Add jitter, so that clients that failed together do not retry together.
       const pause = Math.max(backoff * (0.5 + Math.random() / 2), ended.retryAfterMs);
       const late = performance.now() + pause >= deadline;
       if (late || !ended.retryable || isAborted(call.signal)) throw failure(call, progress);
@@ -151,13 +154,13 @@ export class Caller {
     }
   }
 
-  /** The stream from the node at `base` broke: the next call begins at another node. */
+  /** Records that a stream from the node at `base` broke, so that the next call starts at another node. */
   streamFailed(base: string): void {
     this.#nodes.failed(base, true);
     this.#hadFailure = true;
   }
 
-  /** Asks each node once, the likely leader first, until one gives a definite answer. */
+  /** Tries each node once, starting with the likely leader, until one gives a definite response. */
   async #round<T>(call: Call<T>, progress: CallProgress, attemptMs: number): Promise<RoundResult<T>> {
     const queue = this.#nodes.candidates();
     const failed = new Set<string>();
@@ -217,9 +220,7 @@ export class Caller {
     return { retryAfterMs, retryable };
   }
 
-  /**
-   * Looks up the members at a node that answers, if it is time. No call waits for this; the result serves later calls.
-   */
+  /** Refreshes the member list from `base` in the background, if a refresh is due. Only later calls use the result. */
   #discover(base: string): void {
     const { discoverMs, fetch: fetchFn, attemptTimeoutMs: timeoutMs } = this.#options;
     const passedMs = performance.now() - this.#discoveredMs;
@@ -242,7 +243,7 @@ export class Caller {
   }
 }
 
-/** @param decode takes an answer apart; throws {@link Malformed} if it is not what was expected. */
+/** @param decode decodes a successful response, and throws {@link Malformed} if it has the wrong shape. */
 export function classify<T>(result: AttemptResult, decode: (response: HttpResponse) => T): Verdict<T> {
   switch (result.kind) {
     case "redirect":
@@ -298,7 +299,7 @@ function failed(response: HttpResponse): Verdict<never> {
   };
 }
 
-/** Another server, or a proxy in between: whether it acted on a write cannot be known. */
+/** The response came from a proxy or another kind of server, so the outcome of a write is unknown. */
 function unexpected(detail: string, retryable: boolean): Verdict<never> {
   return { kind: "retry", code: "UNEXPECTED_ANSWER", detail, unknown: true, retryable, retryAfterMs: 0 };
 }
@@ -335,7 +336,7 @@ function readProblem(json: Json | undefined): ProblemFields | undefined {
   return { code, detail, outcome, position, retryAfterMs, limit, prefixes };
 }
 
-/** `Retry-After` in its form of whole seconds, in ms; 0 if absent. */
+/** Returns the `Retry-After` header in ms, or 0 if it is absent or not a whole number of seconds. */
 function retryAfterHeaderMs(headers: Headers): number {
   const text = headers.get("retry-after") ?? "";
   return /^[0-9]{1,5}$/.test(text) ? Number(text) * 1000 : 0;
@@ -345,7 +346,7 @@ function isKeyed({ effect }: Call<unknown>): boolean {
   return effect.kind === "once" && effect.idempotencyKey !== undefined;
 }
 
-/** `Refused`, unless an earlier attempt of the same write may still count. */
+/** Returns `Refused`, or `OutcomeUnknown` if an earlier attempt of the same write may still be applied. */
 function refusal<T>(
   call: Call<T>,
   progress: CallProgress,
@@ -359,7 +360,7 @@ function refusal<T>(
   return new Refused(code, detail, progress.attempts, position, limit, prefixes);
 }
 
-/** The error of a call that no node answered. */
+/** Returns the error for a call that got no definite response from any node. */
 function failure<T>(call: Call<T>, progress: CallProgress): unknown {
   const { attempts, last } = progress;
   const detail = summary(attempts, last);
@@ -402,12 +403,12 @@ function describe(verdict: Verdict<unknown>): string {
   }
 }
 
-/** A function, because TypeScript would not expect the signal to change between two looks at it. */
+/** This is a function because TypeScript would otherwise narrow `aborted` and assume that it cannot change. */
 function isAborted(signal: AbortSignal | undefined): boolean {
   return signal?.aborted === true;
 }
 
-/** Ends early, without an error, when the signal aborts. */
+/** Resolves early, without an error, when the signal aborts. */
 function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

@@ -1,4 +1,4 @@
-/** What a call is given, checked before anything is sent, and put into the form in which it travels. */
+/** Validates the arguments of a call before anything is sent, and formats them for the request. */
 
 import { normalizeBaseUrl } from "./base-url.ts";
 import { Refused } from "./errors.ts";
@@ -11,16 +11,16 @@ export type Int64 = bigint | number;
 export const INT64_MIN: bigint = -(2n ** 63n);
 export const INT64_MAX: bigint = 2n ** 63n - 1n;
 const KEY_BYTES_MAX = 512;
-/** Each of them takes at most 3 bytes in UTF-8, so of a shorter key the bytes need not be counted. */
+/** A UTF-16 code unit takes at most 3 bytes in UTF-8, so a key of up to this length cannot exceed the byte limit. */
 const KEY_UNITS_SAFE = 170;
 /** With the u flag, a surrogate matches only where it is not part of a pair. */
 const HALF_SURROGATE = /\p{Surrogate}/u;
-/** The longest that setTimeout can wait, in ms. */
+/** The maximum delay of setTimeout, in ms. */
 const TIMEOUT_MS_MAX = 2_147_483_647;
 
-/** @throws {Refused} INVALID_BODY. @param name as the refusal calls it. */
+/** Validates a 64-bit integer. `name` appears in the error message. @throws {Refused} INVALID_BODY. */
 export function int64(name: string, value: Int64): bigint {
-  // JavaScript callers may pass anything, and BigInt() converts much of it to a number.
+  // JavaScript callers may pass anything, and BigInt() would silently convert strings and booleans.
   if (typeof value !== "bigint" && typeof value !== "number") {
     throw new Refused("INVALID_BODY", `${name} must be a bigint or a number, not ${describeType(value)}`, []);
   }
@@ -49,13 +49,13 @@ export function checkArray(name: string, value: unknown, code: "INVALID_BODY" | 
     throw new Refused(code, `${name} must be an array, not ${describeType(value)}`, []);
 }
 
-/** As {@link int64}; what was not given stays so. */
+/** Like {@link int64}, but accepts undefined. */
 export function optionalInt64(name: string, value: Int64 | undefined): bigint | undefined {
   return value === undefined ? undefined : int64(name, value);
 }
 
 /**
- * A key that a URL cannot carry must not be sent: `.` and `..` would name another path.
+ * Rejects keys that cannot be sent in a URL. For example, `.` and `..` would change the path.
  * @throws {Refused} INVALID_KEY.
  */
 export function checkKey(key: string): void {
@@ -71,13 +71,13 @@ export function checkKey(key: string): void {
   }
 }
 
-/** Where a counter is found. @throws {Refused} INVALID_KEY. */
+/** Returns the URL path of a counter. @throws {Refused} INVALID_KEY. */
 export function counterPath(key: string): string {
   checkKey(key);
   return `/v1/counters/${encodeURIComponent(key)}`;
 }
 
-/** A log index or a revision as text. @throws {Refused} INVALID_QUERY. @param name as the refusal calls it. */
+/** Formats a non-negative integer, such as a log index or a revision, for a query. @throws {Refused} INVALID_QUERY. */
 export function formatCount(name: string, value: number | undefined): string | undefined {
   if (value === undefined) return undefined;
   if (Number.isSafeInteger(value) && value >= 0) return String(value);
@@ -85,8 +85,8 @@ export function formatCount(name: string, value: number | undefined): string | u
 }
 
 /**
- * Half a surrogate pair would be replaced, and so another question asked.
- * @throws {Refused} INVALID_QUERY. @param name as the refusal calls it.
+ * Rejects a lone surrogate, because URL encoding would replace it and so change the query.
+ * @throws {Refused} INVALID_QUERY.
  */
 export function checkText(name: string, text: string): void {
   if (typeof text !== "string") {
@@ -96,19 +96,19 @@ export function checkText(name: string, text: string): void {
     throw new Refused("INVALID_QUERY", `${name} holds half a surrogate pair`, []);
 }
 
-/** `?a=b&c=d`, without those that are undefined; empty if none is left. @throws {Refused} INVALID_QUERY. */
+/** Returns `?a=b&c=d`, or "" if all parameters are undefined. @throws {Refused} INVALID_QUERY. */
 export function formatQuery(parameters: Readonly<Record<string, string | undefined>>): string {
   const given = Object.entries(parameters).filter((pair): pair is [string, string] => pair[1] !== undefined);
   for (const [name, value] of given) checkText(name, value);
   return given.length === 0 ? "" : `?${new URLSearchParams(given).toString()}`;
 }
 
-/** @throws {RangeError} with a sentence. */
+/** @throws {RangeError} if `timeoutMs` is invalid. */
 export function callLimits({ signal, timeoutMs }: CallOptions): CallLimits {
   return { signal, timeoutMs: timeoutMs === undefined ? undefined : milliseconds("timeoutMs", timeoutMs) };
 }
 
-/** @throws {RangeError} with a sentence. */
+/** @throws {RangeError} unless `value` is a positive delay that setTimeout accepts. */
 export function milliseconds(name: string, value: number): number {
   if (typeof value !== "number")
     throw new RangeError(`${name} must be a number of ms, not ${describeType(value)}`);
@@ -118,18 +118,18 @@ export function milliseconds(name: string, value: number): number {
   return value;
 }
 
-/** A moment as text; other texts are for the node to read. @throws {Refused} INVALID_BODY. */
+/** Formats a `Date` as a timestamp. Strings are left for the server to parse. @throws {Refused} INVALID_BODY. */
 export function formatTime(time: string | Date | undefined): string | undefined {
   if (!(time instanceof Date)) return time;
   if (!Number.isNaN(time.getTime())) return time.toISOString();
   throw new Refused("INVALID_BODY", "expires is a Date that is no moment", []);
 }
 
-/** @throws {RangeError} with a sentence that says what is wrong with `url`. */
+/** @throws {RangeError} with a message that says what is wrong with `url`. */
 export function parseBaseUrl(url: string): string {
   const base = normalizeBaseUrl(url);
   if (base !== undefined) return base;
-  // Credentials and the query are removed as text: an unescaped sign in a password would mislead the URL parser.
+  // Strip credentials and the query before parsing: an unescaped character in a password would mislead the URL parser.
   const redacted = String(url)
     .replace(/[?&]password=.*/s, "")
     .replace(/^(\w+:\/\/)?.*@/s, "$1")

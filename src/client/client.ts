@@ -1,4 +1,4 @@
-/** The client: one object for a cluster, one method for each thing to ask. */
+/** The client for a cluster, with one method for each operation. */
 
 import { createToken, listTokens, revokeToken, setAccess } from "./access.ts";
 import { checkVariant, INCREMENT_CHANGE, NEW_ADDRESSES, OPERATIONS, OPTIONS } from "./arguments.ts";
@@ -83,13 +83,13 @@ import type {
   WriteOptions,
 } from "./types.ts";
 
-/** As nodes have it: a key that curl was given in quotes may hold spaces inside. */
+/** The server's rule for idempotency keys: printable ASCII, with spaces allowed only inside. */
 const IDEMPOTENCY_KEY = /^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/;
 
 function selectFetch({ fetch: given, ca }: ClientOptions): typeof fetch {
   if (given !== undefined && ca !== undefined) throw new RangeError("give either fetch or ca, not both");
   if (ca !== undefined) return fetchTrusting(ca);
-  // Browsers insist that fetch is called on the global object.
+  // Browsers require fetch to be called on the global object.
   return given ?? ((input, init) => fetch(input, init));
 }
 
@@ -98,7 +98,7 @@ export class RaftallyClient {
   readonly #caller: Caller;
   readonly #sessions: Sessions | undefined;
 
-  /** @throws {RangeError} with a sentence that says which option is wrong. */
+  /** @throws {RangeError} with a message that names the invalid option. */
   constructor(options: ClientOptions) {
     OPTIONS.client.check(options);
     if (!Array.isArray(options.urls)) throw new RangeError("urls must be a list of the nodes' URLs");
@@ -133,7 +133,7 @@ export class RaftallyClient {
   }
 
   /**
-   * Gives a counter this value, on a condition if one is given.
+   * Sets a counter's value, optionally on a condition.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async set(key: string, value: Int64, options: SetOptions = {}): Promise<Incremented> {
@@ -142,7 +142,7 @@ export class RaftallyClient {
   }
 
   /**
-   * Says when a counter ends: after a duration such as `1h`, at a moment, or `never`. Its value stays.
+   * Sets a counter's expiry to a duration such as `1h`, a timestamp, or `never`. The value is unchanged.
    * @throws {Refused} COUNTER_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async expire(key: string, expires: string | Date, options: ExpireOptions = {}): Promise<Incremented> {
@@ -151,9 +151,9 @@ export class RaftallyClient {
   }
 
   /**
-   * Keeps what an increment with `hold` has added for its `once` member.
-   * @throws {Refused} HOLD_NOT_FOUND once its time is over, and others | {Unavailable} | {OutcomeUnknown}, or the
-   *   signal's reason.
+   * Confirms the hold with the ID `once`, which makes its increment permanent.
+   * @throws {Refused} HOLD_NOT_FOUND if the hold has expired, and others | {Unavailable} | {OutcomeUnknown}, or the
+   * signal's reason.
    */
   async confirm(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
     OPTIONS.write.check(options);
@@ -161,9 +161,9 @@ export class RaftallyClient {
   }
 
   /**
-   * Takes back what an increment with `hold` has added, before its time.
-   * @throws {Refused} HOLD_NOT_FOUND if it was confirmed, and others | {Unavailable} | {OutcomeUnknown}, or the signal's
-   *   reason.
+   * Releases the hold with the ID `once` before it expires, which undoes its increment.
+   * @throws {Refused} HOLD_NOT_FOUND if the hold was confirmed, and others | {Unavailable} | {OutcomeUnknown}, or the
+   * signal's reason.
    */
   async release(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
     OPTIONS.write.check(options);
@@ -171,7 +171,7 @@ export class RaftallyClient {
   }
 
   /**
-   * Removes a counter and its `once` members. Done, with `changed: false`, if there is no such counter.
+   * Deletes a counter and its `once` IDs. Succeeds with `changed: false` if the counter does not exist.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async delete(key: string, options: DeleteOptions = {}): Promise<Incremented> {
@@ -180,7 +180,7 @@ export class RaftallyClient {
   }
 
   /**
-   * Takes the next `count` numbers of a counter, 1 to 1,000,000,000, which nobody else gets; the first one ever is 1.
+   * Reserves the next `count` numbers of a counter (1 to 1,000,000,000 of them) for this caller. Numbers start at 1.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async allocate(key: string, count: Int64, options: AllocateOptions = {}): Promise<Allocation> {
@@ -189,8 +189,9 @@ export class RaftallyClient {
   }
 
   /**
-   * Does all operations in order, or none. 1 to 1,000 of them.
-   * @throws {Refused} (its `position` says which one) | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   * Applies 1 to 1,000 operations atomically and in order.
+   * @throws {Refused} (`position` identifies the operation) | {Unavailable} | {OutcomeUnknown}, or the signal's
+   * reason.
    */
   async batch(
     operations: readonly (Operation | ExpireOperation | SettleOperation)[],
@@ -201,13 +202,14 @@ export class RaftallyClient {
   }
 
   /**
-   * Adds increments up while a request is out and sends the sums together, for programs that count very much:
+   * For programs with very many increments: adds them up while a request is in flight, and sends the sums in one
+   * batch.
    *
    *     await using counting = client.combining();
    *     await counting.increment("views");                 // resolves when it is durable
    *
-   * Close it at the end, so that the gathered increments are sent.
-   * @throws {RangeError} with a sentence that says which option is wrong.
+   * Close it when you are done, so that the remaining increments are sent.
+   * @throws {RangeError} with a message that names the invalid option.
    */
   combining(options: CombiningOptions = {}): Combining {
     OPTIONS.combining.check(options);
@@ -217,7 +219,7 @@ export class RaftallyClient {
   }
 
   /**
-   * A counter's value, or with `per` that of the current period; undefined if it was never written.
+   * Reads a counter, or with `per` the counter of the current period. Returns undefined if it does not exist.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async get(key: string, options: GetOptions = {}): Promise<Reading | undefined> {
@@ -233,7 +235,7 @@ export class RaftallyClient {
   }
 
   /**
-   * One page of counters, in order of the bytes of their keys, or of their values.
+   * Lists one page of counters, ordered by the bytes of their keys or by value.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async list(options: ListOptions = {}): Promise<Page> {
@@ -243,7 +245,10 @@ export class RaftallyClient {
     return this.#read(`/v1/counters${formatQuery(parameters)}`, options, decodePage);
   }
 
-  /** Every counter, page by page. Each page is read at its own moment. Throws as {@link list} does. */
+  /**
+   * Iterates over all counters. Pages are read separately, so they are not a consistent snapshot. Throws like {@link
+   * list}.
+   */
   async *counters(options: ListOptions = {}): AsyncGenerator<Counter, void, void> {
     let page = await this.list(options);
     yield* page.counters;
@@ -254,8 +259,8 @@ export class RaftallyClient {
   }
 
   /**
-   * The sum of the counters below a prefix, and how many there are, all at one moment; with `depth` also of each group
-   * of them that has the next segments of the key in common.
+   * Returns the sum and the number of the counters with a prefix, from a consistent snapshot. With `depth`, it also
+   * returns them for each group of keys that share the next segments.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async sum(options: SumOptions = {}): Promise<Sum> {
@@ -266,8 +271,9 @@ export class RaftallyClient {
   }
 
   /**
-   * Several counters as they are at one moment: those that exist of `names`, each a key or a glob as in `match` of
-   * {@link list} ({@link escapeGlob} for keys that hold `*`, `?`, `[` or a backslash). At most 100 names.
+   * Reads several counters from a consistent snapshot. `names` has up to 100 keys or globs, as in `match` of {@link
+   * list}. Use {@link escapeGlob} for keys that contain `*`, `?`, `[` or a backslash. Counters that do not exist are
+   * left out.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async query(names: readonly string[], options: ReadOptions = {}): Promise<Selection> {
@@ -279,15 +285,15 @@ export class RaftallyClient {
   }
 
   /**
-   * Changes of counters as they happen, until the signal aborts:
+   * Streams changes to counters until the signal aborts:
    *
    *     for await (const event of client.watch({ prefix: "stock:", signal })) {
    *       if (event.kind === "change") show(event.key, event.value);
    *     }
    *
-   * If the node dies, the watch continues at another one, directly after the last event. Nothing is read ahead of the
-   * loop.
-   * @throws {Refused} at once for what cannot be watched; the loop throws {Refused} | {Unavailable}.
+   * If the node fails, the watch resumes at another node, directly after the last event. Events are read only as the
+   * loop consumes them.
+   * @throws {Refused} immediately for invalid options. The loop throws {Refused} | {Unavailable}.
    */
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
     OPTIONS.watch.check(options);
@@ -295,8 +301,9 @@ export class RaftallyClient {
   }
 
   /**
-   * Elections, role changes, snapshots, faults and, if asked for, pictures: of one node, the one at `url`, or whichever
-   * answers. For the events of all nodes, ask each. Runs until the signal aborts, as {@link watch}.
+   * Streams one node's elections, role changes, snapshots and faults, and optionally its status snapshots. The node is
+   * the one at `url`, or else any that responds; to follow all nodes, open a stream to each. Runs until the signal
+   * aborts.
    */
   clusterEvents(
     options: ClusterEventOptions & { readonly url?: string } = {},
@@ -309,7 +316,7 @@ export class RaftallyClient {
   }
 
   /**
-   * What one node says about itself and the cluster; works without a leader.
+   * Returns one node's view of itself and the cluster. Works without a leader.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async status(options: CallOptions = {}): Promise<NodeView> {
@@ -318,7 +325,7 @@ export class RaftallyClient {
   }
 
   /**
-   * Who belongs to the cluster, as the leader sees it while one is known, else as the node that answers does.
+   * Lists the members as the leader sees them, or as the responding node does if there is no leader.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async members(options: CallOptions = {}): Promise<Membership> {
@@ -327,8 +334,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Changes the membership; resolves when the change is in force. What only needs time (another change is under way, a
-   * learner has not caught up) is tried again until the call's time is over.
+   * Changes the membership, and resolves when the change has taken effect. Temporary refusals (another change is in
+   * progress, or a learner has not caught up) are retried until the call times out.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async change(change: MembershipChange, options: CallOptions = {}): Promise<MembershipDone> {
@@ -337,7 +344,7 @@ export class RaftallyClient {
   }
 
   /**
-   * What {@link change} would mean for the cluster, and whether it would be refused now. Nothing is changed.
+   * A dry run of {@link change}: reports its effect on the cluster, and whether it would be refused now.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async plan(change: MembershipChange, options: CallOptions = {}): Promise<MembershipPlan> {
@@ -345,34 +352,34 @@ export class RaftallyClient {
     return planChange(this.#caller, change, callLimits(options));
   }
 
-  /** The new node becomes a learner. As {@link change}. */
+  /** Adds a node as a learner. See {@link change}. */
   async addMember(member: NewMember, options: CallOptions = {}): Promise<MembershipDone> {
     return this.change({ kind: "add", member }, options);
   }
 
-  /** The learner `id` gets a vote once it has caught up. As {@link change}. */
+  /** Promotes the learner `id` to a voter once it has caught up. See {@link change}. */
   async promoteMember(id: string, options: CallOptions = {}): Promise<MembershipDone> {
     return this.change({ kind: "promote", id }, options);
   }
 
-  /** `id` leaves the cluster for good. As {@link change}. */
+  /** Removes the member `id` permanently. See {@link change}. */
   async removeMember(id: string, options: CallOptions = {}): Promise<MembershipDone> {
     return this.change({ kind: "remove", id }, options);
   }
 
-  /** In one change the learner `by` gets a vote and `id` leaves. As {@link change}. */
+  /** Promotes the learner `by` and removes the member `id` in one change. See {@link change}. */
   async replaceMember(id: string, by: string, options: CallOptions = {}): Promise<MembershipDone> {
     return this.change({ kind: "replace", id, by }, options);
   }
 
-  /** Changes the addresses of the member `id`; an address that is left out stays. As {@link change}. */
+  /** Changes the addresses of the member `id`. An omitted address is unchanged. See {@link change}. */
   async moveMember(id: string, to: NewAddresses, options: CallOptions = {}): Promise<MembershipDone> {
     NEW_ADDRESSES.check(to);
     return this.change({ ...to, kind: "move", id }, options);
   }
 
   /**
-   * Hands leadership over, to `to` or to the voter that is furthest; resolves with who leads then.
+   * Transfers leadership to `to`, or by default to the most up-to-date voter. Resolves with the new leader.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async transfer(
@@ -384,8 +391,8 @@ export class RaftallyClient {
   }
 
   /**
-   * A backup of all counters, from the node that answers first. `timeoutMs`, 120,000 by default, is the time until it
-   * begins to arrive; the stream then takes as long as it takes, or until the signal aborts.
+   * Downloads a backup of all counters from the first node that responds. `timeoutMs` (120,000 by default) limits only
+   * the wait for the download to start. After that, only the signal can stop it.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async backup(options: CallOptions = {}): Promise<BackupDownload> {
@@ -394,7 +401,8 @@ export class RaftallyClient {
   }
 
   /**
-   * The tokens of all clients, and what may be done without one. As everything about tokens, this needs the right to operate.
+   * Lists all API tokens and the permissions of anonymous clients. Like all token methods, it needs the `operate`
+   * permission.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async tokens(options: CallOptions = {}): Promise<Tokens> {
@@ -403,10 +411,10 @@ export class RaftallyClient {
   }
 
   /**
-   * Makes a token for a client: `createToken("shop", { read: [""], count: ["stock:"] })` may read every counter, and count in
-   * those that begin with `stock:`.
-   * @throws {Refused} TOKEN_EXISTS and others | {Unavailable} | {OutcomeUnknown}: revoke the token, and create it again; or the
-   *   signal's reason.
+   * Creates an API token. For example, `createToken("shop", { read: [""], count: ["stock:"] })` may read every
+   * counter, and increment those whose keys start with `stock:`. After `OutcomeUnknown`, revoke the token and create
+   * it again.
+   * @throws {Refused} TOKEN_EXISTS and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async createToken(name: string, may: Rights, options: CreateTokenOptions = {}): Promise<NewToken> {
     OPTIONS.createToken.check(options);
@@ -416,7 +424,7 @@ export class RaftallyClient {
   }
 
   /**
-   * From now on nobody can use the token.
+   * Revokes an API token.
    * @throws {Refused} TOKEN_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async revokeToken(name: string, options: CallOptions = {}): Promise<void> {
@@ -425,8 +433,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Says what may be done without a token: `{}` for nothing, `{ count: ["views:"] }`, or `"everything"`. Making the same call
-   * again is safe.
+   * Sets the permissions of anonymous clients: `{}` for none, `{ count: ["views:"] }`, or `"everything"`. Repeating
+   * the call is safe.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async setAccess(anyone: Anyone, options: CallOptions = {}): Promise<Anyone> {
@@ -435,8 +443,8 @@ export class RaftallyClient {
   }
 
   /**
-   * For nodes, which pass the writes of other ports on to the leader: operations as the log has them, in base64, and what became
-   * of them.
+   * Nodes use this to forward writes from their other ports to the leader. `operation` and the returned outcome are in
+   * the log's format, encoded in base64. `by` is the forwarding node.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async passOn(operation: string, by: string, options: WriteOptions = {}): Promise<string> {
@@ -472,7 +480,7 @@ export class RaftallyClient {
         [],
       );
     }
-    // As a string of RFC 8941, so that a key may begin with a quote.
+    // Send the key as an RFC 8941 quoted string, so that a key may itself start with a quote.
     headers["idempotency-key"] = `"${idempotencyKey.replace(/["\\]/g, "\\$&")}"`;
     const effect = { kind: "once", idempotencyKey } as const;
     return this.#caller.run({ request: { ...request, headers }, effect, decode, ...limits });
@@ -496,13 +504,13 @@ function readParameters({
   return { consistency, minIndex: formatCount("minIndex", minIndex) };
 }
 
-/** Commas part the names, so those within are encoded, and the others are not. */
+/** Encodes each name separately, so that a comma in a name differs from the commas between names. */
 function encodeName(name: string): string {
   checkText("a name", name);
   return encodeURIComponent(name);
 }
 
-/** A glob that matches `text` and nothing else. */
+/** Returns a glob that matches exactly `text`. */
 export function escapeGlob(text: string): string {
   return text.replace(/[*?[\]\\]/g, "\\$&");
 }
@@ -575,7 +583,7 @@ function batchRequest(operations: readonly (Operation | ExpireOperation | Settle
 }
 
 function operationBody(operation: Operation | ExpireOperation | SettleOperation): Json {
-  // A misspelt `op`, or null, must not count as an increment.
+  // A misspelt or null `op` must not be treated as an increment.
   checkVariant(OPERATIONS, operation, "op", operation?.op === undefined ? "increment" : operation.op);
   const { op, key } = operation;
   checkKey(key);

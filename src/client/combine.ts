@@ -1,13 +1,14 @@
 /**
- * Combining: adds up increments while a request is under way, or for a given time, and sends the sums in one batch, a
- * combined request. Each caller is told when its increment is durable. A counter in memory that is written now and then
- * does the same addition, but loses counts when the process dies.
+ * Combining adds up increments while a request is in flight, or for a given time, and sends the sums in one batch (a
+ * combined request). Each caller is notified when its increment is durable. An in-memory counter that is flushed
+ * periodically saves as many requests, but loses counts when the process dies.
  *
- * Each combined request is one write of the client: it has one idempotency key (or one place in the client's session)
- * and is retried with the same body, so it counts once. It is applied entirely or not at all. If one counter causes a
- * refusal, only the callers of that counter get the error, and the other sums are sent again in a new request.
+ * Each combined request is one write: it has one idempotency key or session sequence number, and is retried with the
+ * same body, so it is applied once and atomically. If one counter causes a refusal, only the callers of that counter
+ * get the error, and the other sums are sent again in a new request.
  *
- * A call for a counter whose sum is waiting costs a map lookup and an addition: all its callers share one promise.
+ * A call for a counter that already has a pending sum costs a map lookup and an addition: all its callers share one
+ * promise.
  */
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
@@ -18,47 +19,58 @@ import { Malformed } from "./readers.ts";
 import type { BatchDone, CallOptions, Counter, LogPosition } from "./types.ts";
 
 declare global {
-  /** As the library of ESNext has it, for programs that are compiled against an older one. */
+  /** Repeats the ESNext declaration, for programs that are compiled against an older library. */
   interface SymbolConstructor {
     readonly asyncDispose: unique symbol;
   }
 }
 
-/** How increments are gathered; every field may be left out. */
+/** Controls how increments are batched. */
 export interface CombiningOptions {
   /**
-   * How long increments are gathered before they are sent, in ms, counted from the first one of a request; 0 gathers
-   * what one turn of the event loop brings. By default they are gathered until the previous request has returned, and
-   * sent at once if there is none.
+   * How long to collect increments before sending them, in ms from the first increment of a request. 0 collects those
+   * of one event loop turn. By default, increments are collected until the previous request returns, and are sent
+   * immediately if no request is in flight.
    */
   readonly lingerMs?: number;
-  /** Counters in one request, 1 to 1,000; 1,000 by default. A request that is full does not wait for the one before. */
+  /**
+   * The maximum number of counters in a request: 1 to 1,000 (the default). A full request does not wait for the
+   * previous one.
+   */
   readonly maxKeys?: number;
-  /** Requests that may be out at the same time, 1 to 64; 4 by default. */
+  /** The maximum number of requests in flight: 1 to 64, 4 by default. */
   readonly maxInFlight?: number;
-  /** Calls that may wait for their answer, 1,000,000 by default; those beyond are refused at once with `Unavailable`. */
+  /**
+   * The maximum number of pending calls, 1,000,000 by default. Further calls are rejected immediately with
+   * `Unavailable`.
+   */
   readonly maxPending?: number;
   /**
-   * The same in bytes: what the sums that wait take up in memory, about. 67,108,864 by default. Only the first call for
-   * a counter takes any; those that join its sum are free.
+   * The approximate memory limit for pending sums, in bytes; 67,108,864 by default. Only the first call for a counter
+   * uses memory. Calls that join its sum use none.
    */
   readonly maxPendingBytes?: number;
-  /** For a whole request, all its attempts and pauses included, in ms; the client's by default. */
+  /** The timeout of a request including all retries, in ms. Defaults to the client's timeout. */
   readonly timeoutMs?: number;
   /**
-   * Ends it: what was not sent is rejected with the signal's reason, and what was sent with `OutcomeUnknown` unless it
-   * surely has not counted.
+   * Aborts all calls. Unsent increments are rejected with the signal's reason. Sent increments are rejected with
+   * `OutcomeUnknown`, unless they were definitely not applied.
    */
   readonly signal?: AbortSignal;
-  /** Told of every sum that was not counted, or may not have been. For programs that do not await their increments. */
+  /**
+   * Called for every sum that was not applied or has an unknown outcome. Useful for programs that do not await their
+   * increments.
+   */
   readonly onFailure?: (failure: CombiningFailure) => void;
 }
 
-/** A counter after one request: the same object for all callers whose increments were added together in it. */
+/** A counter after a combined request. All callers whose increments were added together get the same object. */
 export interface Combined extends Counter, LogPosition {
-  /** The counter's value after the whole sum, not after this caller's part of it: before the sum it was `value - by`. */
+  /**
+   * The counter's value after the whole sum, not just this caller's part. The value before the sum was `value - by`.
+   */
   readonly value: bigint;
-  /** What was added: the sum of the increments of `calls` calls. */
+  /** The total of the combined increments. */
   readonly by: bigint;
   /** How many calls were combined, this one included. */
   readonly calls: number;
@@ -75,35 +87,40 @@ export interface CombinedSum {
 
 /** Sums that failed together, and why. */
 export interface CombiningFailure {
-  /** What their callers were rejected with: `Refused`, `Unavailable`, `OutcomeUnknown`, or the signal's reason. */
+  /**
+   * The error that the callers were rejected with: `Refused`, `Unavailable`, `OutcomeUnknown`, or the signal's reason.
+   */
   readonly error: unknown;
   /**
-   * In the order of the request. After an `OutcomeUnknown` this is all that the request held: a batch of
-   * `failure.sums.map(({ key, by }) => ({ key, by }))` with `idempotencyKey: error.idempotencyKey`, or for a client with
-   * sessions with `place: error.place` by that same client, asks for its outcome without counting twice.
+   * The failed sums, in request order. After `OutcomeUnknown` they are the whole request. To learn its outcome without
+   * counting twice, send `failure.sums.map(({ key, by }) => ({ key, by }))` as a batch with `idempotencyKey:
+   * error.idempotencyKey`. A client with sessions passes `place: error.place` instead, from the same client.
    */
   readonly sums: readonly CombinedSum[];
 }
 
-/** What a node takes in one batch (`BATCH_MAX` of src/counter/validate.ts). */
+/** The server's limit on operations in one batch (`BATCH_MAX` in src/counter). */
 const KEYS_MAX = 1_000;
 const IN_FLIGHT_MAX = 64;
 const PENDING_MAX = 1_000_000;
 const PENDING_BYTES_MAX = 67_108_864;
 /**
- * However long a request had to wait for those before it, it gets this time of its own if they got through, or a tenth
- * of that of a call if that is less. In ms.
+ * The minimum timeout of a request that was queued behind successful requests, in ms. It is capped at a tenth of the
+ * call timeout.
  */
 const GRACE_MS = 1_000;
 
-/** Carries a batch through, as any write. @param operations how many results the answer must have. */
+/**
+ * Sends a batch with the retries of a normal write. @param operations the number of results that the response must
+ * have.
+ */
 export type SendBatch = (
   request: HttpRequest,
   operations: number,
   options: CallOptions,
 ) => Promise<BatchDone>;
 
-/** Made by `client.combining()`. */
+/** Combines increments into batches. Created by `client.combining()`. */
 export class Combining {
   readonly #send: SendBatch;
   readonly #lingerMs: number | undefined;
@@ -113,28 +130,30 @@ export class Combining {
   readonly #bytesMax: number;
   readonly #signal: AbortSignal | undefined;
   readonly #onFailure: ((failure: CombiningFailure) => void) | undefined;
-  /** 0 once it is closed. */
+  /** Set to 0 on close, so that the fast path of `increment` accepts no more calls. */
   #pendingMax: number;
-  /** Calls without an outcome, and the memory of their sums. */
+  /** The number of calls without an outcome, and the memory that their sums use. */
   #pending = 0;
   #bytes = 0;
-  /** The sums that were not sent and may grow, by their keys. */
+  /** The unsent sums, by key. Further increments can still join them. */
   #sums = new Map<string, PendingSum>();
-  /** What was not sent, the oldest first. Only the last one gets new sums; all may grow. */
+  /**
+   * The unsent requests, oldest first. New sums go into the last request, but the sums in any of them can still grow.
+   */
   #queue: CombinedRequest[] = [];
-  /** What was sent and has no outcome, and the latest of these. */
+  /** The requests that were sent and have no outcome yet, and the most recent of them. */
   readonly #inFlight = new Set<CombinedRequest>();
   #latest: CombinedRequest | undefined;
   #isScheduled = false;
-  /** Whether the last request to end found no node in time. */
+  /** True if the last request to finish reached no node in time. */
   #isDown = false;
   #closed: Promise<void> | undefined;
 
-  /** @throws {RangeError} with a sentence that says which option is wrong. */
+  /** @throws {RangeError} with a message that names the invalid option. */
   constructor(send: SendBatch, options: CombiningOptions, timeoutMs: number) {
     const { lingerMs, signal } = options;
     this.#send = send;
-    // 0 is no time for a timer, but a good answer here.
+    // `milliseconds` rejects 0, but 0 is a valid `lingerMs`.
     this.#lingerMs = lingerMs === undefined || lingerMs === 0 ? lingerMs : milliseconds("lingerMs", lingerMs);
     this.#keysMax = checkPositiveInteger("maxKeys", options.maxKeys ?? KEYS_MAX, KEYS_MAX);
     this.#inFlightMax = checkPositiveInteger("maxInFlight", options.maxInFlight ?? 4, IN_FLIGHT_MAX);
@@ -146,22 +165,22 @@ export class Combining {
     signal?.addEventListener("abort", this.#abort);
   }
 
-  /** Calls that have no outcome yet. */
+  /** The number of calls that have no outcome yet. */
   get pending(): number {
     return this.#pending;
   }
 
   /**
-   * Adds to a counter together with others. Resolves when the request that it went into is durable on a majority, with
-   * what that request did to the counter: the value after the whole sum, not after this call's part of it.
+   * Increments a counter as part of a combined request. Resolves when that request is durable on a majority, with the
+   * counter's value after the whole sum, not just this call's part.
    *
-   * Rejects with `Refused` if the counter cannot take the sum that this call is part of, all of it; `Unavailable` if
-   * nothing was changed and no node could serve, or if too much is waiting already; `OutcomeUnknown` if the whole
-   * request may or may not count; the signal's reason. A promise that is not awaited may reject without ending the
-   * process: `onFailure`, `flush` and `close` report the failure. An invalid `by` or third argument is reported to
-   * the caller only.
-   * @param by 1 when left out; negative to count down.
-   * @param options is refused: a sum cannot honour the limits, TTL or idempotency key of one call.
+   * Rejects with `Refused` if the counter cannot take the whole sum; with `Unavailable` if no node could serve the
+   * request and nothing changed, or if too many calls are pending; with `OutcomeUnknown` if the request may have been
+   * applied; or with the signal's reason. The promise need not be awaited: its rejection does not crash the process,
+   * and `onFailure`, `flush` and `close` report the failure. An invalid `by` or third argument is reported only to the
+   * caller.
+   * @param by 1 by default; negative to decrement.
+   * @param options is refused, because a sum cannot honour the limits, TTL or idempotency key of one call.
    */
   increment(key: string, by: Int64 = 1, options?: never): Promise<Combined> {
     if (options !== undefined) {
@@ -179,8 +198,8 @@ export class Combining {
   }
 
   /**
-   * Sends what was gathered without waiting for more, and resolves when every increment made so far has its outcome.
-   * Rejects with the first failure among those that had none when this was called.
+   * Sends the collected increments without further delay, and resolves when every earlier increment has an outcome.
+   * Rejects with the first failure among the increments that were still pending.
    */
   async flush(): Promise<void> {
     const last = this.#queue.at(-1);
@@ -192,13 +211,13 @@ export class Combining {
     for (const failure of failures) if (failure !== undefined) throw failure[0];
   }
 
-  /** Takes no more increments, and otherwise does as {@link flush}. */
+  /** Stops accepting increments, and then behaves like {@link flush}. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
   }
 
-  /** As {@link close}, for `await using`. */
+  /** Calls {@link close} at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
@@ -212,7 +231,7 @@ export class Combining {
     }
   }
 
-  /** The first increment of a counter, one that needs a bigint, and one that is refused. */
+  /** The slow path: handles the first increment of a counter, amounts that need a bigint, and refused calls. */
   #incrementSlowly(key: string, by: Int64): Promise<Combined> {
     let small: number | bigint;
     try {
@@ -262,7 +281,7 @@ export class Combining {
     return rejected;
   }
 
-  /** Puts a new sum into the request that is being gathered, or begins the next one. */
+  /** Adds a new sum to the last queued request, or starts a new request if that one is full. */
   #enqueue(sum: PendingSum): void {
     const last = this.#queue.at(-1);
     const combined = last?.hasRoomFor(sum, this.#keysMax) === true ? last : this.#beginRequest();
@@ -282,7 +301,7 @@ export class Combining {
     return combined;
   }
 
-  /** Whether the oldest request need not be gathered any longer. */
+  /** Whether the oldest queued request is ready to be sent. */
   #isReady(): boolean {
     const [first, second] = this.#queue;
     if (first === undefined) return false;
@@ -290,7 +309,7 @@ export class Combining {
     return this.#lingerMs === undefined ? this.#latest === undefined : this.#lingerMs === 0;
   }
 
-  /** What the rest of this turn of the event loop brings is still taken along. */
+  /** Sends at the end of this event loop turn, so that the turn's remaining increments are included. */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -313,7 +332,7 @@ export class Combining {
     }
   }
 
-  /** Sends a request. After the refusal of one of its sums, sends the others again. Never rejects. */
+  /** Sends a request. If one of its sums is refused, the others are sent again. Never rejects. */
   async #deliver(combined: CombinedRequest): Promise<void> {
     let left: readonly PendingSum[] = combined.sums;
     while (left.length > 0) left = await this.#attempt(combined, left);
@@ -323,7 +342,7 @@ export class Combining {
     if (this.#isReady()) this.#schedule();
   }
 
-  /** Settles the callers of `sums`. Resolves with the sums to send again. */
+  /** Sends `sums` once and settles their promises. Resolves with the sums that must be sent again. */
   async #attempt(combined: CombinedRequest, sums: readonly PendingSum[]): Promise<readonly PendingSum[]> {
     let done: BatchDone;
     try {
@@ -349,8 +368,8 @@ export class Combining {
   }
 
   /**
-   * For a request that leaves now. A call is to end within the time of a call, counted from when its request was begun.
-   * @throws {Unavailable} if that is over, and those before it did not get through either.
+   * Returns the timeout for a request that is sent now. Time spent in the queue counts against it.
+   * @throws {Unavailable} if the time is up and the previous request also reached no node.
    */
   #timeLeft({ startedMs }: CombinedRequest): number {
     const deadline = startedMs + (this.#lingerMs ?? 0) + this.#timeoutMs;
@@ -385,7 +404,7 @@ export class Combining {
     }
   }
 
-  /** The signal itself ends the requests that are under way. */
+  /** Fails the queued requests. Requests in flight are aborted by the signal itself. */
   readonly #abort = (): void => {
     const queue = this.#queue;
     this.#queue = [];
@@ -398,7 +417,7 @@ export class Combining {
   };
 }
 
-/** Its position in the request is nothing to its callers. */
+/** Rewrites a refusal for the callers of one sum, leaving out the batch position, which means nothing to them. */
 function refusalForSum(sum: PendingSum, error: unknown): unknown {
   if (!(error instanceof Refused)) return error;
   const { calls } = sum;
@@ -406,35 +425,38 @@ function refusalForSum(sum: PendingSum, error: unknown): unknown {
   return new Refused(error.code, detail, error.attempts);
 }
 
-/** @throws {RangeError} with a sentence. */
+/** @throws {RangeError} unless `value` is an integer from 1 to `max`. */
 function checkPositiveInteger(name: string, value: number, max: number = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value;
   throw new RangeError(`${name} must be a whole number, 1 to ${max}`);
 }
 
-/** Node's own, which comes right after what has arrived was dealt with; browsers have none. */
+/** Node's `setImmediate` runs right after pending I/O has been handled. Browsers do not have it. */
 const { setImmediate: immediately } = globalThis as { readonly setImmediate?: (run: () => void) => unknown };
 
-/** Runs it when this turn of the event loop, and what follows from it by promises, is over. */
+/** Calls `run` after the current event loop turn and its promise callbacks. */
 function nextTurn(run: () => void): void {
   if (immediately === undefined) setTimeout(run, 0);
   else immediately(run);
 }
 
-/** A node takes 1,048,576 (`BODY_BYTES_MAX` of src/api/call.ts); the rest is for what stands around the operations. */
+/**
+ * The server accepts 1,048,576 bytes (`BODY_BYTES_MAX` in src/api). The difference leaves room for the JSON around the
+ * operations.
+ */
 const BODY_BYTES_MAX = 1_048_000;
 
-/** Filled until it is sent, and then kept until every sum in it has its outcome. */
+/** One batch of sums. It is filled until it is sent, and kept until every sum has an outcome. */
 class CombinedRequest {
-  /** In the order of their first calls. Nothing is added once it was sent. */
+  /** Ordered by each sum's first call. No sum is added after the request is sent. */
   readonly sums: PendingSum[] = [];
-  /** When it was begun, by performance.now(). */
+  /** The `performance.now()` time at which the request was created. */
   readonly startedMs: number;
-  /** Resolves when every sum has its outcome, with the first failure if there was one. */
+  /** Resolves when every sum has an outcome, with the first failure if there was one. */
   readonly ended: Promise<readonly [error: unknown] | undefined>;
-  /** True if it is to be sent as soon as there is room. */
+  /** True if the request should be sent as soon as `maxInFlight` allows. */
   isDue = false;
-  /** Makes it due. */
+  /** Sets `isDue` after `lingerMs`. */
   timer: ReturnType<typeof setTimeout> | undefined;
   #bodyBytes = 0;
   #failure: readonly [error: unknown] | undefined;
@@ -447,7 +469,6 @@ class CombinedRequest {
     });
   }
 
-  /** Whether one more sum fits. */
   hasRoomFor(sum: PendingSum, sumsMax: number): boolean {
     return this.sums.length < sumsMax && this.#bodyBytes + sum.bodyBytes <= BODY_BYTES_MAX;
   }
@@ -466,14 +487,14 @@ class CombinedRequest {
   }
 }
 
-/** All or none of the sums. */
+/** Builds the atomic batch that applies these sums. */
 function batchRequest(sums: readonly PendingSum[]): HttpRequest {
   let body = "";
   for (const sum of sums) body += body === "" ? sum.operation : `,${sum.operation}`;
   return { method: "POST", path: "/v1/batch", headers: {}, body: `{"operations":[${body}]}` };
 }
 
-/** Decodes the answer to a batch. The number of results must be that of the operations. */
+/** Returns a decoder for a batch response that also checks that there is one result per operation. */
 export function batchDecoder(operations: number): (response: HttpResponse) => BatchDone {
   return (response) => {
     const done = decodeBatchDone(response);
@@ -482,33 +503,35 @@ export function batchDecoder(operations: number): (response: HttpResponse) => Ba
   };
 }
 
-/** What a sum takes up in memory beside its key: the object, its promise, two closures and its place in a map. Bytes. */
+/** The bytes of memory that a sum uses apart from its key: the object, its promise, two closures and a map entry. */
 const SUM_BYTES = 400;
-/** The most that the rest of an operation takes in a request: `{"key":,"by":-9223372036854775808},`. Bytes. */
+/** The maximum size in bytes of an operation without its key: `{"key":,"by":-9223372036854775808},`. */
 const OPERATION_BYTES = 40;
-/** Maximum length of a UTF-16 unit in UTF-8. */
+/** The maximum number of UTF-8 bytes for one UTF-16 code unit. */
 const UNIT_BYTES_MAX = 3;
-/** Of a longer text it is worth finding out how many bytes it really takes. */
+/** Strings up to this length get a worst-case size estimate. Longer strings are measured exactly. */
 const UNITS_MAX = 64;
 
-/** One sum. All who joined it hold the same promise, so that joining costs an addition and no memory. */
+/**
+ * The combined increments of one counter. All callers share one promise, so joining costs an addition and no memory.
+ */
 class PendingSum {
   readonly key: string;
-  /** The promise of all its callers. It counts as handled, so they need not await it. */
+  /** The promise that all callers share. Its rejection is marked as handled, so they need not await it. */
   readonly promise: Promise<Combined>;
-  /** In this process, about. */
+  /** The approximate memory that this sum uses. */
   readonly memoryBytes: number;
-  /** In a request, at most. */
+  /** The maximum size of this sum in a request body. */
   readonly bodyBytes: number;
-  /** How many increments it holds. */
+  /** The number of increments in this sum. */
   calls = 1;
-  /** A number for as long as that is exact. */
+  /** Stays a number while it is a safe integer, and becomes a bigint beyond that. */
   #total: number | bigint;
   readonly #keyText: string;
   #resolve: (combined: Combined) => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
 
-  /** @param key checked. @param by a safe integer, or a bigint within 64 bits. */
+  /** @param key a validated key. @param by a safe integer, or a bigint within 64 bits. */
   constructor(key: string, by: number | bigint) {
     this.key = key;
     this.#total = by;
@@ -522,19 +545,19 @@ class PendingSum {
     this.promise.catch(ignore);
   }
 
-  /** Adds to the sum. False, and nothing has changed, if `by` is no safe integer or the result needs a bigint. */
+  /** Adds to the sum. Returns false and changes nothing if `by` or the result is not a safe integer. */
   addNumber(by: number): boolean {
     const total = this.#total;
     if (typeof total !== "number" || !Number.isSafeInteger(by)) return false;
     const next = total + by;
-    // Of two safe integers, a sum that is rounded is not safe.
+    // If adding two safe integers loses precision, the result is never a safe integer, so this check is enough.
     if (!Number.isSafeInteger(next)) return false;
     this.#total = next;
     this.calls += 1;
     return true;
   }
 
-  /** Adds to the sum. False, and nothing has changed, if it would leave 64 bits. @param by within them. */
+  /** Adds a 64-bit amount to the sum. Returns false and changes nothing if the result would exceed 64 bits. */
   addBigInt(by: bigint): boolean {
     const next = BigInt(this.#total) + by;
     if (next < INT64_MIN || next > INT64_MAX) return false;
@@ -543,7 +566,7 @@ class PendingSum {
     return true;
   }
 
-  /** As an operation of a batch, in JSON. */
+  /** The JSON text of this sum as a batch operation. */
   get operation(): string {
     return `{"key":${this.#keyText},"by":${this.#total}}`;
   }
@@ -552,10 +575,10 @@ class PendingSum {
     return { key: this.key, by: BigInt(this.#total), calls: this.calls };
   }
 
-  /** Tells its callers that it counts. @param at its position in the batch. */
+  /** Resolves the callers' promise. @param at the position of this sum in the batch. */
   succeed({ results, index, term, replayed }: BatchDone, at: number): void {
     const result = results[at];
-    // `resultsOf` has checked the number of results.
+    // This cannot happen, because `batchDecoder` has checked the number of results.
     if (result === undefined) return;
     const { value, revision } = result;
     const { key, calls } = this;
@@ -567,7 +590,7 @@ class PendingSum {
   }
 }
 
-/** As a number where that is exact, which is what most sums are. */
+/** Converts to a number if that is exact, as it is for most sums. */
 function compact(exact: bigint): number | bigint {
   const near = Number(exact);
   return Number.isSafeInteger(near) ? near : exact;

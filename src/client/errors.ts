@@ -1,33 +1,33 @@
-/** How a call can fail. Each error says whether anything may have changed. */
+/** The errors of a call. Each says whether anything may have changed. */
 
 import type { ErrorCode, ErrorOutcome } from "../base/index.ts";
 
 /**
- * Codes of the error table, and what only a client can see: no node could be reached, or one answered with
- * something that is not Raftally's (a proxy, say).
+ * The server's error codes, plus two that only the client reports: no node could be reached, or the response did not
+ * come from Raftally (but from a proxy, for example).
  */
 export type FailureCode = ErrorCode | "UNREACHABLE" | "UNEXPECTED_ANSWER";
 
 /** One attempt of a call. */
 export interface Attempt {
-  /** The node that was asked. */
+  /** The node that the request was sent to. */
   readonly url: string;
-  /** How it ended, in a few words. */
+  /** A short description of the result. */
   readonly result: string;
 }
 
-/** Where a write stands in a client session: the session's id, and the number of the write in it. */
+/** Identifies a write in a client session by the session ID and the write's sequence number. */
 export interface Place {
   readonly session: number;
   readonly seq: number;
 }
 
-/** What all failures of a call have in common. */
+/** The base class of all errors of a call. */
 export abstract class RaftallyError extends Error {
   readonly code: FailureCode;
-  /** `not-applied`: nothing has changed and nothing will. `unknown`: the write may or may not count. */
+  /** `not-applied`: nothing has changed and nothing will. `unknown`: the write may or may not be applied. */
   abstract readonly outcome: ErrorOutcome;
-  /** What was tried, in order; at most the last 16 attempts. */
+  /** The last 16 attempts at most, in order. */
   readonly attempts: readonly Attempt[];
 
   constructor(code: FailureCode, detail: string, attempts: readonly Attempt[], cause?: unknown) {
@@ -37,12 +37,15 @@ export abstract class RaftallyError extends Error {
   }
 }
 
-/** What a bound has left, with LIMIT_REACHED. */
+/** The details of a LIMIT_REACHED refusal. */
 export interface LimitMet {
   readonly value: bigint;
   /** How much could still be added. */
   readonly remaining: bigint;
-  /** When the counter ends and a new one may begin, and how long that is, in ms; undefined if it does not end. */
+  /**
+   * When the counter expires and can start again; `retryAfterMs` is the time until then. Both are undefined without a
+   * TTL.
+   */
   readonly expiresAt: string | undefined;
   readonly retryAfterMs: number | undefined;
 }
@@ -51,11 +54,13 @@ export interface LimitMet {
 export class Refused extends RaftallyError {
   override readonly name: string = "Refused";
   override readonly outcome = "not-applied";
-  /** Which operation of a batch was refused, from 0. */
+  /** The zero-based position of the refused operation in a batch. */
   readonly position: number | undefined;
-  /** With LIMIT_REACHED, of a cluster that is new enough to say it. */
+  /** Set for LIMIT_REACHED, unless the server is too old to send the details. */
   readonly limit: LimitMet | undefined;
-  /** With NOT_ALLOWED: how the keys begin for which the right would do; none if there is no such right. */
+  /**
+   * Set for NOT_ALLOWED: the key prefixes for which the caller has the required permission. Empty if there are none.
+   */
   readonly prefixes: readonly string[] | undefined;
 
   constructor(
@@ -80,16 +85,16 @@ export class Unavailable extends RaftallyError {
 }
 
 /**
- * The write may or may not count: an attempt may have reached the cluster, and its answer did not come back
- * before the deadline. The same call with this `idempotencyKey` (or `place`) finds out, and counts at most once. Of a change of the
- * cluster, which has no key, the list of members says whether it was made.
+ * The write may or may not have been applied: an attempt may have reached the cluster, but no response arrived before
+ * the deadline. To learn the outcome, repeat the call with this `idempotencyKey` or `place`; the write is applied at
+ * most once. A membership change has no key, so check the member list instead.
  */
 export class OutcomeUnknown extends RaftallyError {
   override readonly name: string = "OutcomeUnknown";
   override readonly outcome = "unknown";
-  /** Undefined for a change of the cluster, and for a write in a session. */
+  /** Undefined for a change to the cluster, and for a write in a session. */
   readonly idempotencyKey: string | undefined;
-  /** Of a write in a client session: `place` of its options, to ask for the outcome of the same write again. */
+  /** Set for a write in a session. Pass it as the option `place` to repeat the write safely and learn its outcome. */
   readonly place: Place | undefined;
 
   constructor(

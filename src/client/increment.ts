@@ -4,39 +4,38 @@ import { formatTime, type Int64, int64 } from "./checks.ts";
 import type { Json } from "./json.ts";
 import { BOOLEAN, CHECKED_LATER, EXPIRY, type FieldType, STRING } from "./shape.ts";
 
-/** What an increment may carry. */
 export interface Increment {
-  /** 1 when left out; negative to count down. */
+  /** The amount to add: 1 by default, negative to decrement. */
   readonly by?: Int64;
-  /** Refused with LIMIT_REACHED if it would take the counter below this, or further below. */
+  /** The increment is refused with LIMIT_REACHED if it would lower the counter to a value below this minimum. */
   readonly min?: Int64;
-  /** Refused with LIMIT_REACHED if it would take the counter above this, or further above. */
+  /** The increment is refused with LIMIT_REACHED if it would raise the counter to a value above this maximum. */
   readonly max?: Int64;
-  /** Counts only the first time this member is seen for this key. 1 to 512 bytes of UTF-8. */
+  /** A deduplication ID of 1 to 512 bytes of UTF-8. The counter applies only the first increment with this ID. */
   readonly once?: string;
   /**
-   * `saturate`: instead of being refused, adds only as much as `min` and `max` allow, down to nothing; `applied` of the
-   * answer says how much that was. `reject` by default.
+   * With `saturate`, the increment adds as much as `min` and `max` allow, possibly nothing, instead of being refused.
+   * The result's `applied` is the amount added. The default is `reject`.
    */
   readonly onLimit?: "reject" | "saturate";
   /**
-   * The counter ends after a duration, such as `1m` or `1h30m`, or at a moment: a `Date`, or text with a time zone. The next
-   * increment then begins a new one. A counter that has an end keeps it.
+   * The counter's TTL, such as `1m` or `1h30m`, or its expiry time as a `Date` or a timestamp with a time zone. After
+   * it expires, the next increment starts a new counter. A counter that already has an expiry keeps it.
    */
   readonly expires?: string | Date;
   /**
-   * With `once`: the member goes then, as `expires` says it, and what it added is taken back, unless {@link
-   * RaftallyClient.confirm} keeps it.
+   * Makes the increment temporary, and requires `once`. At this time (in the format of `expires`) the increment is
+   * undone and its ID forgotten, unless {@link RaftallyClient.confirm} was called.
    */
   readonly hold?: string | Date;
-  /** `expires` and `hold` also replace an end that is there. */
+  /** Makes `expires` and `hold` replace an existing expiry. */
   readonly renew?: boolean;
   /**
-   * Counts in a counter of its own for each hour, day or month, such as `visits:2026-12-24`; the answer has its key. `expires`
-   * then counts from the end of the period.
+   * Uses a separate counter for each hour, day or month, such as `visits:2026-12-24`. The result has that counter's
+   * key. A TTL in `expires` then starts at the end of the period.
    */
   readonly per?: PeriodUnit;
-  /** With `per`: the time zone whose days and hours count, such as `Europe/Berlin`. `UTC` when left out. */
+  /** The time zone for `per`, such as `Europe/Berlin`. The default is `UTC`. */
   readonly zone?: string;
 }
 

@@ -1,5 +1,5 @@
 /**
- * The TypeScript client. Uses nothing but `fetch`, so it runs in browsers too.
+ * The TypeScript client. It needs only `fetch`, so it also runs in browsers.
  *
  *     const client = new RaftallyClient({ urls: ["http://127.0.0.1:4000", "http://127.0.0.1:4001"] });
  *     const { value } = await client.increment("visits");            // bigint, exact
@@ -8,18 +8,18 @@
  *     const visits = await client.get("visits");                     // undefined if never written
  *     await client.set("price", 499n, { ifRevision: 12 });           // throws Refused: REVISION_MISMATCH
  *     await client.increment("calls:ann", { max: 100, expires: "1m" });  // a rate limit
- *     const { from, to } = await client.allocate("orders", 100);     // numbers that nobody else gets
+ *     const { from, to } = await client.allocate("orders", 100);     // reserves a unique range
  *     const { sum, groups } = await client.sum({ prefix: "visits:", depth: 1 });
  *     for await (const event of client.watch({ prefix: "stock:", signal })) show(event);
  *
- * For very many increments, combining adds them up while a request is under way:
+ * For very many increments, combining adds them up while a request is in flight:
  *
  *     await using counting = client.combining();
- *     const { value, calls } = await counting.increment("views");    // the value after all calls that went together
+ *     const { value, calls } = await counting.increment("views");    // the value after all combined calls
  *
- * A call resolves or throws one of three errors. `Refused`: the cluster said no. `Unavailable`: no node could serve in
- * time; nothing has changed, so trying later is safe. `OutcomeUnknown`: a write may have counted; the same call with
- * the error's `idempotencyKey` finds out without counting twice.
+ * A call resolves or throws one of three errors. `Refused`: the cluster rejected the request. `Unavailable`: no node served it in
+ * time; nothing has changed, so a later retry is safe. `OutcomeUnknown`: a write may have been applied; repeat the call with
+ * the error's `idempotencyKey` to learn the outcome without counting twice.
  *
  * To operate a cluster:
  *
@@ -29,10 +29,11 @@
  *     const { token } = await client.createToken("shop", { count: ["stock:"] })
  *
  * The client keeps its list of members up to date, so it survives the replacement of all nodes that it was given.
+ * To send a request to one particular node without retries, use `NodeClient`.
  *
- * Every write carries an idempotency key and is retried with it, at other nodes if necessary, until it is answered or
- * `timeoutMs` has passed. A client made with `exactlyOnce: "sessions"` numbers its writes in a session instead, which
- * costs the cluster less.
+ * Every write carries an idempotency key and is retried with it, at other nodes if necessary, until it gets a response or
+ * `timeoutMs` has passed. A client with `exactlyOnce: "sessions"` numbers its writes in a session instead, which
+ * is cheaper for the cluster.
  */
 export { distrust } from "./attempt.ts";
 export type { Int64 } from "./checks.ts";

@@ -1,8 +1,8 @@
-/** JSON in and out without losing a digit: counter values use all 64 bits, a double keeps 53. */
+/** Parses and prints JSON with exact integers. Counter values use all 64 bits, but a double holds only 53. */
 
 import { parseLongIntegers } from "../base/index.ts";
 
-/** What an answer may hold. A whole number that a double cannot hold exactly arrives as a bigint. */
+/** A JSON value. An integer that a double cannot hold exactly is a bigint. */
 export type Json =
   | null
   | boolean
@@ -13,15 +13,15 @@ export type Json =
   | { readonly [name: string]: Json | undefined };
 
 const INTEGER = /^-?[0-9]+$/;
-/** With fewer digits a double is exact. */
+/** An integer with fewer than 16 digits is always exact as a double. */
 const LONG = /[0-9]{16}/;
 
 /**
- * Parses JSON; whole numbers outside the safe range become bigint, all others stay numbers.
+ * Parses JSON. Integers outside the safe range become bigints, and all other numbers stay numbers.
  *
- * Needs a runtime whose JSON.parse shows the source of a number (Node 22, Chrome 114, Firefox 135,
- * Safari 18.4); on an older one, a number that cannot be told exactly is refused, never rounded.
- * @throws {SyntaxError} if `text` is not JSON, or holds a number this runtime cannot read exactly.
+ * This needs a runtime whose JSON.parse exposes the source text of a number (Node 22, Chrome 114, Firefox 135, Safari
+ * 18.4). An older runtime rejects a number that it cannot read exactly, and never rounds it.
+ * @throws {SyntaxError} if `text` is not JSON, or contains a number that this runtime cannot read exactly.
  */
 export function parseExact(text: string): Json {
   if (!LONG.test(text)) return JSON.parse(text) as Json;
@@ -49,12 +49,12 @@ function parseWithSources(text: string): Json {
   }) as Json;
 }
 
-/** Prints JSON as JSON.stringify does, and bigint as a plain integer. Absent fields are left out. */
+/** Like JSON.stringify, but prints a bigint as a plain integer. Undefined fields are left out. */
 export function printExact(value: Json, indent = 0): string {
   return print(value, " ".repeat(indent), indent === 0 ? "" : "\n");
 }
 
-/** @param newline what separates the parts of the value around this one. */
+/** @param newline the line break and indentation of the enclosing level, or "" for compact output. */
 function print(value: Json, indent: string, newline: string): string {
   if (typeof value === "bigint") return value.toString();
   if (typeof value !== "object" || value === null) return JSON.stringify(value);

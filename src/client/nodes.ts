@@ -1,8 +1,8 @@
-/** The nodes that a client may ask: those it was given, and those that the cluster names while it works. */
+/** Tracks the nodes that a client can use: the configured URLs, and those discovered from the cluster. */
 
 import { normalizeBaseUrl } from "./base-url.ts";
 
-/** What a node says of its cluster, as far as it matters here. */
+/** The part of a node's status that discovery uses. */
 export interface Members {
   readonly clusterId: string;
   /** The node's commit index. */
@@ -12,15 +12,15 @@ export interface Members {
 }
 
 /**
- * Keeps the URLs in an order worth trying. A URL that was given is kept for good, for it may be a load balancer or a
- * name: while the cluster does not name it and it does not answer, it is only left out. One that was learnt is dropped
- * as soon as the cluster does not name it any more.
+ * Orders the URLs for the next call. A configured URL is never forgotten, because it may be a load balancer or a DNS
+ * name; it is only skipped while it fails and the cluster does not list it. A discovered URL is dropped as soon as the
+ * cluster stops listing it.
  */
 export class Nodes {
   readonly #configured: readonly string[];
   #discovered: readonly string[] = [];
   #latest: { readonly clusterId: string; readonly commit: number } | undefined;
-  /** Those that gave no answer when they were asked last. */
+  /** The URLs that did not respond to their latest request. */
   readonly #failing = new Set<string>();
   #preferred: string | undefined;
 
@@ -28,12 +28,12 @@ export class Nodes {
     this.#configured = configured;
   }
 
-  /** Whether `url` is known, or only a redirect has named it. */
+  /** Whether `url` is configured or discovered, as opposed to known only from a redirect. */
   knows(url: string): boolean {
     return this.#configured.includes(url) || this.#discovered.includes(url);
   }
 
-  /** The likely leader first, then the others in a fixed order that begins after it, those that failed last. */
+  /** Returns the likely leader first, then the others in a fixed order starting after it, with failing nodes last. */
   candidates(): string[] {
     const all = this.#all();
     const at = this.#preferred === undefined ? -1 : all.indexOf(this.#preferred);
@@ -51,18 +51,18 @@ export class Nodes {
     return [...configured, ...this.#discovered.filter((url) => !configured.includes(url))];
   }
 
-  /** `url` is said to lead, or has just answered for the leader. */
+  /** Makes `url` the first choice, because it was named as the leader or has just served a request. */
   prefer(url: string): void {
     this.#preferred = url;
   }
 
-  /** `url` has answered, if only to refuse. */
+  /** Records that `url` responded, even if with a refusal. */
   responded(url: string): void {
     this.#failing.delete(url);
     this.#preferred ??= url;
   }
 
-  /** `url` could not serve. @param silent whether it gave no answer at all. */
+  /** Records that `url` could not serve a request. @param silent true if it sent no response at all. */
   failed(url: string, silent: boolean): void {
     if (silent) this.#failing.add(url);
     else this.#failing.delete(url);
@@ -70,8 +70,8 @@ export class Nodes {
   }
 
   /**
-   * Takes over what the node at `base` says of its cluster, unless newer news came before, or it belongs to another
-   * cluster and is not one of those that were given.
+   * Adopts the member list from the node at `base`. The list is ignored if it is older than the current one, or if it
+   * comes from a different cluster and `base` is not a configured URL.
    */
   learn(base: string, { clusterId, commit, apis }: Members): void {
     const discovered = apis.map(normalizeBaseUrl).filter((url) => url !== undefined);

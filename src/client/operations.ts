@@ -1,4 +1,4 @@
-/** What an operator asks of a cluster: its members, changes of them, who leads, a backup. */
+/** Administrative calls: listing and changing members, transferring leadership, and downloading a backup. */
 
 import { CHANGES, checkVariant } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
@@ -20,7 +20,7 @@ import type {
   MembershipPlan,
 } from "./types.ts";
 
-/** Times of one call, checked. */
+/** The validated timeout and abort signal of one call. */
 export interface CallLimits {
   readonly signal: AbortSignal | undefined;
   readonly timeoutMs: number | undefined;
@@ -28,11 +28,14 @@ export interface CallLimits {
 
 const MEMBERS = "/v1/cluster/members";
 const ACCEPT = { accept: "application/json" };
-/** Nodes answer a change within their write timeout, 5 s by default; before that, asking again would only disturb. */
+/**
+ * The attempt timeout for a change. It exceeds the server's write timeout (5 s by default), because an earlier retry
+ * would only interfere with the first attempt.
+ */
 export const CHANGE_ATTEMPT_MS = 8_000;
-/** Taking a snapshot of many counters takes a while, and a second one would be taken for each further attempt. */
+/** The default timeout for a backup. A snapshot of many counters is slow, and every retry would take another one. */
 const BACKUP_MS = 120_000;
-/** What a node may be called (as in the core), so that a path leads where it should. */
+/** The server's rule for node IDs. It is checked here so that an ID cannot change the request's path. */
 const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 export function listMembers(caller: Caller, limits: CallLimits): Promise<Membership> {
@@ -49,7 +52,7 @@ export function planChange(
   return caller.run({ ...limits, request, effect: { kind: "none" }, decode: decodeMembershipPlan });
 }
 
-/** Where an answer was lost, the members tell whether the change was made. */
+/** If a response is lost, this checks the member list to find out whether the change was applied. */
 export async function makeChange(
   caller: Caller,
   change: MembershipChange,
@@ -75,7 +78,7 @@ export async function transfer(
   to: string | undefined,
   limits: CallLimits,
 ): Promise<{ readonly id: string; readonly url: string }> {
-  // Names the present leader, so that a retry does not move leadership away from the next one.
+  // Name the current leader, so that a retry does not transfer leadership a second time.
   const from = to === undefined ? (await listMembers(caller, limits)).leader?.id : undefined;
   const body = to !== undefined ? { to: checkedId(to) } : from !== undefined ? { from } : {};
   const request: HttpRequest = post("/v1/cluster/transfer", body);
@@ -140,7 +143,7 @@ function checkedId(id: string): string {
   throw new Refused("MEMBER_NOT_FOUND", detail, []);
 }
 
-/** Whether the members are as `change` wanted them, and no change is under way. */
+/** Whether the member list reflects `change`, with no change still in progress. */
 function isApplied(change: MembershipChange, { members }: Membership): boolean {
   if (members.some(({ role }) => role === "joining" || role === "leaving")) return false;
   const find = (id: string): Membership["members"][number] | undefined =>

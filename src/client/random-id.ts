@@ -1,8 +1,8 @@
-/** Unique ids. */
+/** Generates unique IDs. */
 
 /**
- * 122 random bits in the form of a UUID (RFC 9562, version 4). `crypto.randomUUID` exists in a browser only where the
- * page came by https or from this machine, and a page of a cluster need not.
+ * Returns a random UUID (RFC 9562, version 4). Browsers offer `crypto.randomUUID` only on https and localhost pages,
+ * and a cluster may serve its pages over plain http.
  */
 export function randomId(): string {
   if (typeof crypto.randomUUID === "function") return crypto.randomUUID();

@@ -1,12 +1,12 @@
 /**
- * Exactly once in client sessions: the cluster gives the client a session id, and the client numbers its writes.
+ * Exactly-once writes with client sessions: the cluster assigns a session ID, and the client numbers its writes.
  *
- * Each write names the oldest write without an answer, so the cluster remembers only a few outcomes for each client.
- * The numbers in flight span at most {@link SESSION_PENDING_MAX}; the next write waits for the oldest.
+ * Each write carries the sequence number of the oldest unanswered write, so the cluster remembers only a few outcomes
+ * per client. The numbers in flight span at most {@link SESSION_PENDING_MAX}; further writes wait for the oldest.
  *
- * An unused session expires after the cluster's idempotency window. The cluster then refuses its writes and executes
- * none. If no earlier attempt of such a write may have counted, it is sent again in a new session. Otherwise its
- * outcome stays unknown.
+ * An unused session expires after the cluster's idempotency window, and the cluster then refuses its writes. Such a
+ * write is sent again in a new session, unless an earlier attempt may have been applied. In that case its outcome
+ * stays unknown.
  */
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
@@ -16,7 +16,7 @@ import { OutcomeUnknown, type Place, type RaftallyError, Refused, Unavailable } 
 import type { CallLimits } from "./operations.ts";
 import { randomId } from "./random-id.ts";
 
-/** Numbers in use span at most this many: what a node takes (`sessionPendingMax` of src/counter/types.ts). */
+/** The server's limit on the span of sequence numbers in use (`sessionPendingMax` in src/counter). */
 export const SESSION_PENDING_MAX = 256;
 
 /** One write in a session. */
@@ -24,31 +24,31 @@ interface SessionWrite<T> {
   readonly request: HttpRequest;
   readonly decode: (response: HttpResponse) => T;
   readonly limits: CallLimits;
-  /** Of an earlier call for the same write, whose outcome stayed unknown. */
+  /** Set when repeating an earlier write whose outcome is unknown. */
   readonly place: Place | undefined;
 }
 
-/** A session that is being opened, or was. */
+/** A session that is open or being opened. */
 interface Opening {
   readonly session: Promise<Session>;
   readonly startedMs: number;
   readonly deadline: number;
 }
 
-/** The session of one client: opened with its first write, and again when it has expired. */
+/** Manages a client's session. It is opened by the first write, and reopened after it expires. */
 export class Sessions {
   readonly #caller: Caller;
   readonly #timeoutMs: number;
   #current: Opening | undefined;
 
-  /** @param timeoutMs of a whole call where it does not say itself. */
+  /** @param timeoutMs the default timeout of a call. */
   constructor(caller: Caller, timeoutMs: number) {
     this.#caller = caller;
     this.#timeoutMs = timeoutMs;
   }
 
   /**
-   * Carries a write through in a session.
+   * Sends a write in the current session, with retries.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async write<T>(write: SessionWrite<T>): Promise<T> {
@@ -64,7 +64,7 @@ export class Sessions {
         if (!(error instanceof Refused && error.code === "SESSION_EXPIRED")) throw error;
         if (this.#current === opening) this.#current = undefined;
         if (repeated !== undefined) throw sessionExpired({ session: session.id, seq }, error);
-        // Refused at its first attempt: nothing has happened, and a fresh session makes it safe to send anew.
+        // The write was definitely not applied, so it is safe to send it again in a new session, but only once.
         if (fresh) throw error;
       }
     }
@@ -76,7 +76,7 @@ export class Sessions {
     let isUnknown = write.place !== undefined;
     try {
       const value = await this.#caller.run({
-        // Each attempt acknowledges the latest answers, which makes room in a session that is full.
+        // A getter, so that each attempt acknowledges the latest responses. That frees space in a full session.
         get request(): HttpRequest {
           const header = `id=${session.id}, seq=${seq}, first=${session.first}`;
           return { ...request, headers: { ...request.headers, "raftally-session": header } };
@@ -89,7 +89,7 @@ export class Sessions {
       isUnknown = false;
       return value;
     } catch (error) {
-      // Of a repeated write only what the counters said is the end of it.
+      // A repeated write stays unknown unless the cluster refuses it.
       isUnknown = error instanceof OutcomeUnknown || (isUnknown && !(error instanceof Refused));
       throw error;
     } finally {
@@ -98,7 +98,10 @@ export class Sessions {
     }
   }
 
-  /** Whoever opens the session gives up at its own deadline. Those who have more time then try it themselves. */
+  /**
+   * Returns the current session, opening one if needed. The write that opens it gives up at its own deadline. Waiting
+   * writes with a later deadline then try again themselves.
+   */
   async #session(wait: Wait): Promise<readonly [Opening, Session]> {
     for (;;) {
       const known = this.#current;
@@ -107,7 +110,7 @@ export class Sessions {
         return [opening, await awaitSession(opening.session, wait, "no session could be opened in time")];
       } catch (error) {
         const { startedMs, deadline } = opening;
-        // What is hopeless ends at once.
+        // A failure in the first half of the timeout is not a timeout, so trying again would not help.
         const isOverdue = performance.now() - startedMs >= (deadline - startedMs) / 2;
         if (!(error instanceof Unavailable) || known === undefined || !isOverdue) throw error;
         if (performance.now() >= wait.deadline) throw error;
@@ -120,7 +123,7 @@ export class Sessions {
     const session = openSession(this.#caller, Math.max(1, deadline - startedMs));
     const opening = { session, startedMs, deadline };
     this.#current = opening;
-    // The waiting writes get the error; the next write tries again.
+    // The waiting writes get the error, and the next write opens a new session.
     session.catch(() => {
       if (this.#current === opening) this.#current = undefined;
     });
@@ -129,7 +132,7 @@ export class Sessions {
 }
 
 async function openSession(caller: Caller, timeoutMs: number): Promise<Session> {
-  // With a key, a retry after a lost answer gets the same session instead of opening another.
+  // The idempotency key makes a retry after a lost response return the same session instead of opening another.
   const idempotencyKey = randomId();
   const headers = { accept: "application/json", "idempotency-key": `"${idempotencyKey}"` };
   const id = await caller.run({
@@ -163,7 +166,7 @@ async function awaitSession(opening: Promise<Session>, wait: Wait, timeoutMessag
   }
 }
 
-/** @throws {Unavailable} with `late` after the deadline; the signal's reason when it aborts. */
+/** @throws {Unavailable} with `timeoutMessage` after the deadline, or the signal's reason when it aborts. */
 function withDeadline<T>(
   { deadline, signal }: Wait,
   timeoutMessage: string,
@@ -202,11 +205,11 @@ function sessionExpired(place: Place, cause: RaftallyError): OutcomeUnknown {
   return new OutcomeUnknown(undefined, detail, cause.attempts, cause, place);
 }
 
-/** A session that the cluster has opened, and the numbers in it. */
+/** An open session, which allocates the sequence numbers of its writes. */
 class Session {
   readonly id: number;
   #next = 1;
-  /** Numbers without an answer, in order: a call is under way, or ended without one. */
+  /** The unanswered sequence numbers, in order. Each is still in flight, or its call ended with an unknown outcome. */
   readonly #pending = new Map<number, "inFlight" | "unknown">();
   readonly #waiting: ((seq: number) => void)[] = [];
 
@@ -214,13 +217,13 @@ class Session {
     this.id = id;
   }
 
-  /** The lowest number that may still be sent. */
+  /** The lowest sequence number that may still be sent. */
   get first(): number {
     const [lowest] = this.#pending.keys();
     return lowest ?? this.#next;
   }
 
-  /** The number of a new write; waits while too many are in use. */
+  /** Allocates the sequence number for a new write. Waits while too many are in use. */
   take({ deadline, signal }: Wait): Promise<number> {
     if (this.#waiting.length === 0 && this.#hasRoom()) return Promise.resolve(this.#allocate());
     let waiter: ((seq: number) => void) | undefined;
@@ -239,8 +242,9 @@ class Session {
   }
 
   /**
-   * The number of a write that was sent before.
-   * @throws {OutcomeUnknown} if its outcome may have been forgotten: sent again it would be refused, which says nothing.
+   * Returns the sequence number of an earlier write, in order to repeat it.
+   * @throws {OutcomeUnknown} if the cluster may have forgotten the outcome. It would refuse the repeat, which proves
+   * nothing.
    */
   retake(place: Place): number {
     const { session, seq } = place;
@@ -253,13 +257,13 @@ class Session {
     return seq;
   }
 
-  /** The number will never be sent again. */
+  /** Releases a sequence number that will never be sent again. */
   end(seq: number): void {
     this.#pending.delete(seq);
     this.#wakeWaiters();
   }
 
-  /** The write has no answer. Its outcome can be asked for until the room is needed. */
+  /** Records that a write got no response. It can be repeated until its slot is needed for a new write. */
   markUnknown(seq: number): void {
     this.#pending.set(seq, "unknown");
     this.#wakeWaiters();
@@ -275,7 +279,7 @@ class Session {
     return seq;
   }
 
-  /** Those that are merely unknown give way. */
+  /** Whether a new sequence number is available. Drops the oldest writes with unknown outcomes to make room. */
   #hasRoom(): boolean {
     while (this.#next - this.first >= SESSION_PENDING_MAX) {
       if (this.#pending.get(this.first) !== "unknown") return false;

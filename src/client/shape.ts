@@ -1,4 +1,4 @@
-/** Checks objects against a table of their fields, because no compiler checks a caller in JavaScript. */
+/** Checks arguments against a table of their fields at run time, because JavaScript callers have no compiler. */
 
 import { suggest } from "../base/index.ts";
 import { describeType } from "./checks.ts";
@@ -18,7 +18,7 @@ export function orNull({ expected, accepts }: FieldType): FieldType {
   return { expected, accepts: (value) => value === null || accepts(value) };
 }
 
-/** The code that uses the field, or the node, checks its type together with its range. */
+/** Accepts any value. The field's type and range are checked where it is used, or by the server. */
 export const CHECKED_LATER: FieldType = { expected: "", accepts: () => true };
 export const STRING: FieldType = ofType("string");
 export const NUMBER: FieldType = ofType("number");
@@ -36,9 +36,12 @@ export interface ShapeOptions {
   /** Names the object in messages, such as "the options of set()". */
   readonly subject: string;
   readonly toError: (message: string) => Error;
-  /** Options of other methods that could not change the result of this one. Programs may share one options object. */
+  /**
+   * Options of other methods that cannot affect this one. They are accepted so that programs can share one options
+   * object.
+   */
   readonly ignored?: readonly string[];
-  /** The fields of another argument of the same method, and that argument's description. */
+  /** Another argument of the same method. If a field belongs there, the error message says so. */
   readonly sibling?: { readonly fields: object; readonly argument: string };
 }
 
@@ -70,7 +73,10 @@ export class Shape {
     }
   }
 
-  /** An array, a Map or an AbortSignal would pass as empty options. An AbortController is valid: it has a `signal`. */
+  /**
+   * Rejects an array, a Map or an AbortSignal, which would otherwise pass as empty options. An AbortController is
+   * accepted, because it has a `signal` field.
+   */
   #isRecord(given: unknown): given is Readonly<Record<string, unknown>> {
     if (typeof given !== "object" || given === null) return false;
     if (Object.prototype.toString.call(given) === "[object Object]") return true;

@@ -1,9 +1,9 @@
 /**
- * Streams of typed events that survive the node that sends them: when a connection ends, the next node continues after the last
- * event that the reader got.
+ * Event streams that survive node failures: when a connection ends, another node resumes after the last delivered
+ * event.
  *
- * Bytes are taken from the connection only when the reader wants an event. So a slow reader never fills the memory here; the
- * node may cut it off, and then the stream resumes.
+ * Bytes are read from the connection only when the consumer requests an event, so a slow consumer never fills the
+ * client's memory. The node may disconnect it, and the stream then resumes.
  */
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
@@ -23,7 +23,7 @@ import type {
 } from "./types.ts";
 import * as wire from "./wire.ts";
 
-/** @throws {Refused} INVALID_KEY, INVALID_QUERY; and as `follow` does. */
+/** @throws {Refused} INVALID_KEY, INVALID_QUERY. The generator throws the errors of `follow`. */
 export function watch(caller: Caller, options: WatchOptions): AsyncGenerator<WatchEvent, void, void> {
   const { key, prefix, after, consistency } = options;
   if (key !== undefined && prefix !== undefined) {
@@ -66,12 +66,12 @@ export function decodeWatchEvent({ name, data }: ServerSentEvent): WatchEvent | 
       return { kind: "resync", revision, reason, ...position };
     }
     default:
-      // Of a later version, perhaps.
+      // A later server may send new kinds of events.
       return undefined;
   }
 }
 
-/** @throws {Refused} INVALID_QUERY; and as `follow` does. */
+/** @throws {Refused} INVALID_QUERY. The generator throws the errors of `follow`. */
 export function clusterEvents(
   caller: Caller,
   options: ClusterEventOptions,
@@ -112,18 +112,18 @@ function parseEventData(data: string): JsonObject {
   return anyObject(json, "event");
 }
 
-/** What kind of stream it is. */
+/** Describes how to request and decode a stream. */
 interface StreamKind<T> {
   /** Path and query. */
   readonly path: string;
-  /** Continues after this event id of an earlier stream. */
+  /** The stream resumes after the event with this ID. */
   readonly lastId: string | undefined;
-  /** Takes an event apart; undefined for one that means nothing here. @throws {Malformed}. */
+  /** Decodes an event. Returns undefined for an unknown kind of event. @throws {Malformed} */
   readonly decode: (event: ServerSentEvent) => T | undefined;
 }
 
 const SILENCE_MS = 40_000;
-/** The pause before a lost connection is made anew, at another node; doubled while no event comes. In ms. */
+/** The initial delay before reconnecting, in ms. It doubles with each reconnection until an event arrives. */
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 2_000;
 
@@ -202,7 +202,7 @@ function decodeConnection({ stream, headers, base }: HttpResponse): Connected {
   return { stream, base };
 }
 
-/** One connection, or the attempt to get one. */
+/** One connection, including the attempt to establish it. */
 class StreamConnection {
   readonly #controller = new AbortController();
   readonly #outer: AbortSignal | undefined;
@@ -220,13 +220,16 @@ class StreamConnection {
     return this.#controller.signal;
   }
 
-  /** Ends when the sender ends it. @throws {Error} when nothing came for `silenceMs`, or the connection broke. */
+  /**
+   * Yields events until the server ends the stream. @throws {Error} if the connection breaks or is silent for
+   * `silenceMs`.
+   */
   async *events(stream: ReadableStream<Uint8Array>, silenceMs: number): AsyncGenerator<ServerSentEvent> {
     const reader = stream.getReader();
     this.#reader = reader;
     const decoder = new TextDecoder();
     const parser = new EventParser();
-    // Not every fetch that a client may be given heeds its signal.
+    // Cancel the reader explicitly, because a custom `fetch` may ignore its signal.
     this.signal.addEventListener("abort", () => void reader.cancel().catch(() => undefined));
     while (!isAborted(this.signal)) {
       const { done, value } = await withTimeout(reader.read(), silenceMs);
@@ -242,7 +245,7 @@ class StreamConnection {
         signal?.removeEventListener("abort", end);
         resolve();
       };
-      // Half fixed, half random, so that readers that were cut off together do not come back together.
+      // Add jitter, so that clients that were disconnected together do not reconnect together.
       const timer = setTimeout(end, ms * (0.5 + Math.random() / 2));
       signal?.addEventListener("abort", end);
       if (isAborted(signal)) end();
@@ -256,7 +259,7 @@ class StreamConnection {
   }
 }
 
-/** @throws {Error} if `read` takes longer. */
+/** @throws {Error} if `read` takes longer than `ms`. */
 function withTimeout<T>(read: Promise<T>, ms: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`nothing came for ${ms} ms`)), ms);
@@ -269,24 +272,24 @@ function describeError(error: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/** A function, because TypeScript would not expect the signal to change between two looks at it. */
+/** This is a function because TypeScript would otherwise narrow `aborted` and assume that it cannot change. */
 function isAborted(signal: AbortSignal | undefined): boolean {
   return signal?.aborted === true;
 }
 
-/** One event as it came. */
+/** A server-sent event, before its data is decoded. */
 export interface ServerSentEvent {
-  /** `message` where the sender gave no name. */
+  /** Defaults to `message` if the server sent no name. */
   readonly name: string;
   readonly data: string;
-  /** The latest id that was sent, with this event or before it. */
+  /** The most recent ID that the server sent, with this event or an earlier one. */
   readonly id: string | undefined;
 }
 
-/** No event of a node comes near; whatever sends more is none, and must not fill the memory. */
+/** Far above the size of any real event. The limit keeps a foreign server from filling the memory. */
 const EVENT_CHARACTERS_MAX = 4 * 1024 * 1024;
 
-/** Takes text in pieces and gives the events that are complete. */
+/** An incremental parser for server-sent events: it takes chunks of text and returns the complete events. */
 export class EventParser {
   #rest = "";
   #name = "";
@@ -298,7 +301,7 @@ export class EventParser {
   push(text: string): readonly ServerSentEvent[] {
     const events: ServerSentEvent[] = [];
     const lines = (this.#rest + text).split(/\r\n|\n|\r(?!$)/);
-    // A line feed may still follow a carriage return at the very end.
+    // Keep the incomplete last line. It includes a trailing CR, because the next chunk may start with the LF.
     this.#rest = lines.pop() ?? "";
     for (const line of lines) {
       if (line === "") events.push(...this.#dispatch());

@@ -1,18 +1,21 @@
-/** The bearer token that goes with every request of a client. */
+/** Adds the bearer token to every request of a client. */
 
 import { NotSent } from "./attempt.ts";
 import type { ClientOptions } from "./types.ts";
 
-/** What RFC 6750, section 2.1, takes for one. */
+/** The syntax of a bearer token (RFC 6750, section 2.1). */
 const BEARER_TOKEN = /^[A-Za-z0-9._~+/-]+=*$/;
 
 /**
- * Nodes pass requests with a token on to the leader, for clients that drop it when they follow a redirect. This client keeps it,
- * and saves the detour. Browsers hide redirects, so there nodes pass all requests on.
+ * Nodes forward authenticated requests to the leader, because many HTTP clients drop the token on a redirect. This
+ * client keeps the token, so it asks for redirects and saves a hop. It cannot do so in browsers, which hide redirects.
  */
 const FOLLOWS_REDIRECTS = !("window" in globalThis || "WorkerGlobalScope" in globalThis);
 
-/** `fetchIt` with a bearer token in every request. @throws {RangeError} without showing the token. */
+/**
+ * Wraps `fetchFn` to send the token with every request. @throws {RangeError} for an invalid token, without revealing
+ * it.
+ */
 export function withToken(fetchFn: typeof fetch, token: ClientOptions["token"]): typeof fetch {
   if (token === undefined) return fetchFn;
   const send = (text: string, input: string | URL | Request, init?: RequestInit): Promise<Response> => {
@@ -30,7 +33,7 @@ export function withToken(fetchFn: typeof fetch, token: ClientOptions["token"]):
     const first = source.latest();
     const text = await awaitToken(first, init?.signal);
     const response = await send(text, input, init);
-    // A node that does not know the token has done nothing.
+    // A 401 means that the node did nothing, so the request can be repeated with a new token.
     if (response.status !== 401) return response;
     source.drop(first);
     const renewed = await awaitToken(source.latest(), init?.signal).catch(() => text);
@@ -45,7 +48,7 @@ function checkToken(token: string): string {
   throw new RangeError("token must be a bearer token: letters, digits and - . _ ~ + / =");
 }
 
-/** Asks the program for a token once for all requests that need it. */
+/** Calls the program's token provider, and caches the result for all requests. */
 class TokenSource {
   readonly #provider: () => string | Promise<string>;
   #latest: Promise<string> | undefined;
@@ -62,13 +65,13 @@ class TokenSource {
     return pending;
   }
 
-  /** The next request needs another one than `token`, unless there is one already. */
+  /** Discards a rejected token, unless it has already been replaced. */
   drop(token: Promise<string>): void {
     if (this.#latest === token) this.#latest = undefined;
   }
 }
 
-/** @throws {NotSent} if there is no token before the signal aborts. */
+/** @throws {NotSent} if the provider fails, or if the signal aborts first. */
 async function awaitToken(token: Promise<string>, signal: AbortSignal | null | undefined): Promise<string> {
   const aborted = new Promise<never>((_, reject) => {
     signal?.addEventListener("abort", () => reject(new Error("it took too long")), { once: true });

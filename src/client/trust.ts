@@ -1,6 +1,9 @@
-/** Requests that trust the certificates of given authorities. Only in Node.js: in a browser, its user decides that. */
+/**
+ * A `fetch` that trusts a custom certificate authority. It works only in Node.js; in a browser, the user manages
+ * trust.
+ */
 
-/** Not written into the `import`, because tools that bundle the client for browsers would include the package. */
+/** The name is kept out of the `import()` call, so that bundlers do not include the package in browser builds. */
 const UNDICI: string = "undici";
 
 interface Undici {
@@ -8,7 +11,7 @@ interface Undici {
   readonly Agent: new (options: { readonly connect: { readonly ca: string } }) => object;
 }
 
-/** @param ca certificates of authorities, in PEM form. No others are trusted. */
+/** @param ca the certificates of the only authorities to trust, in PEM format. */
 export function fetchTrusting(ca: string): typeof fetch {
   if (!ca.includes("BEGIN CERTIFICATE"))
     throw new RangeError("ca must be the text of a certificate in PEM form, not the name of a file");

@@ -1,4 +1,4 @@
-/** Options and results of the client. Counter values are bigint; everything else fits a number. */
+/** The client's options and results. Counter values are bigints, and all other integers are numbers. */
 
 import type { Int64 } from "./checks.ts";
 import type { Place } from "./errors.ts";
@@ -11,53 +11,59 @@ type RequiredOnly<T, Name extends keyof T> = Pick<T, Name> & Partial<T>;
 
 export interface ClientOptions {
   /**
-   * Base URLs of the nodes, such as `http://127.0.0.1:4000`. At least one that answers; the client learns who leads and,
-   * while it works, who else belongs to the cluster.
+   * Base URLs of the nodes, such as `http://127.0.0.1:4000`. One reachable node is enough: the client discovers the
+   * leader and the other members while it runs.
    */
   readonly urls: readonly string[];
-  /** Defaults to the global one. */
+  /** Defaults to the global `fetch`. */
   readonly fetch?: typeof fetch;
   /**
-   * For https, in Node.js: the certificates of the authorities to trust, in PEM form, in place of those that Node.js knows. The
-   * text, not the name of a file. Excludes `fetch`.
+   * The certificate authorities to trust for https instead of the built-in ones, as PEM text (not a file name). Works
+   * only in Node.js, and cannot be combined with `fetch`.
    */
   readonly ca?: string;
   /**
-   * Sent to every node as a bearer token: says what the client may do where access is required, and gives it a share of its
-   * own where nodes limit how much is asked (`--rate-limit`). A function is asked for the first request, and again when a node
-   * does not know the token.
+   * The API token, sent to every node as a bearer token. It sets the client's permissions if authentication is
+   * required, and gives the client its own quota under `--rate-limit`. A function is called before the first request,
+   * and again whenever a node rejects the token.
    */
   readonly token?: string | (() => string | Promise<string>);
-  /** For a whole call, all its attempts and pauses included, in ms. 10,000 by default. */
+  /** The timeout of a call including all retries, in ms. 10,000 by default. */
   readonly timeoutMs?: number;
   /**
-   * For the first attempt at each node, in ms; doubled with every further round, so that a paused node costs
-   * little and a slow cluster still gets its time. 1,500 by default.
+   * The timeout of the first attempt at each node, in ms; 1,500 by default. It doubles in each round, so that a paused
+   * node costs little time but a slow cluster still gets enough.
    */
   readonly attemptTimeoutMs?: number;
-  /** The first pause after no node could serve, in ms; doubled each round. 50 by default. */
+  /**
+   * The initial delay after a round in which no node could serve the call, in ms; 50 by default. It doubles in each
+   * round.
+   */
   readonly backoffMsMin?: number;
-  /** No pause is longer, except one that a node asked for (`Retry-After`). In ms, 1,000 by default. */
+  /** The maximum delay between rounds, in ms; 1,000 by default. A node's `Retry-After` may exceed it. */
   readonly backoffMsMax?: number;
   /**
-   * How often the client asks who belongs to the cluster, while calls are made, in ms: nodes that were added are then
-   * asked too, and those that left no more. 1,000 by default; 0 keeps it to `urls`, as behind a load balancer whose
-   * nodes cannot be reached from here.
+   * How often the client refreshes the member list while it makes calls, in ms; 1,000 by default. It then uses added
+   * nodes and stops using removed ones. 0 restricts the client to `urls`, for example behind a load balancer whose
+   * nodes are not directly reachable.
    */
   readonly discoverMs?: number;
   /**
-   * How a retried write counts once. `keys`, the default: each write carries an idempotency key, which the cluster
-   * remembers, and with which any process may ask for its outcome again. `sessions`: the client opens a session with
-   * its first write and numbers its writes; the cluster remembers a few outcomes for each client, however much it
-   * writes. For programs that write much. At most 256 writes of one client are then in flight; more wait. A write with
-   * an `idempotencyKey` of its own stays outside the session.
+   * How retried writes are deduplicated.
+   *
+   * `keys` (the default): each write carries an idempotency key. The cluster remembers it, and any process can use it
+   * to learn the outcome.
+   *
+   * `sessions`, for programs that write a lot: the client opens a session and numbers its writes, so the cluster
+   * remembers only a few outcomes per client. At most 256 writes are in flight, and further writes wait. A write with
+   * its own `idempotencyKey` does not use the session.
    */
   readonly exactlyOnce?: "keys" | "sessions";
 }
 
-/** For one call. */
+/** The options that every call accepts. */
 export interface CallOptions {
-  /** Ends the call. An aborted write that may have reached the cluster rejects with `OutcomeUnknown`. */
+  /** Aborts the call. An aborted write that may have reached the cluster rejects with `OutcomeUnknown`. */
   readonly signal?: AbortSignal;
   /** Replaces the client's `timeoutMs` for this call. */
   readonly timeoutMs?: number;
@@ -65,22 +71,25 @@ export interface CallOptions {
 
 export interface WriteOptions extends CallOptions {
   /**
-   * 1 to 255 printable ASCII characters, no space at either end. Made up for each call when left out; give one to make the same write
-   * again after an `OutcomeUnknown`, or from another process.
+   * 1 to 255 printable ASCII characters, without leading or trailing spaces. By default each call generates a key.
+   * Pass one to repeat a write safely after `OutcomeUnknown`, or from another process.
    */
   readonly idempotencyKey?: string;
   /**
-   * From an `OutcomeUnknown` of a client with sessions: makes the same write again, which counts once at most. To be
-   * asked soon: it is remembered while fewer than 256 writes follow, and until the session expires.
+   * Repeats a session write safely: pass the `place` of its `OutcomeUnknown`. Do so promptly, because the outcome is
+   * forgotten after 256 further writes or when the session expires.
    */
   readonly place?: Place;
 }
 
-/** At most one condition; without one the counter is set whatever it is. */
+/** Give at most one condition. Without a condition, the counter is always set. */
 export interface SetOptions extends WriteOptions {
-  /** When the counter ends, as in {@link Increment}; `keep`: as before. Without it the counter does not end. */
+  /**
+   * The counter's expiry, as in {@link Increment}, or `keep` to retain the current one. By default the expiry is
+   * removed.
+   */
   readonly expires?: string | Date;
-  /** Refused with REVISION_MISMATCH unless the counter's revision is this one; 0: it must not exist. */
+  /** Refused with REVISION_MISMATCH unless the counter has this revision. 0 means that the counter must not exist. */
   readonly ifRevision?: number;
   /** Refused with REVISION_MISMATCH if the counter exists. */
   readonly ifAbsent?: boolean;
@@ -88,13 +97,12 @@ export interface SetOptions extends WriteOptions {
   readonly ifExists?: boolean;
 }
 
-/** At most one condition. */
 export interface ExpireOptions extends WriteOptions {
   /** Refused with REVISION_MISMATCH unless the counter's revision is this one. */
   readonly ifRevision?: number;
 }
 
-/** At most one condition. */
+/** Give at most one condition. */
 export interface DeleteOptions extends WriteOptions {
   /** Refused with REVISION_MISMATCH unless the counter's revision is this one. */
   readonly ifRevision?: number;
@@ -115,20 +123,20 @@ export type LogPosition = Pick<wire.Counter, "index" | "term">;
 /** A counter after a write. */
 export type Changed = wire.BatchResult;
 
-/** What an increment, a set or a delete gives; of a deleted counter the value is 0. */
+/** The result of an increment, set or delete. A deleted counter has the value 0. */
 export interface Incremented extends Changed, LogPosition {
   /** Whether this is the outcome of an earlier attempt with the same idempotency key. */
   readonly replayed: boolean;
 }
 
-/** Numbers that nobody else gets: `from` to `to`, both included. */
+/** A range of numbers reserved for the caller, from `from` to `to` inclusive. */
 export interface Allocation extends Counter, Omit<wire.Allocated, "count"> {
   /** The size of the range: to - from + 1. */
   readonly count: bigint;
   readonly replayed: boolean;
 }
 
-/** How old an answer may be. */
+/** How stale the result of a read may be. */
 export interface Age {
   /**
    * For a stale read: ms since the node last heard from a leader, `Infinity` if it has not since it started. Otherwise 0.
@@ -139,52 +147,52 @@ export interface Age {
 export interface Reading extends Omit<wire.Counter, "ageMs">, Age {}
 
 /**
- * `linearizable` sees every write that was acknowledged before the read began. `stale` answers at once from
- * whatever the asked node has applied.
+ * A `linearizable` read sees every write that was acknowledged before it began. A `stale` read returns immediately
+ * with whatever the node has applied.
  */
 export type Consistency = "linearizable" | "stale";
 
 export interface ReadOptions extends CallOptions {
   readonly consistency?: Consistency;
   /**
-   * Answered only by a state that has applied this entry of the log: with the `index` of a write's answer, a client
-   * reads its own write from any node, also with `consistency: "stale"`.
+   * The node responds only after it has applied this log index. Pass the `index` of a write's result to read that
+   * write from any node, even with `consistency: "stale"`.
    */
   readonly minIndex?: number;
 }
 
 export interface GetOptions extends ReadOptions {
-  /** Reads the counter of the current hour, day or month, as increments with `per` count it. */
+  /** Reads the counter of the current hour, day or month that increments with `per` write to. */
   readonly per?: PeriodUnit;
-  /** With `per`: as for increments. */
+  /** The time zone for `per`, as in {@link Increment}. */
   readonly zone?: string;
 }
 
 export interface ListOptions extends ReadOptions {
-  /** Only counters whose key begins with this. */
+  /** Lists only counters whose key starts with this prefix. */
   readonly prefix?: string;
   /**
-   * Only counters whose whole key matches this glob, as in Redis: `*` any text, `?` one character, `[abc]`, `[a-z]`,
-   * `[^a]`; a backslash before any of these takes it as it stands.
+   * Lists only counters whose whole key matches this Redis-style glob: `*` for any text, `?` for one character,
+   * `[abc]`, `[a-z]` and `[^a]`. A backslash escapes any of these characters.
    */
   readonly match?: string;
-  /** By key (the default), by value from the least up, or from the greatest down. */
+  /** Sorts by key (the default), by ascending value, or by descending value. */
   readonly order?: "key" | "value" | "-value";
-  /** 1 to 1,000; 100 by default. */
+  /** The page size: 1 to 1,000, 100 by default. */
   readonly limit?: number;
-  /** From the page before. */
+  /** The `cursor` of the previous page. */
   readonly cursor?: string;
 }
 
 export interface Page extends Omit<wire.Page, "next" | "hint" | "ageMs">, Age {
-  /** Gives the next page; undefined on the last. */
+  /** Pass this as the option `cursor` to get the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
 }
 
 export interface SumOptions extends ReadOptions {
-  /** Only counters whose key begins with this. */
+  /** Sums only counters whose key starts with this prefix. */
   readonly prefix?: string;
-  /** Groups by this many `:` segments after the prefix, 0 to 8. 0 by default: no groups. */
+  /** Groups by this many `:`-separated segments after the prefix, from 0 to 8. The default, 0, returns no groups. */
   readonly depth?: number;
 }
 
@@ -203,7 +211,10 @@ export interface Selection extends Omit<wire.Selection, "hint" | "ageMs">, Age {
 /** One operation of a batch; an increment when `op` is left out. */
 export type Operation =
   | ({ readonly op?: "increment"; readonly key: string } & Increment)
-  /** Refused with REVISION_MISMATCH unless the counter's revision is `ifRevision`; 0: must not exist, "any": must. */
+  /**
+   * Refused with REVISION_MISMATCH unless the revision is `ifRevision`. 0 requires an absent counter, "any" an
+   * existing one.
+   */
   | {
       readonly op: "set";
       readonly key: string;
@@ -213,7 +224,7 @@ export type Operation =
     }
   | { readonly op: "delete"; readonly key: string; readonly ifRevision?: number | "any" };
 
-/** The end of a counter, as one operation of a batch. */
+/** A batch operation that sets a counter's expiry. */
 export interface ExpireOperation {
   readonly op: "expire";
   readonly key: string;
@@ -221,7 +232,7 @@ export interface ExpireOperation {
   readonly ifRevision?: number | "any";
 }
 
-/** Ends the hold of a member, as one operation of a batch: what it added stays (`confirm`), or is taken back. */
+/** A batch operation that resolves a hold: `confirm` makes its increment permanent, and `release` undoes it. */
 export interface SettleOperation {
   readonly op: "confirm" | "release";
   readonly key: string;
@@ -256,10 +267,10 @@ export interface StatusReport extends RequiredOnly<Omit<wire.NodeStatus, "peers"
   readonly peers?: readonly RequiredOnly<wire.Peer, "id" | "reachable">[];
 }
 
-/** A node to add, with the values that `status` of the new node shows. */
+/** A node to add. The new node's own `status` shows these values. */
 export type NewMember = wire.Member;
 
-/** Where a member is reached from now on; at least one of the two. */
+/** A member's new addresses. Give at least one. */
 export type NewAddresses = Partial<Pick<NewMember, "peer" | "api">>;
 
 /** A member as one node sees it. While the voters change, a `joining` or `leaving` member votes in only one of the two sets. */
@@ -273,20 +284,20 @@ export interface Membership extends Explicit<Omit<wire.Members, "members">> {
   readonly members: readonly MemberView[];
 }
 
-/** A change of the membership. One is under way at a time. */
+/** A membership change. Only one can be in progress at a time. */
 export type MembershipChange =
-  /** Becomes a learner: it receives the log and has no vote. */
+  /** Adds a learner, which receives the log but does not vote. */
   | { readonly kind: "add"; readonly member: NewMember }
-  /** A learner that has caught up gets a vote. */
+  /** Makes a learner a voter once it has caught up. */
   | { readonly kind: "promote"; readonly id: string }
-  /** Leaves for good: neither its id nor its data directory can come back. */
+  /** Removes a member permanently. Neither its ID nor its data directory can rejoin. */
   | { readonly kind: "remove"; readonly id: string }
-  /** In one change the learner `by` gets a vote and `id` leaves. */
+  /** Promotes the learner `by` and removes the member `id` in one change. */
   | { readonly kind: "replace"; readonly id: string; readonly by: string }
-  /** Changes the addresses; one that is left out stays. */
+  /** Changes a member's addresses. An omitted address is unchanged. */
   | ({ readonly kind: "move"; readonly id: string } & NewAddresses);
 
-/** The membership once a change is in force. */
+/** The membership after a change has taken effect. */
 export interface MembershipDone extends Pick<wire.Configuration, "voters" | "learners"> {
   /** The log index of the change. Undefined if the response was lost and the member list showed that the change was made. */
   readonly index: number | undefined;
@@ -302,19 +313,19 @@ export interface MembershipPlan extends Pick<wire.MembershipPlan, "before" | "af
 }
 
 /**
- * `read`: values, sums, lists and changes. `count`: increments up and down, holds and sessions. `write`: everything that changes
- * counters. `operate`: members, backups, tokens.
+ * A permission. `read` allows values, sums, lists and watches. `count` allows increments, decrements, holds and
+ * sessions. `write` allows every change to counters. `operate` allows managing members, backups and tokens.
  */
 export type Right = keyof wire.Permissions;
 
-/** For each right how the keys begin that it is for. `""` is every key. */
+/** The key prefixes to which each permission applies. The prefix `""` matches every key. */
 export type Rights = Readonly<wire.Permissions>;
 
-/** What may be done without a token: `everything`, until access is required. */
+/** The permissions of anonymous clients. They are `everything` until authentication is required. */
 export type Anyone = Rights | "everything";
 
 export interface CreateTokenOptions extends CallOptions {
-  /** After a duration such as `90d`, or at a moment. Without it the token does not expire. */
+  /** The token's lifetime, such as `90d`, or its expiry time. By default the token does not expire. */
   readonly expires?: string | Date;
 }
 
@@ -329,94 +340,97 @@ export interface Tokens {
   readonly anyone: Anyone;
 }
 
-/** A backup on its way. It has arrived whole once `stream` has ended after `bytes` bytes. */
+/** A backup download. It is complete if `stream` ends after exactly `bytes` bytes. */
 export interface BackupDownload {
   readonly stream: ReadableStream<Uint8Array>;
   readonly bytes: number;
-  /** The last entry of the log that is in it. */
+  /** The index of the last log entry that the backup includes. */
   readonly index: number;
   readonly term: number;
-  /** Of the counters inside, to compare with that of a node. */
+  /** The state digest of the backed-up counters, which can be compared with a node's digest. */
   readonly digest: number;
-  /** Of the snapshot inside, 64 hex digits. */
+  /** The SHA-256 hash of the snapshot in the backup, as 64 hex digits. */
   readonly sha256: string;
-  /** The name that the node proposes. */
+  /** The file name that the node suggests. */
   readonly filename: string;
 }
 
-/** What happens to the connection beneath a stream. */
+/** A change in the state of a stream's connection. */
 export type Connection =
   | { readonly kind: "connected"; readonly url: string }
-  /** The stream reconnects by itself, at another node if necessary. */
+  /** The stream reconnects automatically, to another node if necessary. */
   | { readonly kind: "lost"; readonly url: string; readonly reason: string };
 
-/** What all streams can be given. */
+/** The options that every stream accepts. */
 export interface StreamOptions {
-  /** Ends the stream: the loop over it ends, without an error. */
+  /** Aborts the stream. A loop over the stream then ends without an error. */
   readonly signal?: AbortSignal;
-  /** Maximum silence of a connection, in ms. 40,000 by default; nodes send a heartbeat every 10 s. */
+  /** The client reconnects after this many ms of silence; 40,000 by default. Nodes send a heartbeat every 10 s. */
   readonly silenceMs?: number;
   /**
-   * How long to look for a node before the stream ends with `Unavailable`, in ms. By default the client's `timeoutMs`
-   * for the first connection, and no limit afterwards.
+   * How long to keep trying to connect before the stream throws `Unavailable`, in ms. The default is the client's
+   * `timeoutMs` for the first connection, and no limit for reconnections.
    */
   readonly giveUpMs?: number;
   /** Called when a connection is made, and when it is lost. */
   readonly onConnection?: (connection: Connection) => void;
 }
 
-/** What to watch: one counter, those of a prefix, or, with neither, all. */
+/** Watches one `key`, all counters with a `prefix`, or all counters if neither is given. */
 export interface WatchOptions extends StreamOptions {
   readonly key?: string;
   readonly prefix?: string;
-  /** Continues after this revision: `to` of the last change that was seen. By default the watch begins now. */
+  /** Resumes after this revision, which is the `to` of the last change received. By default the watch starts now. */
   readonly after?: number;
-  /** Of the revision to begin at: `linearizable` by default; `stale`: whatever the asked node has. */
+  /** How the starting revision is read: `linearizable` (the default), or `stale` for whatever the node has applied. */
   readonly consistency?: Consistency;
 }
 
-/** An event of a watch. */
 export type WatchEvent = WatchOpen | WatchChange | WatchResync;
 
 /**
- * The first event of a watch without `after`. To have the state too, list it with `minIndex: index` now: what changes
- * from here on comes as a change.
+ * The first event of a watch without `after`. To get the initial state, list the counters with `minIndex: index`.
+ * Every later change arrives as an event.
  */
 export interface WatchOpen extends Omit<wire.WatchOpened, "value" | "exists"> {
   readonly kind: "open";
-  /** Of a watch of one key. */
+  /** The counter's current state. Set only when watching one key. */
   readonly counter: { readonly value: bigint; readonly exists: boolean } | undefined;
 }
 
 /**
- * A counter has changed. Changes of one key that follow each other closely come as one, with the latest value. On one
- * connection the ranges `from` to `to` follow each other without gap or overlap. Pass `to` as `after` to resume in a later watch.
+ * A counter has changed. Rapid changes to one key are merged into one event with the latest value. On one connection,
+ * the ranges `from` to `to` are contiguous and do not overlap. Pass `to` as `after` to resume in a later watch.
  */
 export interface WatchChange extends wire.WatchChange {
   readonly kind: "change";
 }
 
 /**
- * The cluster no longer remembers some changes that were missed: read the counters again. From here on no change is
- * missed.
+ * The watch missed changes that the cluster no longer remembers, so read the counters again. No change after this
+ * event is missed.
  */
 export interface WatchResync extends wire.WatchResync {
   readonly kind: "resync";
 }
 
 export interface ClusterEventOptions extends StreamOptions {
-  /** Also sends pictures of the node at this interval, 50 to 5,000 ms, and at once when its role changes. */
+  /**
+   * Requests a status snapshot of the node at this interval (50 to 5,000 ms), and immediately when its role changes.
+   */
   readonly pictures?: number;
 }
 
-/** What one node tells of itself. */
+/** An item in a node's event stream. */
 export type ClusterStreamEvent =
   | { readonly kind: "event"; readonly event: ClusterEvent }
   | { readonly kind: "picture"; readonly picture: NodePicture }
-  /** Events were missed: the node was started anew, or another one answers, or they were too many. */
+  /**
+   * Events were missed, because the node restarted, the stream moved to another node, or there were too many events.
+   */
   | { readonly kind: "resync" };
 
-/** Something that happened to a node or that it noticed. */
+/** An event that a node reports, such as an election or a lost link. */
 export type ClusterEvent = wire.ClusterEvent;
 
 export type NodeRole = wire.NodeStatus["role"];
@@ -452,7 +466,7 @@ export type PictureEntry = wire.NodePicture["tail"][number];
 /** The messages of one kind, such as `append` or `heartbeat`, sent to one peer since the previous status snapshot. */
 export type PictureMessages = wire.NodePicture["messages"][number];
 
-/** Counted since the node's process started. */
+/** Request counts since the node's process started. */
 export type PictureTally = wire.Tally;
 
 /**

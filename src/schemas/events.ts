@@ -85,7 +85,7 @@ export const tally = z.object({
   revisionAtStart: whole.describe("The revision of this node's state when it started"),
 });
 
-/** By name under components/schemas. */
+/** The keys are the names under components/schemas in the OpenAPI document. */
 export const EVENT_SCHEMAS = {
   WatchOpened: opened,
   WatchChange: change,

@@ -1,6 +1,6 @@
 /**
- * The zod schema of every answer. The OpenAPI document publishes them, and the tests validate every answer against it.
- * The published schemas allow additional fields, because later versions may add some; the tests do not.
+ * The zod schema of every response. The OpenAPI document publishes them, and the tests validate every response against
+ * it. The published schemas allow additional fields, because later versions may add some; the tests do not.
  */
 
 import { z } from "zod";
@@ -240,7 +240,6 @@ const problem = z
   })
   .meta({ description: "A problem document (RFC 9457)" });
 
-/** For the routes of other counter services. */
 const control = z.object({
   beyondLoopback: z.boolean().meta({ description: "Whether other machines may reach the node" }),
   local: z.object({ url: z.string(), token: z.string() }).optional().meta({
@@ -304,7 +303,7 @@ const access = {
   Access: z.object({ anyone }),
 };
 
-/** By name under components/schemas. */
+/** The keys are the names under components/schemas in the OpenAPI document. */
 export const RESPONSE_SCHEMAS = {
   Counter: counter,
   CounterRow: counterRow,

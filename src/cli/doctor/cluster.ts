@@ -1,4 +1,4 @@
-/** Judges a cluster by what its nodes say: the findings of the doctor, and its summary. Pure. */
+/** Turns the polled statuses of a cluster into the doctor's findings and summary. Does no I/O. */
 
 import { compareDigests, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { isLoopback } from "../values.ts";
@@ -8,10 +8,10 @@ import { absentMembers, configurationFindings, links, quorum, silentUrls } from 
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
 import { roundTrips } from "./round-trips.ts";
 
-/** Logs and certificates suffer if a clock is off by more than this, ms. Counts do not depend on one clock. */
+/** A larger clock offset, in ms, affects logs and certificates. Counters do not depend on any one clock. */
 const CLOCK_MS_MAX = 2_000;
 
-/** The findings, in the order in which to deal with them. @param urls that the user gave. */
+/** Returns the findings in the order in which to address them. @param urls the URLs that the user gave. */
 export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]): readonly Finding[] {
   const nodes = polls.filter((poll): poll is RespondingNode => poll.status !== undefined);
   if (nodes.length === 0) return [];
@@ -42,7 +42,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
   ];
 }
 
-/** What was seen, in a sentence. */
+/** Summarizes in one sentence which nodes responded and which of them is the leader. */
 export function summary(polls: readonly NodePoll[]): string {
   const nodes = polls.flatMap(({ status }) => status ?? []);
   const main = mainCluster(nodes);
@@ -61,7 +61,7 @@ function belongsTo(status: PolledStatus, cluster: string): boolean {
   return status.clusterId === cluster || status.clusterId === "";
 }
 
-/** The cluster of most nodes, or else the one that was named first. */
+/** Returns the cluster ID that most nodes report. In a tie, the first one wins. */
 function mainCluster(nodes: readonly PolledStatus[]): string {
   const ids = nodes.map(({ clusterId }) => clusterId).filter((id) => id !== "");
   const count = (id: string): number => ids.filter((each) => each === id).length;
@@ -124,10 +124,10 @@ function digests(seen: readonly ObservedNode[]): readonly Finding[] {
   ];
 }
 
-/** @param voters of the cluster; empty if there is no cluster yet. */
+/** @param voters the cluster's voters. Empty if the cluster has not formed yet. */
 function readiness({ status, failing, url }: RespondingNode, voters: readonly string[]): readonly Finding[] {
   if (status.state !== "running") {
-    // A node that still reads its log reports `forming`, too.
+    // A node that is still reading its log also reports `forming`.
     const isStarting = status.state === "forming" && voters.includes(status.id);
     return [
       {
@@ -200,10 +200,10 @@ function formatOffset(aheadMs: number): string {
 }
 
 const DAY_MS = 86_400_000;
-/** Time to renew a certificate before it ends. The alert RaftallyCertificateEnds goes by the same. */
+/** The doctor warns this many days before a certificate expires, like the alert RaftallyCertificateEnds. */
 const CERTIFICATE_DAYS_MIN = 14;
 
-/** Said once, because it is the cluster that is open. */
+/** Reports at most one finding, because open access is a setting of the whole cluster. */
 function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
   const exposed = nodes.find(({ status }) => status.accessRequired === false && !isLocal(status.apiUrl));
   if (exposed === undefined) return [];

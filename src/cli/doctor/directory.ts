@@ -1,4 +1,4 @@
-/** Findings about a data directory. Pure. */
+/** The doctor's findings about a data directory. Does no I/O. */
 
 import type { DirectoryReport } from "../../node/index.ts";
 import { describeLoss, formatSkipCommand } from "../failing-entry.ts";
@@ -6,14 +6,14 @@ import { diskSpaceFinding, type Finding, formatBytes, listed, type Syncs, syncFi
 
 export interface DirectoryInspection {
   readonly report: DirectoryReport;
-  /** Undefined if they could not be measured. */
+  /** The measured fsync latencies. Undefined if they could not be measured. */
   readonly syncs: Syncs | undefined;
 }
 
-/** The findings, in the order in which to deal with them. */
+/** Returns the findings in the order in which to address them. */
 export function judgeDirectory({ report, syncs }: DirectoryInspection): readonly Finding[] {
   const { directory, disk, unfinished } = report;
-  // What an interrupted restore or recovery left is incomplete, not lost or damaged.
+  // An interrupted restore or recovery leaves incomplete files, which must not be reported as lost or damaged.
   const state =
     unfinished === undefined ? [...emptiness(report), ...damage(report), ...failingEntries(report)] : [];
   return [
@@ -165,7 +165,7 @@ function leftovers(report: DirectoryReport): readonly Finding[] {
   return found;
 }
 
-/** With more entries than this to apply, a start takes a while. */
+/** The doctor notes a slow next start if at least this many log entries must be replayed. */
 const REPLAY_ENTRIES = 100_000;
 
 function replayBacklog({ directory, log, state, disk }: DirectoryReport): readonly Finding[] {
@@ -184,7 +184,7 @@ function replayBacklog({ directory, log, state, disk }: DirectoryReport): readon
   ];
 }
 
-/** `text` as a sentence. A path at its beginning keeps its case. */
+/** Capitalizes `text` and ends it with a period. A leading path keeps its case. */
 function sentence(text: string): string {
   const isPath = /^\S*[./]\S/.test(text);
   const first = isPath ? text.charAt(0) : text.charAt(0).toUpperCase();

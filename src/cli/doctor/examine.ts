@@ -1,4 +1,4 @@
-/** Examines a data directory for the doctor: that of one node, or that of a local cluster with several. */
+/** Examines the data directory of one node, or of a local cluster with several nodes. */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { probeSyncs } from "./probe.ts";
 
 export interface Examined {
   readonly findings: readonly Finding[];
-  /** What was seen, as sentences. */
+  /** Sentences that describe what was examined. */
   readonly seen: readonly string[];
   /** What could not be examined, and why. */
   readonly blind: readonly string[];
@@ -20,7 +20,7 @@ export interface Examined {
 
 export const NOTHING: Examined = { findings: [], seen: [], blind: [] };
 
-/** @param polls at the cluster that the directory should belong to; empty if no node was asked. */
+/** @param polls the polled nodes of the cluster that the directory should belong to. Empty if no node was polled. */
 export async function examineDirectory(data: string, polls: readonly NodePoll[]): Promise<Examined> {
   if (!existsSync(data)) return { ...NOTHING, blind: [`There is no directory ${data}.`] };
   try {
@@ -29,7 +29,7 @@ export async function examineDirectory(data: string, polls: readonly NodePoll[])
     if (nodes === undefined) return await examineNode(data, syncs, polls);
     const names = listed(nodes.map(({ id }) => id));
     const parts: Examined[] = [{ ...NOTHING, seen: [`${data} holds a local cluster: ${names}.`] }];
-    // The nodes share one disk, so only the first reports on it.
+    // The nodes share one disk, so disk findings are reported only for the first node.
     for (const [at, { directory }] of nodes.entries()) {
       const { findings, ...part } = await examineNode(directory, at === 0 ? syncs : undefined, polls);
       const own = at === 0 ? findings : findings.filter(({ code }) => code !== "disk-nearly-full");
@@ -46,8 +46,8 @@ export async function examineDirectory(data: string, polls: readonly NodePoll[])
 }
 
 /**
- * The nodes of a local cluster; undefined if `data` is not its directory. Leaves out nodes that were replaced, and those
- * whose directory was deleted.
+ * Returns the nodes of a local cluster, or undefined if `data` is not a local cluster's directory. Nodes that were
+ * replaced or whose directory was deleted are left out.
  */
 function findLocalNodes(
   data: string,

@@ -1,8 +1,8 @@
-/** What the doctor may say, and where the runbook says more. */
+/** The type of the doctor's findings, and the disk findings that apply to both nodes and data directories. */
 
 import { RAFT_SETTINGS, TICK_MS } from "../../node/index.ts";
 
-/** `fault`: it does not work, or not safely. `warning`: it will soon be a problem. `note`: nothing is wrong. */
+/** `fault`: something is broken or unsafe. `warning`: something will soon be a problem. `note`: nothing is wrong. */
 type Severity = "fault" | "warning" | "note";
 
 /** Sections of docs/operations.md. */
@@ -21,10 +21,10 @@ type Section =
   | "Ask the doctor";
 
 export interface Finding {
-  /** For programs. */
+  /** A stable identifier for scripts. */
   readonly code: string;
   readonly severity: Severity;
-  /** The node, the directory, or the cluster. */
+  /** The node, directory or cluster that the finding concerns. */
   readonly about: string;
   /** What is wrong, in whole sentences. */
   readonly what: string;
@@ -35,7 +35,7 @@ export interface Finding {
   readonly section: Section;
 }
 
-/** "n1", "n1 and n2", "n1, n2 and n3". */
+/** Joins names for a sentence: "n1", "n1 and n2", "n1, n2 and n3". */
 export function listed(names: readonly string[]): string {
   if (names.length <= 1) return names.join("");
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
@@ -46,11 +46,11 @@ export function formatBytes(bytes: number): string {
   return `${Math.round(bytes / 1024 ** 2)} MiB`;
 }
 
-/** A disk with less free than this share, or these bytes, is nearly full. */
+/** A disk is nearly full if its free space is below this fraction or below `FREE_BYTES_MIN`. */
 const FREE_SHARE_MIN = 0.05;
 const FREE_BYTES_MIN = 1024 ** 3;
 
-/** A share alone says little about a very large disk. */
+/** Reports a nearly full disk. A very large disk with over 50 GiB free is fine, however small that fraction is. */
 export function diskSpaceFinding(
   about: string,
   { freeBytes, totalBytes }: { readonly freeBytes: number; readonly totalBytes: number },
@@ -72,19 +72,19 @@ export function diskSpaceFinding(
   ];
 }
 
-/** A slower median is noticeable in every write, ms. */
+/** A median fsync latency above this many ms slows down every write noticeably. */
 const SYNC_P50_MS_MAX = 25;
-/** A slower 99th percentile comes close to an election timeout, ms. */
+/** A 99th percentile fsync latency above this many ms comes close to an election timeout. */
 const SYNC_P99_MS_MAX = 150;
 
-/** Durations of disk syncs, ms. */
+/** Percentiles of fsync latency, in ms. */
 export interface Syncs {
   readonly p50: number;
   readonly p99: number;
   readonly count: number;
 }
 
-/** @param how they were measured, such as "measured just now". */
+/** @param how describes the source of the measurement, such as "measured just now". */
 export function syncFinding(about: string, { p50, p99, count }: Syncs, how: string): readonly Finding[] {
   if (count === 0 || (p50 <= SYNC_P50_MS_MAX && (p99 <= SYNC_P99_MS_MAX || count < 20))) return [];
   return [
@@ -108,7 +108,7 @@ const SYNC_TIMEOUTS = 3;
 const DEFAULT_MS = RAFT_SETTINGS.electionTicks * TICK_MS;
 const STEP_MS = 100;
 
-/** The election timeout that a slow disk needs. @param syncMs the 99th percentile of its syncs. */
+/** Recommends an election timeout for a slow disk. @param syncMs the disk's 99th percentile fsync latency. */
 export function timeoutAdvice(syncMs: number): string {
   const neededMs = Math.ceil(syncMs / SYNC_TIMEOUTS / STEP_MS) * STEP_MS;
   if (neededMs <= DEFAULT_MS)

@@ -1,9 +1,9 @@
-/** The doctor's findings about nodes that are behind the leader's commit index. Pure. */
+/** The doctor's findings about nodes that are behind the leader's commit index. Does no I/O. */
 
 import type { Finding } from "./finding.ts";
 import type { RespondingNode } from "./poll.ts";
 
-/** The readiness check with which a node reports that waiting will not help. */
+/** Matches the failed readiness check of a node that will not catch up by waiting. */
 const CANNOT_CATCH_UP = /^catchup failed: this node cannot catch up: (.*)$/;
 
 /** @param nodes all nodes of the cluster that answered, including `node`. */

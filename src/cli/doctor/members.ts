@@ -1,10 +1,10 @@
-/** Findings about members and the links between them. Pure. */
+/** The doctor's findings about members and the links between them. Does no I/O. */
 
 import { areLinked, type ClusterHealth, type MemberFields, type ObservedNode } from "../../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
 import type { NodePoll, PolledStatus } from "./poll.ts";
 
-/** Whether the cluster can decide anything. @param reference the status of the node that knows best. */
+/** Reports a missing quorum or leader. @param reference the status of the most up-to-date node. */
 export function quorum(
   { state, quorum: { best, halves, voters } }: ClusterHealth,
   reference: PolledStatus,
@@ -78,7 +78,7 @@ function describeMember(id: string, { members }: PolledStatus, polls: readonly N
   return reason === undefined ? id : `${id} (${reason})`;
 }
 
-/** Members that do not answer here. */
+/** Reports the members that did not respond to the doctor. */
 export function absentMembers(
   seen: readonly ObservedNode[],
   polls: readonly NodePoll[],
@@ -113,7 +113,9 @@ export function absentMembers(
   });
 }
 
-/** Given URLs at which no node answers and no member is expected: clients with the same list ask there in vain. */
+/**
+ * Reports given URLs that do not respond and belong to no member. Clients with the same list waste attempts on them.
+ */
 export function silentUrls(
   polls: readonly NodePoll[],
   urls: readonly string[],
@@ -138,7 +140,7 @@ export function silentUrls(
   );
 }
 
-/** Nodes that answer here, but do not reach each other. */
+/** Reports pairs of nodes that respond to the doctor but cannot reach each other. */
 export function links(seen: readonly ObservedNode[], { members }: PolledStatus): readonly Finding[] {
   const running = seen.filter(({ report }) => report?.state === "running");
   const cut = running.flatMap((one, at) =>
@@ -162,7 +164,7 @@ export function links(seen: readonly ObservedNode[], { members }: PolledStatus):
   });
 }
 
-/** Findings about the configuration itself. */
+/** Reports on the membership itself, such as an even number of voters. */
 export function configurationFindings(reference: PolledStatus): readonly Finding[] {
   const { voters, outgoing, learners, members } = reference;
   const found: Finding[] = [];
@@ -192,7 +194,7 @@ export function configurationFindings(reference: PolledStatus): readonly Finding
   return [...found, ...oneHost(members, voters)];
 }
 
-/** A majority on one real host is a mistake. On loopback somebody is just trying things. */
+/** Reports a majority of voters on one host. Loopback addresses are exempt, because they indicate a test cluster. */
 function oneHost(members: readonly MemberFields[], voters: readonly string[]): readonly Finding[] {
   const hosts = new Map<string, string[]>();
   for (const { id, peer } of members) {

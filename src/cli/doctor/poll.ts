@@ -1,4 +1,4 @@
-/** Asks every node of a cluster what the doctor needs to know. Changes nothing. */
+/** Polls every node of a cluster for the data that the doctor needs. All requests are read-only. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
@@ -23,32 +23,35 @@ export type PolledStatus = StatusReport & Required<Pick<StatusReport, Defaulted>
 
 export interface NodePoll {
   readonly url: string;
-  /** Undefined if the node did not answer. Then `reason` says why. */
+  /** Undefined if the node did not respond, in which case `reason` says why. */
   readonly status: PolledStatus | undefined;
   readonly reason: string | undefined;
-  /** Its status half a second earlier. */
+  /** The node's status at the first poll, about half a second earlier. */
   readonly before: PolledStatus | undefined;
-  /** How far its clock is ahead of the local one, and the margin of error, ms. */
+  /** How far the node's clock is ahead of the local clock, and the margin of error, in ms. */
   readonly clock: { readonly aheadMs: number; readonly marginMs: number } | undefined;
-  /** The failed readiness checks, in its own words. */
+  /** The failed readiness checks, as the node describes them. */
   readonly failing: readonly string[];
   readonly snapshot: NodePicture | undefined;
   readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
-  /** How long its certificate for https is still valid, ms; undefined if it has none. */
+  /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
   readonly certificateMs: number | undefined;
 }
 
-/** A node that answered. */
+/** A node that responded. */
 export interface RespondingNode extends NodePoll {
   readonly status: PolledStatus;
 }
 
-/** Between the two looks at a node. A healthy node has by then applied what was committed before, ms. */
+/**
+ * The delay between the two polls, in ms. By the second poll, a healthy node has applied what was committed at the
+ * first.
+ */
 const POLL_INTERVAL_MS = 600;
-/** How long to wait for the end of an election, ms. */
+/** How long to wait for an election to finish, in ms. */
 const ELECTION_MS = 3_000;
 
-/** Asks the nodes at these URLs, and all members that they name. */
+/** Polls the nodes at these URLs, and all members that they list. */
 export async function pollCluster(
   urls: readonly string[],
   timeoutMs: number,
@@ -56,7 +59,7 @@ export async function pollCluster(
 ): Promise<readonly NodePoll[]> {
   const first = await fetchStatuses(urls, timeoutMs, token);
   if (first.every(({ status }) => status === undefined)) return first.map(withoutDetails);
-  // A node that was silent until the timeout is not asked again.
+  // A node that timed out is not polled again.
   const pollAgain = (): Promise<readonly StatusResult[]> => {
     return Promise.all(
       first.map((asked) => (asked.isSilent ? asked : fetchStatus(asked.url, timeoutMs, token))),
@@ -83,7 +86,7 @@ export async function pollCluster(
   return onePerNode(await Promise.all(polls));
 }
 
-/** The status that knows the members best: that of the leader, or else of the most advanced node. */
+/** Returns the status with the most reliable member list: the leader's, or else that of the most up-to-date node. */
 export function bestInformed(statuses: readonly PolledStatus[]): PolledStatus | undefined {
   const rank = ({ role, term, commit }: PolledStatus): number =>
     (role === "leader" ? 1e15 : 0) + term * 1e3 + commit / 1e9;
@@ -91,8 +94,8 @@ export function bestInformed(statuses: readonly PolledStatus[]): PolledStatus | 
 }
 
 /**
- * The nodes of a cluster as seen from here, for `judgeHealth`: those that answer, and the members that do not.
- * @param members of the newest configuration known.
+ * Builds the input of `judgeHealth`: one item for each responding node, and for each member that did not respond.
+ * @param members the members of the newest known configuration.
  */
 export function observe(
   responses: readonly { readonly status: PolledStatus; readonly snapshot?: NodePicture | undefined }[],
@@ -117,7 +120,7 @@ export function observe(
 }
 
 interface StatusResult extends Pick<NodePoll, "url" | "status" | "reason" | "clock"> {
-  /** Whether the connection was accepted, but no answer came in time. */
+  /** True if the request timed out. */
   readonly isSilent: boolean;
 }
 
@@ -134,7 +137,7 @@ function withoutDetails({ url, status, reason, clock }: StatusResult): NodePoll 
   };
 }
 
-/** The others may know a node by another URL than the given one. It counts once. */
+/** Removes duplicates. A node is polled twice if its peers know it by a different URL than the user gave. */
 function onePerNode(polls: readonly NodePoll[]): readonly NodePoll[] {
   const seen = new Set<string>();
   return polls.filter(({ status }) => {
@@ -146,7 +149,7 @@ function onePerNode(polls: readonly NodePoll[]): readonly NodePoll[] {
   });
 }
 
-/** Asks the nodes at these URLs once, and all members that they name. */
+/** Fetches the status once from the nodes at these URLs, and from all members that they list. */
 export async function fetchStatuses(
   urls: readonly string[],
   timeoutMs: number,
@@ -156,7 +159,7 @@ export async function fetchStatuses(
     ask: (url, ms) => fetchStatus(url, ms, token),
     named: ({ status }) => status?.members.map(({ api }) => api) ?? [],
   });
-  // A node that answers at the given URL need not be reachable at its own.
+  // If a node responded at a URL that the user gave, its advertised URL does not have to be reachable as well.
   const aliasedUrls = new Set(
     asked.flatMap(({ url, status }) => (status && status.apiUrl !== url ? status.apiUrl : [])),
   );
@@ -209,7 +212,7 @@ function ignoreFailure(error: unknown): undefined {
   throw error;
 }
 
-/** `Date` has whole seconds: on average the node's clock is half a second ahead of it. */
+/** The `Date` header is truncated to whole seconds, so the node's clock is on average 500 ms ahead of it. */
 function estimateClock(date: string | undefined, sentMs: number, receivedMs: number): NodePoll["clock"] {
   const nodeMs = Date.parse(date ?? "");
   if (Number.isNaN(nodeMs)) return undefined;
@@ -217,7 +220,7 @@ function estimateClock(date: string | undefined, sentMs: number, receivedMs: num
   return { aheadMs, marginMs: 500 + (receivedMs - sentMs) / 2 };
 }
 
-/** The failed readiness checks of a node, in its own words; undefined if it does not answer. */
+/** Returns a node's failed readiness checks as it describes them, or undefined if it does not respond. */
 export async function failingChecks(url: string, timeoutMs: number): Promise<readonly string[] | undefined> {
   const response = await new NodeClient(url).probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
   if (response === undefined) return undefined;
@@ -225,7 +228,7 @@ export async function failingChecks(url: string, timeoutMs: number): Promise<rea
   return response.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${response.status}`];
 }
 
-/** The second picture, because the first covers no time. Undefined if the node sends none. */
+/** Returns the node's second status snapshot, because the first covers no time span. Undefined if it sends none. */
 async function fetchSnapshot(
   url: string,
   timeoutMs: number,
@@ -240,7 +243,7 @@ async function fetchSnapshot(
       if (++snapshots >= 2) break;
     }
   } catch (error) {
-    // The node does not answer any more, or sends no pictures.
+    // Ignore a node that has stopped responding or sends no status snapshots.
     if (!(error instanceof RaftallyError)) throw error;
   }
   return latest;
@@ -249,7 +252,7 @@ async function fetchSnapshot(
 type Measured = Pick<NodePoll, "diskSpace" | "certificateMs">;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
-/** From the metrics for Prometheus. */
+/** Reads the disk space and the certificate's expiry from the node's Prometheus metrics. */
 async function fetchMetrics(url: string, timeoutMs: number, token: string | undefined): Promise<Measured> {
   const metrics = await new NodeClient(url, { token }).metrics({ timeoutMs }).catch(ignoreFailure);
   if (metrics === undefined) return UNMEASURED;

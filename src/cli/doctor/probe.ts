@@ -1,20 +1,20 @@
-/** Measures how long the syncs of a file system take. */
+/** Measures the fsync latency of a file system. */
 
 import { closeSync, constants, fdatasyncSync, openSync, rmSync, statSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import type { Syncs } from "./finding.ts";
 
-/** An unnamed file (Linux), which disappears when it is closed. */
+/** The Linux flag for an unnamed file, which disappears when it is closed. */
 const O_TMPFILE = 0o20200000;
-/** About the size of an append to the log, bytes. */
+/** Roughly the size of an append to the log, in bytes. */
 const WRITE_BYTES = 4_096;
 const WRITES = 30;
-/** The time limit for very slow disks, ms. */
+/** The probe stops after this many ms, even if a slow disk has not finished all writes. */
 const PROBE_MS = 1_500;
 
 /**
- * Writes and syncs a small file repeatedly, on the file system of `directory` but invisible in it.
+ * Repeatedly writes and syncs a small file on the file system of `directory`, without creating an entry in it.
  * @returns undefined if no such file can be created.
  */
 export function probeSyncs(directory: string): Syncs | undefined {
@@ -31,7 +31,7 @@ export function probeSyncs(directory: string): Syncs | undefined {
       times.push(performance.now() - before);
     }
   } catch {
-    // For example a full disk, which is another finding.
+    // Keep the samples taken so far. A likely cause is a full disk, which has its own finding.
   } finally {
     closeSync(file.descriptor);
     file.remove();
@@ -48,13 +48,13 @@ interface ProbeFile {
   readonly remove: () => void;
 }
 
-/** An unnamed file if the system supports it, otherwise one beside the directory, on the same file system. */
+/** Opens an unnamed file if the system supports it, or else a file outside `directory` on the same file system. */
 function openProbeFile(directory: string): ProbeFile | undefined {
   if (process.platform === "linux") {
     try {
       return { descriptor: openSync(directory, constants.O_RDWR | O_TMPFILE, 0o600), remove: () => {} };
     } catch {
-      // Not every file system supports such files.
+      // Not every file system supports O_TMPFILE.
     }
   }
   for (const folder of [dirname(resolve(directory)), tmpdir()]) {

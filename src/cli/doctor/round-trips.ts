@@ -1,16 +1,21 @@
-/** Compares the round trips between the voters with their election timeouts, and recommends timeouts that fit. Pure. */
+/**
+ * Compares the round-trip times between voters with their election timeouts, and recommends suitable timeouts. Does no
+ * I/O.
+ */
 
 import { RAFT_SETTINGS, TICK_MS } from "../../node/index.ts";
 import { type Finding, listed } from "./finding.ts";
 import type { PolledStatus } from "./poll.ts";
 
-/** An election takes two round trips and two syncs, so a shorter election timeout than this many round trips is at risk. */
+/**
+ * An election takes two round trips and two syncs, so the election timeout should be at least this many round trips.
+ */
 const ROUND_TRIPS_MIN = 3;
 const ROUND_TRIPS_RECOMMENDED = 4;
 const HEARTBEATS_PER_TIMEOUT = 10;
 const STEP_MS = 100;
 
-/** A node's current status, and the one from a moment before. */
+/** A node's statuses from the second and the first poll. */
 interface Sampled {
   readonly status: PolledStatus;
   readonly before: PolledStatus | undefined;
@@ -51,7 +56,10 @@ function recommendedOptions(roundTripMs: number): string {
   return `--election-timeout ${electionMs}ms --heartbeat-interval ${heartbeatMs}ms`;
 }
 
-/** Each link counts with its fastest ping in either direction, so that one delayed ping is not taken for distance. */
+/**
+ * Each link is rated by its fastest ping in either direction, so that one delayed ping is not mistaken for a slow
+ * link.
+ */
 function slowestLink(nodes: readonly Sampled[], voters: readonly string[]): Link | undefined {
   const links = new Map<string, Link>();
   for (const { status, before } of nodes) {
