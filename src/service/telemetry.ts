@@ -2,6 +2,7 @@
 
 import type { Histogram } from "../base/index.ts";
 import type { NodeId } from "../raft/index.ts";
+import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { LogWritten } from "../store/index.ts";
 
 /** In seconds. */
@@ -27,18 +28,8 @@ export interface ThreadUse {
 }
 
 /** Something that happened to the node or that it noticed. */
-export interface ClusterEvent {
-  /** Counts up from 1 since the process started. */
-  readonly seq: number;
-  /** By the node's wall clock, Unix ms. For people only. */
-  readonly atMs: number;
-  readonly node: NodeId;
+export interface ClusterEvent extends Complete<ResponseBody<"ClusterEvent">> {
   readonly kind: ClusterEventKind;
-  readonly term: number;
-  /** The other node concerned, if any. */
-  readonly peer: NodeId | undefined;
-  /** One sentence. */
-  readonly text: string;
 }
 
 type ClusterEventKind =
@@ -54,27 +45,13 @@ type ClusterEventKind =
   | "stopping";
 
 /** One entry at the end of a log. */
-export interface TailEntry {
-  readonly index: number;
-  readonly term: number;
-  readonly kind: "command" | "noop" | "configuration";
-}
+export type TailEntry = ResponseBody<"NodePicture">["tail"][number];
 
 /** Percentiles of one kind of duration since the last picture, ms; undefined if there was none. */
-export interface Percentiles {
-  readonly count: number;
-  readonly p50: number;
-  readonly p99: number;
-  readonly max: number;
-}
+export type Percentiles = NonNullable<ResponseBody<"NodePicture">["fsync"]>;
 
 /** Messages of one kind that this node sent to one peer since the last picture. */
-export interface MessageCount {
-  readonly to: NodeId;
-  /** As in the core: append, appendResponse, heartbeat, vote … */
-  readonly kind: string;
-  readonly count: number;
-}
+export type MessageCount = ResponseBody<"NodePicture">["messages"][number];
 
 /** How a count is exported to Prometheus. */
 export interface CountMetric {
@@ -140,20 +117,7 @@ export type CountName = keyof typeof COUNTS;
 export type Counts = Readonly<Record<CountName, number>>;
 
 /** The request counts in a status snapshot. The field names are part of the HTTP API. */
-export interface Tally {
-  readonly acknowledgedWrites: number;
-  /** The number of revisions that the acknowledged writes created. Replays are not counted. */
-  readonly acknowledgedChanges: number;
-  /** Retries that got the result of the first attempt instead of being applied again. */
-  readonly replays: number;
-  readonly reads: number;
-  /** Writes that were refused. */
-  readonly refused: number;
-  /** Writes whose outcome is unknown. */
-  readonly unknown: number;
-  /** The revision of this node's state when it started. */
-  readonly revisionAtStart: number;
-}
+export type Tally = ResponseBody<"Tally">;
 
 /** A write to the log that takes longer than this is worth an event, ms. */
 export const SLOW_WRITE_MS = 500;

@@ -5,21 +5,11 @@
 
 import type { ErrorCode } from "../base/index.ts";
 import type { Bundle, Command, ItemOutcome, Outcome } from "../counter/index.ts";
-import type { Configuration, Member, NodeId, RoleKind } from "../raft/index.ts";
-import type { Query, QueryAnswer, SnapshotManifest, StateDigest } from "../store/index.ts";
+import type { Configuration, Member, NodeId } from "../raft/index.ts";
+import type { Complete, ResponseBody } from "../schemas/index.ts";
+import type { Query, QueryAnswer, SnapshotManifest } from "../store/index.ts";
 import type { ClusterWatch } from "./cluster-view.ts";
-import type {
-  ClusterEvent,
-  Counts,
-  DiskSpace,
-  Durations,
-  MessageCount,
-  Percentiles,
-  TailEntry,
-  Tally,
-  ThreadUse,
-  Traffic,
-} from "./telemetry.ts";
+import type { ClusterEvent, Counts, DiskSpace, Durations, Tally, ThreadUse, Traffic } from "./telemetry.ts";
 
 /** Every request resolves, with what came of it or with a refusal. */
 export interface NodeService {
@@ -177,13 +167,7 @@ export interface MembershipPlan {
   readonly refusal: MembershipRefusal | undefined;
 }
 
-export interface FaultTolerance {
-  readonly voters: number;
-  /** Voters that may fail while all others are well. */
-  readonly mayFail: number;
-  /** Voters that can be reached now, the leader included. */
-  readonly reachable: number;
-}
+export type FaultTolerance = ResponseBody<"MembershipPlan">["before"];
 
 export type TransferResult =
   | { readonly kind: "transferred"; readonly leader: NodeId; readonly url: string }
@@ -203,91 +187,24 @@ export interface Backup {
   release(): void;
 }
 
-export interface NodeStatus {
-  readonly id: NodeId;
-  /** The random identity of this node's data directory; "" until the directory is open. */
-  readonly incarnation: string;
-  /** "" until the node knows its cluster. */
-  readonly clusterId: string;
-  /** host:port at which peers reach this node, as configured. */
-  readonly peerAddress: string;
-  /** The URL that clients are sent to, as configured. */
-  readonly apiUrl: string;
-  /**
-   * `joining`: asks a running cluster to take it in. `forming`: waits for the other initial members. `running`: takes
-   * part, also as a learner.
-   */
-  readonly state: "joining" | "forming" | "running";
-  readonly version: string;
-  readonly role: RoleKind;
-  readonly term: number;
-  readonly leader: { readonly id: NodeId; readonly url: string } | undefined;
-  readonly commit: number;
-  readonly applied: number;
-  readonly last: number;
-  /** First index still in the log. */
-  readonly first: number;
-  readonly snapshot: number;
-  readonly revision: number;
-  readonly counters: number;
-  /** Ends of counters and of holds that are to come. */
-  readonly ends: number;
+/** A node's status, before the API hides the digest from callers who may not see it and adds `accessRequired`. */
+export interface NodeStatus
+  extends Omit<
+      Complete<ResponseBody<"NodeStatus">>,
+      "digest" | "configuration" | "electionTimeoutMs" | "accessRequired"
+    >,
+    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs"> {
   readonly digest: number;
-  /** Idempotency keys remembered now, and for how long each is, in ms of log time. */
-  readonly rememberedKeys: number;
-  readonly idempotencyWindowMs: number;
-  /** How often a setting of the cluster has changed: what was read at the same number is still right. */
-  readonly settingsChanged: number;
   readonly configuration: Configuration;
-  /** The committed cluster version, which decides the features that can be used; 0 until the node runs. */
-  readonly clusterVersion: number;
-  /**
-   * Members that are down or older, and so keep the cluster from what this node's version adds. Known on the leader only;
-   * undefined when nothing is missing.
-   */
-  readonly upgradeAwaits: readonly NodeId[] | undefined;
-  readonly peers: readonly PeerStatus[];
-  /** Set when the digests of replicas differ: what is known, in a sentence. */
-  readonly alarm: string | undefined;
-  /** How far this node's clock is ahead of the time by which counters end; undefined while that is unknown. */
-  readonly clockAheadMs: number | undefined;
-  /** This node has every write that was acknowledged that long ago; undefined before it has heard from a leader. */
-  readonly ageMs: number | undefined;
-  /** The value of `--election-timeout`; absent until the node runs. */
-  readonly electionTimeoutMs?: number;
-  readonly uptimeMs: number;
 }
 
-export interface PeerStatus {
-  readonly id: NodeId;
-  readonly api: string;
-  readonly peer: string;
-  readonly reachable: boolean;
-  readonly roundTripMs: number | undefined;
-  /** Known on the leader only. */
-  readonly match: number | undefined;
-  readonly state: "probe" | "replicate" | "snapshot" | undefined;
-}
+export type PeerStatus = NodeStatus["peers"][number];
 
 /** One member as this node sees it. What only the leader knows is undefined elsewhere. */
-export interface MemberStatus extends Member {
-  /** `joining` and `leaving`: a voter of only one half of a joint configuration. */
-  readonly role: "voter" | "learner" | "joining" | "leaving";
-  readonly leads: boolean;
-  /** Whether this node has a link to it; true for itself. */
-  readonly reachable: boolean;
-  /** Entries that it is known to hold. */
-  readonly match: number | undefined;
-  /** Set until a learner has caught up: its progress, 0 to 100, and the estimated time left, ms. */
-  readonly catchUp: { readonly percent: number; readonly msLeft: number | undefined } | undefined;
-}
+export type MemberStatus = Complete<ResponseBody<"MemberStatus">>;
 
 /** One condition of readiness. */
-export interface Check {
-  readonly name: string;
-  readonly ok: boolean;
-  readonly detail: string;
-}
+export type Check = ResponseBody<"NodePicture">["checks"][number];
 
 /** What a node tells of itself while it works. */
 export interface TelemetrySource {
@@ -328,24 +245,7 @@ export interface NodeMeasures {
 }
 
 /** One node at one moment, for the dashboard. */
-export interface StatusSnapshot {
+export interface StatusSnapshot extends Omit<Complete<ResponseBody<"NodePicture">>, "status"> {
   readonly status: NodeStatus;
-  /** By the node's wall clock, Unix ms. */
-  readonly atMs: number;
-  readonly checks: readonly Check[];
-  /** How long the node has not heard from a leader, and after how long it stands for election; ms. */
-  readonly election: { readonly elapsedMs: number; readonly timeoutMs: number } | undefined;
-  /** At most the last 40 entries, oldest first. */
-  readonly tail: readonly TailEntry[];
-  /** The last entry that is on this node's disk. */
-  readonly stable: number;
-  readonly commitLatency: Percentiles | undefined;
-  readonly fsync: Percentiles | undefined;
-  readonly apply: Percentiles | undefined;
-  readonly eventLoopDelay: Percentiles | undefined;
-  readonly messages: readonly MessageCount[];
-  /** Digests of this node's state at the last indexes that are compared, at most 8, newest last. */
-  readonly digests: readonly StateDigest[];
   readonly tally: Tally;
-  readonly memoryBytes: number;
 }
