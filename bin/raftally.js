@@ -1,20 +1,22 @@
 #!/usr/bin/env node
-// Checks the version of Node.js before anything newer is loaded: the syntax of this file is old on purpose.
+// Checks the Node.js version before it loads the program. This file uses old syntax on purpose, so that old versions
+// can run it.
 import { existsSync } from "node:fs";
 import module from "node:module";
 import { dirname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const NEEDED = [22, 18];
-// Those of src/base/node-flags.ts. The first line cannot say them: env of BusyBox has no -S, and npm on Windows makes
-// its raftally.cmd of that line.
+// A copy of the flags in src/base/node-flags.ts. They cannot go in the shebang line: BusyBox's env has no -S, and npm
+// on Windows generates raftally.cmd from that line.
 const FLAGS = ["--max-semi-space-size=32"];
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const found = process.versions.node.split(".").map(Number);
 const recent = found[0] > NEEDED[0] || (found[0] === NEEDED[0] && found[1] >= NEEDED[1]);
 
-// A package and an image have no sources, but the packed JavaScript: it starts sooner. Node strips no types under node_modules.
+// The npm package and the Docker image contain bundled JavaScript instead of the sources. It starts faster, and Node.js
+// does not strip types under node_modules.
 const installed = root.split(sep).includes("node_modules") || !existsSync(join(root, "src", "main.ts"));
 
 function refuse(sentence) {
@@ -31,15 +33,16 @@ if (!recent) {
 } else if (installed && !existsSync(join(root, "dist", "main.js"))) {
   refuse("was installed from its sources without being built: let npm run scripts (--ignore-scripts=false).");
 } else {
-  // A node runs with these flags, which V8 takes only as it starts: the process becomes Node.js once more. A launcher
-  // with a channel to its node has given them already, and Windows has no execve.
+  // V8 accepts FLAGS only at startup, so `serve` re-executes Node.js with them. This is skipped under a launcher
+  // (detected by its IPC channel), which has already passed the flags, and on Windows, which has no execve.
   const isNode =
     process.argv.includes("serve") && process.execArgv.length === 0 && process.send === undefined;
   if (isNode && process.platform !== "win32") {
     process.execve(process.execPath, [process.execPath, ...FLAGS, ...process.argv.slice(1)], process.env);
   }
-  // Without it every start strips the types of every file anew, and a command takes three times as long. Where the
-  // directory cannot be written, it does without. The variable passes it on to workers and to the nodes of a cluster.
+  // Without the compile cache, every start strips the types of every file again, and a command takes three times as
+  // long. The cache stays off if its directory is not writable. The variable enables it for workers and for the nodes
+  // of a local cluster.
   if (process.env.NODE_COMPILE_CACHE === undefined) {
     const { directory } = module.enableCompileCache(join(root, "node_modules", ".cache", "node-compile"));
     if (directory !== undefined) process.env.NODE_COMPILE_CACHE = directory;

@@ -1,15 +1,15 @@
-/** The command line: parse, choose a subcommand, run it. */
+/** The entry point of the `raftally` command. */
 
 import { CONSOLE, keepHangupIgnored, runCommandLine } from "./cli/index.ts";
 
-// A reader that stops early (`raftally list | head`) is no error.
+// It is not an error if the reader closes the pipe early, as in `raftally list | head`.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code === "EPIPE") process.exit(0);
   throw error;
 });
 
-// Other users get no access to any file that a command creates. A umask also covers the files that SQLite creates
-// itself. Node can read the current mask safely only by setting another one.
+// Deny other users access to every file that a command creates. A umask also covers the files that SQLite creates
+// itself. The inner call is there because Node.js can read the current mask safely only by setting a new one.
 process.umask(process.umask(0o077) | 0o007);
 
 keepHangupIgnored();

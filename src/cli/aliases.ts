@@ -1,6 +1,6 @@
-/** Words of other programs, and their names here. */
+/** Maps the commands and flags of other programs to those of raftally, to suggest corrections. */
 
-/** The beginnings of lines of redis-cli, etcdctl, kubectl, docker and others, and how these begin here. */
+/** Commands of redis-cli, etcdctl, kubectl, docker and others, with the equivalent raftally command. */
 const COMMAND_ALIASES: ReadonlyMap<string, string> = new Map(
   Object.entries({
     add: "incr",
@@ -54,7 +54,7 @@ const COMMAND_ALIASES: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** What there is no command for, and what does it. */
+/** Commands that raftally does not have, each with a hint on what to do instead. */
 const COMMAND_HINTS: readonly (readonly [RegExp, string])[] = [
   [/^(?:down|quit|shutdown|stop)$/i, "Ctrl-C ends a cluster where it was started, and SIGTERM a node"],
   [
@@ -63,12 +63,15 @@ const COMMAND_HINTS: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** A clause on what does instead what `word` does elsewhere; undefined if that is a command, or not known. */
+/** Returns the hint for a command that has no raftally equivalent, or undefined if there is no hint for `word`. */
 export function findCommandHint(word: string): string | undefined {
   return COMMAND_HINTS.find(([alias]) => alias.test(word))?.[1];
 }
 
-/** The whole line with the first words that they have here; undefined if they are no habit that is known. */
+/**
+ * Translates a command line of another program, such as `decr k`. Returns undefined if its first words are not a known
+ * alias.
+ */
 export function translateAlias(words: readonly string[]): readonly string[] | undefined {
   const [first = "", key, ...after] = words;
   if (/^dec(?:r|rby|rement)?$/i.test(first) && key !== undefined) {
@@ -85,7 +88,10 @@ export function translateAlias(words: readonly string[]): readonly string[] | un
   return undefined;
 }
 
-/** The line with --url in place of `-h 10.0.0.1 -p 4000`, by which redis-cli and psql name a server; else undefined. */
+/**
+ * Replaces `-h 10.0.0.1 -p 4000`, as used by redis-cli and psql, with --url. Returns undefined if the line has no such
+ * host.
+ */
 export function translateHostFlags(words: readonly string[]): readonly string[] | undefined {
   const hostAt = words.indexOf("-h");
   const host = hostAt < 0 ? undefined : words[hostAt + 1];
@@ -98,7 +104,7 @@ export function translateHostFlags(words: readonly string[]): readonly string[] 
   return [...others, "--url", `http://${host}:${port}`];
 }
 
-/** Flags here, and what they are called elsewhere. */
+/** For each raftally flag, the names that other programs use for it. */
 const FLAG_ALIASES: Readonly<Record<string, readonly string[]>> = {
   url: ["addr", "address", "endpoint", "endpoints", "host", "server", "uri", "H"],
   by: ["amount", "count", "delta", "n", "step", "value"],
@@ -112,7 +118,10 @@ const FLAG_ALIASES: Readonly<Record<string, readonly string[]>> = {
   limit: ["count", "head", "max", "n"],
 };
 
-/** The flag of this command that `name` is by habit, or the only one that begins with it. */
+/**
+ * Returns the flag in `known` for which `name` is an alias. A single letter also matches the only flag that starts with
+ * it.
+ */
 export function findFlagAlias(name: string, known: readonly string[]): string | undefined {
   const alias = known.find((flag) => FLAG_ALIASES[flag]?.includes(name) === true);
   if (alias !== undefined || name.length > 1) return alias;
@@ -120,5 +129,5 @@ export function findFlagAlias(name: string, known: readonly string[]): string | 
   return others.length === 0 ? only : undefined;
 }
 
-/** `-o json`, `--output=json` and the like. */
+/** The flags that other programs use to select JSON output, as in `-o json` or `--output=json`. */
 export const FORMAT_FLAGS: readonly string[] = ["format", "o", "output", "w", "write-out"];

@@ -1,4 +1,7 @@
-/** `raftally backup`: the state of a running cluster in a file, which is verified before it gets its name. */
+/**
+ * `raftally backup`: copies the state of a running cluster to a temporary file, verifies it, and then gives it its
+ * final name.
+ */
 
 import { existsSync, linkSync, renameSync, rmSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
@@ -54,14 +57,17 @@ export function printManifest(
 }
 
 interface CopyOptions {
-  /** For a warning. */
+  /** Receives the warning that no node is ready. */
   readonly terminal: Terminal;
-  /** Hears the URL of the node. */
+  /** Called with the URL of the chosen node before the download starts. */
   readonly onNode?: (node: string) => void;
   readonly stop?: AbortSignal;
 }
 
-/** Copies the state of the first node that is ready. @throws {CommandFailure | Refused} */
+/**
+ * Downloads a backup from the first ready node to the file `part`.
+ * @throws {CommandFailure | Refused}
+ */
 export async function copyState(
   { values: { url, timeout, data = DEFAULT_DATA, token } }: Parsed<ClientValues>,
   part: string,
@@ -78,7 +84,7 @@ export async function copyState(
   await download(new NodeClient(node, { token }), part, signal);
 }
 
-/** What a backup holds, in lines. The digest is what every node shows that has applied the same index. */
+/** Describes a backup. Every node that has applied the same index reports the same digest. */
 export function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
   const { clusterId, meta, counters, revision, digest } = manifest;
   return [
@@ -93,10 +99,13 @@ export function manifestJson(manifest: BackupManifest, file: string): Json {
   return { file, clusterId, index, term, counters, revision, digest, bytes, sha256, createdBy };
 }
 
-/** First timeout for a node, ms. It doubles each round, as the nodes may be busy. */
+/** The initial timeout of a health probe. It doubles in each round, because the nodes may be busy. */
 const PROBE_TIMEOUT_MS = 3_000;
 
-/** The first node that is ready; if none is, the first that runs: it still has what it had applied. */
+/**
+ * Returns the first ready node. If no node is ready, returns the first live node, which still has the state that it
+ * applied.
+ */
 async function firstReady(
   urls: readonly string[],
   signal: AbortSignal,
@@ -123,7 +132,10 @@ async function firstReady(
   );
 }
 
-/** @throws {CommandFailure} with what went wrong on the way. @throws {Refused} if the token does not allow it. */
+/**
+ * @throws {CommandFailure} if the download or the write to disk fails.
+ * @throws {Refused} if the token does not allow backups.
+ */
 async function download(node: NodeClient, part: string, signal: AbortSignal): Promise<void> {
   let handle: FileHandle | undefined;
   try {
@@ -162,13 +174,16 @@ async function verify(part: string, scratch: string): Promise<BackupManifest> {
   }
 }
 
-/** For a backup that cannot be read; undefined for other errors. */
+/** Converts the error of an unreadable backup to a CommandFailure. Returns undefined for any other error. */
 export function explainBackupError(error: unknown): CommandFailure | undefined {
   if (!(error instanceof Error && error.name === "BackupError")) return undefined;
   return commandFailure("The backup cannot be read.", error.message, "another one");
 }
 
-/** A hard link fails if the file already exists. File systems without hard links get a rename. */
+/**
+ * Gives a temporary file its final name without overwriting anything: creating a hard link fails if the name exists. On
+ * file systems without hard links, the file is renamed instead.
+ */
 export function publishFile(part: string, file: string): void {
   try {
     linkSync(part, file);

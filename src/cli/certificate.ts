@@ -1,4 +1,4 @@
-/** The certificate of `raftally serve`: read, checked, and read again when its files change. */
+/** Loads and validates the TLS certificate of `raftally serve`, and reloads it when its files change. */
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -12,7 +12,10 @@ export interface CertificateFiles {
   readonly key: string;
 }
 
-/** @throws {StartRefusal} (rejects) with a sentence that says which file is not right, and why. */
+/**
+ * Reads and validates the certificate and its key.
+ * @throws {StartRefusal} with a message that says which file is invalid, and why.
+ */
 export async function readCertificate(files: CertificateFiles, nowMs: number): Promise<Certificate> {
   const cert = await readText(files.cert, "--tls-cert");
   const key = await readText(files.key, "--tls-key");
@@ -58,7 +61,10 @@ export function checkCertificateName({ cert }: Pick<Certificate, "cert">, url: s
   );
 }
 
-/** The certificates of the authorities to trust. @throws {StartRefusal} (rejects) */
+/**
+ * Reads the PEM file of the certificate authorities to trust.
+ * @throws {StartRefusal} if the file is invalid, or if Node.js is too old for --tls-ca.
+ */
 export async function readAuthorities(path: string): Promise<string> {
   if (typeof tls.setDefaultCACertificates !== "function") {
     throw new StartRefusal(
@@ -106,16 +112,17 @@ export function formatTimestamp(ms: number): string {
 
 export interface CertificateWatch {
   readonly current: Certificate;
-  /** How often the files are read, ms. */
+  /** The polling interval. */
   readonly everyMs: number;
   readonly onChange: (certificate: Certificate) => void;
-  /** The files changed, and what they hold cannot be used. Called once for each reason. */
+  /** Called when the files have changed but are invalid, once for each reason. */
   readonly onProblem: (message: string) => void;
 }
 
 /**
- * Reads the files regularly, because they may be links that are changed, or on a file system that reports no changes. Does not
- * keep the process alive. @returns a function that ends it.
+ * Polls the certificate files for changes. A file watcher would miss replaced symlinks, and some file systems report no
+ * changes. The timer does not keep the process alive.
+ * @returns a function that stops the polling.
  */
 export function watchCertificate(files: CertificateFiles, watch: CertificateWatch): () => void {
   let { current } = watch;
@@ -133,7 +140,8 @@ export function watchCertificate(files: CertificateFiles, watch: CertificateWatc
       watch.onChange(found);
     } catch (error) {
       if (!(error instanceof StartRefusal)) throw error;
-      // The two files do not change at the same moment: only what holds at a second look is a problem.
+      // The certificate and the key are not replaced at the same instant, so report an error only if two polls in a row
+      // see it.
       if (problem === error.message && reported !== problem) {
         reported = problem;
         watch.onProblem(error.message);

@@ -1,4 +1,6 @@
-/** A command gives up for a reason of its own, not because of an answer of the cluster. */
+/**
+ * An error that a command raises itself, with its own explanation, as opposed to an error response from the cluster.
+ */
 
 import type { Explanation } from "./output.ts";
 

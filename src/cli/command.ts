@@ -4,7 +4,7 @@ import type { NodeOptions } from "../node/index.ts";
 import type { Options, Values } from "./options.ts";
 import type { Terminal } from "./output.ts";
 
-/** What an entry point other than `bin/raftally.js` makes of the options of a node, before it starts. */
+/** Lets an entry point other than `bin/raftally.js`, such as a test, change the options of a node before it starts. */
 export type Adapt = (options: NodeOptions) => NodeOptions;
 
 type Run<P> = (parsed: P, terminal: Terminal, adapt: Adapt | undefined) => Promise<number>;
@@ -19,19 +19,19 @@ export interface Command<Name extends string = string> {
   readonly name: string;
   /** Other names that are accepted. */
   readonly aliases?: readonly string[];
-  /** A line for the list of commands. */
+  /** The one-line description in the list of commands. */
   readonly summary: string;
-  /** Paragraphs. */
+  /** The paragraphs of the help text. */
   readonly about: readonly string[];
-  /** Arguments without dashes, in order; one in brackets may be left out. */
+  /** The names of the positional arguments, in order. A name in brackets is optional. */
   readonly positionals: readonly string[];
-  /** Options whose value may be given without the flag, the likeliest first: `incr visits 5`. */
+  /** Options whose value may be given without the flag, as in `incr visits 5`. They are tried in this order. */
   readonly unflagged?: readonly Name[];
   readonly options: Options;
-  /** Defaults of this command that differ from those of the shared options, as they would be written. */
+  /** Overrides the defaults of shared options for this command. Values are written as on the command line. */
   readonly defaults?: Readonly<Partial<Record<Name, string>>>;
   readonly examples: readonly Example[];
-  /** How it can end. */
+  /** The exit codes that the help text lists. */
   readonly exits: readonly ExitName[];
   /** True if the command runs nodes until it is stopped. A stalled reader of its output must not block it. */
   readonly isLongRunning?: true;
@@ -54,7 +54,7 @@ export type ExitName =
   | "failed"
   | "refused"
   | "unknown"
-  /** Of what looks and judges. */
+  /** The exit codes of `raftally doctor`. "blind" means that it could not examine anything. */
   | "healthy"
   | "unhealthy"
   | "blind";
@@ -76,12 +76,12 @@ export function command<O extends Options>(
  */
 export type ParsedBy<C extends Command> = Parsed<Values<C["options"]>>;
 
-/** The command line or the environment is not right. The message is a sentence without a full stop. */
+/** The command line or an environment variable is invalid. The message is a sentence without a full stop. */
 export class UsageError extends Error {
   override readonly name: string = "UsageError";
-  /** The subcommand whose help says more. */
+  /** The command whose help the error message points to. */
   readonly command: string | undefined;
-  /** What was probably typed for: the same line with this one thing corrected. */
+  /** The command line that the user probably meant: the same line with this one mistake corrected. */
   readonly suggestion: readonly string[] | undefined;
 
   constructor(message: string, command?: string, suggestion?: readonly string[]) {
@@ -91,15 +91,14 @@ export class UsageError extends Error {
   }
 }
 
-/** Where a value came from. */
+/** Where the value of an option came from. */
 export type Source = "flag" | "environment" | "default";
 
-/** A command line that was understood. */
+/** A parsed command line. `V` is the type of the option values. */
 export interface Parsed<V = Readonly<Record<string, unknown>>> {
   readonly command: Command;
   readonly positionals: readonly string[];
   readonly values: V;
-  /** Where the value of an option came from: its flag, its variable, or its default. */
   source(name: keyof V & string): Source;
 }
 
@@ -109,7 +108,7 @@ export const WRITE_EXITS: readonly ExitName[] = [...USUAL_EXITS, "unknown"];
 /** The defaults of commands that may copy the whole state, or wait for a node that does. */
 export const LONG_TIMEOUT_DEFAULTS = { timeout: "10m" } as const;
 
-/** The rule for keys. */
+/** Describes a valid key, for help texts and error messages. */
 export const KEY_RULE = "1 to 512 bytes of UTF-8 without control characters";
 
 /** The process's exit codes. */

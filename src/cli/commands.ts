@@ -22,7 +22,7 @@ export const COMMANDS: readonly Command[] = [
 
 export const GROUPS: readonly CommandGroup[] = [TOKEN_GROUP, ACCESS_GROUP, LOCAL_GROUP, MEMBER_GROUP];
 
-/** Every option of every command, once. */
+/** The options of all commands, without duplicates. */
 export const OPTIONS: readonly Option<unknown>[] = [
   ...new Set([SHARED.help, SHARED.version, ...COMMANDS.flatMap(({ options }) => Object.values(options))]),
 ];

@@ -1,6 +1,6 @@
 /**
- * The token that a command sends: the one that it was given, or the operator's, which follows from the secret of the cluster. The
- * secret itself is never sent.
+ * Finds the token that a command sends: either the given token, or the operator token, which is derived from the
+ * cluster secret. The secret itself is never sent.
  */
 
 import { operatorToken } from "../access/index.ts";
@@ -12,19 +12,22 @@ import { type ClientValues, DEFAULT_DATA, SHARED } from "./options.ts";
 import { StartRefusal } from "./output.ts";
 import { resolveSecret } from "./serve-config.ts";
 
-/** Not every command has all of these options. */
+/**
+ * The arguments of a command that needs credentials. The values are optional because no command has all of these
+ * options.
+ */
 type ClientArguments = Parsed<Partial<ClientValues>>;
 
 interface Credentials {
-  /** The option or variable that has them, or a few words. */
+  /** The source of the credentials, for messages: a flag, a variable, or a short description. */
   readonly from: string;
   readonly token?: string | undefined;
   readonly secret?: string;
-  /** Why they cannot be used, in a clause. */
+  /** Why the credentials cannot be used, as a clause for an error message. */
   readonly problem?: string;
 }
 
-/** `parsed` with the token to send, if the command sends one and any is known. */
+/** Fills in the operator token if the command has a --token option and the cluster secret is known. */
 export function withCredentials(original: Parsed): Parsed {
   if (!("token" in original.command.options)) return original;
   const parsed = withLocalClusterUrls(original);
@@ -34,8 +37,9 @@ export function withCredentials(original: Parsed): Parsed {
 }
 
 /**
- * A local cluster can be named by its directory alone. To the doctor, that means to look at the directory; and the variable may be
- * that of a node on this machine.
+ * If --data is given without a URL, fills in the URLs of the local cluster in that directory. `raftally doctor` is
+ * exempt, because there --data means to examine the directory. RAFTALLY_DATA is ignored, because it may be set for a
+ * node on this machine.
  */
 function withLocalClusterUrls(parsed: ClientArguments): ClientArguments {
   const { command, source, values } = parsed;
@@ -46,13 +50,18 @@ function withLocalClusterUrls(parsed: ClientArguments): ClientArguments {
   return { ...parsed, values: { ...values, url: plan.members.map(({ api }) => api) } };
 }
 
-/** The secret that the command was told or finds, also that of a local cluster that is stopped. */
+/**
+ * Returns the cluster secret from the flags, the environment, or the directory of a local cluster, even a stopped one.
+ */
 export function findSecret(parsed: ClientArguments): string | undefined {
   const found = parsed.source("data") === "flag" ? readCredentials(parsed, "flag") : findCredentials(parsed);
   return found?.secret ?? storedPlan(parsed.values.data ?? DEFAULT_DATA)?.secret;
 }
 
-/** What a person typed goes before variables. The secret of a local cluster is certainly that of its nodes. */
+/**
+ * The order of precedence is: flags, RAFTALLY_TOKEN, the secret of the local cluster, a secret from the environment.
+ * The local cluster comes before the environment because its secret is known to match its nodes.
+ */
 function findCredentials(parsed: ClientArguments): Credentials | undefined {
   const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;
   const typed = readCredentials(parsed, "flag");
@@ -63,7 +72,11 @@ function findCredentials(parsed: ClientArguments): Credentials | undefined {
   return secret === undefined ? found : { from: `the local cluster in ${data}`, secret };
 }
 
-/** @throws {UsageError} for an option that cannot be used. A variable may be meant for a node, and does no harm. */
+/**
+ * Reads the credentials from either the flags or the environment. An unusable variable is only noted in `problem`,
+ * because it may be meant for a node.
+ * @throws {UsageError} if a flag is unusable.
+ */
 function readCredentials(parsed: ClientArguments, source: "flag" | "environment"): Credentials | undefined {
   const { values, command } = parsed;
   const names = (["token", "secretFile", "secret"] as const).filter((name) => parsed.source(name) === source);
@@ -83,7 +96,7 @@ function readCredentials(parsed: ClientArguments, source: "flag" | "environment"
   }
 }
 
-/** What to try after a failure that has to do with tokens; undefined for others. */
+/** Returns advice for an error that concerns tokens or permissions, or undefined for any other error. */
 export function accessAdvice(parsed: ClientArguments, error: RaftallyError): string | undefined {
   const { name } = parsed.command;
   if (error instanceof OutcomeUnknown) {

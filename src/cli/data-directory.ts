@@ -1,12 +1,12 @@
-/** Making the directory that `--data` names. */
+/** Creates the directory that `--data` names. */
 
 import { existsSync, mkdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { StartRefusal, systemReason } from "./output.ts";
 
 /**
- * Makes the data directory and those above it.
- * @throws {StartRefusal} if that is not possible.
+ * Creates the data directory and its missing parents.
+ * @throws {StartRefusal} if a directory cannot be created.
  */
 export function makeDataDirectory(data: string): void {
   try {
@@ -17,8 +17,8 @@ export function makeDataDirectory(data: string): void {
 }
 
 /**
- * Not with `recursive: true`, for then Node.js never returns where a parent exists and yet nothing can be made
- * in it, as in /proc.
+ * Avoids `recursive: true`, with which Node.js loops forever if a parent exists but does not allow new entries, as in
+ * /proc.
  */
 function make(path: string): void {
   if (existsSync(path)) return;

@@ -1,4 +1,4 @@
-/** `raftally delete --prefix` and `--match`: many counters, after a look at how many they are. */
+/** `raftally delete --prefix` and `--match`: counts the matching counters, asks for confirmation, and deletes them. */
 
 import { type Operation, RaftallyError } from "../client/index.ts";
 import { commandFailure } from "./backup.ts";
@@ -8,7 +8,7 @@ import type { deleteCommand } from "./commands/counters.ts";
 import { displayKey, type Terminal } from "./output.ts";
 import { createClient, explainingErrors, omitUndefined } from "./request.ts";
 
-/** Of a batch, and of a page. */
+/** The number of keys in each page that is listed and in each batch of deletes. */
 const BATCH_SIZE = 1_000;
 const SAMPLE_SIZE = 5;
 

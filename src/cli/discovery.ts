@@ -12,14 +12,14 @@ import {
   valid,
 } from "./values.ts";
 
-/** A DNS name. Each of its addresses is a node. */
+/** A DNS name that resolves to the addresses of the nodes. */
 export interface DnsName {
   readonly name: string;
   /** The peer port, the same on every node. */
   readonly port: number;
 }
 
-/** `dns:NAME:PORT`. */
+/** Parses `dns:NAME:PORT`. */
 export function dnsName(text: string): ValueResult<DnsName> {
   const read = text.startsWith("dns:") ? address(text.slice("dns:".length)) : undefined;
   if (read?.ok !== true || text.includes("[")) {
@@ -28,10 +28,10 @@ export function dnsName(text: string): ValueResult<DnsName> {
   return valid({ name: read.value.host, port: read.value.port });
 }
 
-/** Every address of a name, in the order in which the system gives them. */
+/** Resolves a name to all its addresses, in the order in which the resolver returns them. */
 type Lookup = (name: string) => Promise<readonly string[]>;
 
-/** As the system resolves names everywhere else: the hosts file, search domains, then the name servers. */
+/** Uses the system resolver, so the hosts file and search domains apply as well as the name servers. */
 const systemLookup: Lookup = async (name) => {
   const found = await lookup(name, { all: true });
   return found.map((each) => each.address);
@@ -43,14 +43,13 @@ export interface DiscoveryOptions {
   /** The node's own peer addresses: where it listens, and what it advertises. */
   readonly own: readonly Address[];
   readonly lookup?: Lookup;
-  /** The addresses of this machine. */
+  /** Returns the IP addresses of this machine. */
   readonly interfaces?: () => readonly string[];
 }
 
 /**
- * A function that gives the addresses to ask, as host:port, this node's own left out. Names are looked up anew at
- * each call: a cluster that grows is found wherever it is by then.
- * Its promise rejects if a name cannot be looked up and no address is known otherwise.
+ * Returns a function that lists the seed addresses as host:port, without this node's own. Each call resolves the DNS
+ * name again, so it finds nodes that were added since. A call rejects if the lookup fails and --join gives no address.
  */
 export function discovery(options: DiscoveryOptions): () => Promise<readonly string[]> {
   const { join, discover } = options;
@@ -79,7 +78,8 @@ async function resolve(
 }
 
 /**
- * Returns true for an address of this node itself: an own one, or any of this machine if it listens on all interfaces.
+ * Returns a predicate that recognises this node's own addresses. If the node listens on all interfaces, these include
+ * every IP address of the machine with that port.
  */
 function ownAddressMatcher(
   own: readonly Address[],

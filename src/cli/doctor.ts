@@ -1,4 +1,4 @@
-/** `raftally doctor`: looks at a cluster and at a data directory, and says what is wrong and what to do. */
+/** `raftally doctor`: examines a cluster and a data directory, and reports problems and how to fix them. */
 
 import { printExact } from "../client/index.ts";
 import type { ParsedBy } from "./command.ts";

@@ -1,4 +1,4 @@
-/** `raftally export`: counters for reports and other programs, all as they were at one moment. */
+/** `raftally export`: writes a consistent snapshot of the counters, for reports and other programs. */
 
 import { createWriteStream, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,7 +21,7 @@ export async function exportCounters(
   terminal: Terminal,
 ): Promise<number> {
   const [given] = parsed.positionals;
-  // As in `raftally import -`.
+  // "-" means standard output, as it means standard input for `raftally import`.
   const file = given === "-" ? undefined : given;
   const {
     fromBackup,
@@ -40,7 +40,7 @@ export async function exportCounters(
     };
     return withCleanup(clean, async () => {
       const backup = fromBackup ?? join(folder, "state.backup");
-      // A backup is of one moment. A list that is read page by page is not.
+      // Export from a backup, because a backup is a consistent snapshot and a paginated listing is not.
       if (fromBackup === undefined) await copyState(parsed, backup, { terminal });
       rows = matchingRows({ backup, scratch }, parsed, counted);
       const lines = formatLines(await prefetchFirst(rows), format);
@@ -48,12 +48,14 @@ export async function exportCounters(
       else await write(lines, file);
       if (file !== undefined) terminal.error(`${counted.rows.toLocaleString("en")} counters in ${file}`);
       return EXIT.done;
-      // Where nobody has read to the end, the unpacked backup is still there.
+      // Close the generator: if it was not read to the end, it has not yet deleted the unpacked backup.
     }).finally(() => rows?.return());
   });
 }
 
-/** A new folder where there is room for what is in the backup, or `other` where none can be made. */
+/**
+ * Creates a scratch folder next to the backup, where there is likely room to unpack it. Returns `other` if that fails.
+ */
 function makeScratchFolder(backup: string, other: string): string {
   try {
     return mkdtempSync(join(dirname(backup), ".raftally-export-"));
@@ -62,7 +64,7 @@ function makeScratchFolder(backup: string, other: string): string {
   }
 }
 
-/** The same rows. Where the first cannot be read, nothing has been written yet. */
+/** Reads the first row in advance, so that an unreadable backup fails before any output is written. */
 async function prefetchFirst(
   rows: AsyncGenerator<ExportedCounter, void, void>,
 ): Promise<AsyncIterable<ExportedCounter>> {
@@ -91,7 +93,7 @@ async function* matchingRows(
   }
 }
 
-/** The file gets its name when it is whole. */
+/** Writes to a temporary file, which gets its final name only when it is complete. */
 async function write(lines: AsyncIterable<string>, file: string): Promise<void> {
   const part = `${file}.${process.pid}.part`;
   const withBreaks = async function* (): AsyncGenerator<string, void, void> {

@@ -1,30 +1,30 @@
-/** Counters as spreadsheets and programs read them. */
+/** Formats counters as CSV, TSV, JSON Lines or JSON. */
 
 import { TABLE_HEAD, tableRow } from "../base/index.ts";
 
 export interface ExportedCounter {
   readonly key: string;
   readonly value: bigint;
-  /** Unix ms; undefined if it does not end. */
+  /** The expiry in Unix ms, or undefined if the counter has no TTL. */
   readonly ends?: number;
 }
 
 export const FORMATS = ["csv", "tsv", "jsonl", "json"] as const;
 export type Format = (typeof FORMATS)[number];
 
-/** By the ending of a file's name; undefined if it has none of these. */
+/** Returns undefined if the file extension is not that of a supported format. */
 export function formatFromExtension(file: string): Format | undefined {
   const extension = /\.([a-z]+)$/i.exec(file)?.[1]?.toLowerCase();
   return FORMATS.find((format) => format === extension || (format === "jsonl" && extension === "ndjson"));
 }
 
-/** The lines of a whole file, without line breaks. */
+/** Yields the lines of the whole file, without line breaks. */
 export async function* formatLines(
   rows: AsyncIterable<ExportedCounter> | Iterable<ExportedCounter>,
   format: Format,
 ): AsyncGenerator<string, void, void> {
   if (format === "json") {
-    // A comma belongs to the row before, as in JSON that people write.
+    // Each row is held back until the next one arrives, because every row but the last ends with a comma.
     let before: string | undefined;
     yield "[";
     for await (const row of rows) {
@@ -49,7 +49,7 @@ function formatExpiry(ends: number | undefined): string | undefined {
   return ends === undefined ? undefined : new Date(ends).toISOString();
 }
 
-/** JSON.stringify takes no bigint. */
+/** Builds the JSON by hand, because JSON.stringify does not support bigint. */
 function formatJsonRow({ key, value, ends }: ExportedCounter): string {
   const expiryField = ends === undefined ? "" : `,"expires":"${formatExpiry(ends)}"`;
   return `{"key":${JSON.stringify(key)},"value":${value}${expiryField}}`;

@@ -1,4 +1,4 @@
-/** Help, made from the tables. */
+/** Builds the help texts from the command declarations. */
 
 import { type Command, type CommandGroup, EXIT, EXIT_MEANINGS, type Example } from "./command.ts";
 import { COMMANDS, GROUPS } from "./commands.ts";
@@ -67,7 +67,7 @@ export function commandHelp(command: Command): string {
   ].join("\n")}\n`;
 }
 
-/** A further argument, which stands for an option. */
+/** Returns the placeholder for an option that may be given without its flag, such as the `[N]` in `incr KEY [N]`. */
 function unflagged({ options, unflagged: [name] = [] }: Command): readonly string[] {
   return name === undefined ? [] : [`[${options[name]?.placeholder}]`];
 }
@@ -90,7 +90,7 @@ function formatExample({ description: does, line }: Example): string[] {
   return [`  # ${does}`, ...line.split("\n").map((part) => `  ${part}`)];
 }
 
-/** `left`, and beside it `right`, wrapped so that it stays in its column. */
+/** Lays out `left` and `right` side by side. `right` starts at `column` and wraps within it. */
 function twoColumns(left: string, right: string, column: number): string[] {
   const lines = wrap(right, column);
   return lines.map((line, at) => (at === 0 ? left.padEnd(column) + line.slice(column) : line));

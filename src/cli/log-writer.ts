@@ -1,38 +1,37 @@
 /**
- * Standard output and standard error of commands that run until they are told to stop. A stalled reader never blocks
- * the process: up to 256 KiB wait in memory, then the oldest lines are dropped.
+ * A non-blocking writer for the standard output and standard error of long-running commands. If the reader stalls, up
+ * to 256 KiB are buffered, and then the oldest lines are dropped.
  *
- * `process.stdout.write` would buffer without bound when a pipe is full, and lose the buffer in `process.exit`. SonicBoom,
- * pino's own destination, sleeps on the event loop until there is room.
+ * `process.stdout.write` would buffer without limit when a pipe is full, and lose the buffer in `process.exit`.
+ * SonicBoom, pino's own destination, blocks the event loop until there is room.
  */
 
 import { constants, openSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 
-/** Limit of the buffer, bytes. */
 const BUFFER_BYTES_MAX = 262_144;
-/** Pause before the next attempt to write, ms. It doubles with each failure. */
+/** The delay before a failed write is retried. It doubles with each failure. */
 const RETRY_MS = { min: 5, max: 250 };
-/** Maximum wait for the reader when the process exits, ms. */
+/** How long the exiting process waits for the reader to take the buffered lines. */
 const EXIT_FLUSH_MS = 500;
 
 export class LogWriter {
   readonly #fd: number;
   readonly #gap: (lines: number) => string;
-  /** Older lines first. */
+  /** The lines that are waiting to be written, oldest first. */
   #buffer: string[] = [];
   #bufferBytes = 0;
-  /** The rest of a line that is partly written, or a line that found no room. */
+  /** The unwritten bytes of the current line. */
   #partial: Buffer | undefined;
   #timer: NodeJS.Timeout | undefined;
   #retryMs = RETRY_MS.min;
   #dropped = 0;
-  /** Dropped lines that no gap has reported yet. */
+  /** The number of dropped lines that the output has not mentioned yet. */
   #unreported = 0;
 
   /**
-   * @param fd 1 or 2.
-   * @param gap makes the text that replaces this many dropped lines.
+   * @param fd 1 for standard output, 2 for standard error.
+   * @param gap returns the message that is written in place of the given number of dropped lines.
    */
   constructor(fd: 1 | 2, gap: (lines: number) => string) {
     this.#fd = openNonBlocking(fd);
@@ -40,7 +39,7 @@ export class LogWriter {
     process.on("exit", () => this.#flushAtExit());
   }
 
-  /** Lines that were dropped since the process started. */
+  /** The number of lines that were dropped since the process started. */
   get dropped(): number {
     return this.#dropped;
   }
@@ -53,7 +52,7 @@ export class LogWriter {
     if (this.#bufferBytes > BUFFER_BYTES_MAX) this.#drop();
   }
 
-  /** Drops the older half at once, so that the cost for each line stays small. */
+  /** Drops the older half of the buffer at once, so that the amortised cost per line stays small. */
   #drop(): void {
     const dropped = this.#buffer.splice(0, Math.ceil(this.#buffer.length / 2));
     for (const text of dropped) this.#bufferBytes -= Buffer.byteLength(text);
@@ -68,7 +67,7 @@ export class LogWriter {
     this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MS.max);
   }
 
-  /** Writes as much as there is room for. @returns true if nothing is left. */
+  /** Writes as much as possible without blocking. Returns true if the buffer is then empty. */
   #writeAll(): boolean {
     for (;;) {
       const bytes = this.#partial ?? this.#next();
@@ -99,7 +98,7 @@ export class LogWriter {
     return bytes;
   }
 
-  /** The last lines say why the process ended. */
+  /** Waits briefly for the reader, because the last lines explain why the process exits. */
   #flushAtExit(): void {
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
     const until = performance.now() + EXIT_FLUSH_MS;
@@ -108,9 +107,9 @@ export class LogWriter {
 }
 
 /**
- * A descriptor whose writes never block. Node.js makes pipes and sockets non-blocking when it opens its stream for them
- * (uv_pipe_open). It leaves terminals blocking, and Ctrl-S stops those, so they are opened again. Files have no
- * non-blocking mode; a full disk refuses a write immediately.
+ * Returns a descriptor whose writes do not block. Node.js makes a pipe or socket non-blocking when it opens the stream
+ * for it (uv_pipe_open). It leaves terminals blocking, and Ctrl-S can pause a terminal, so a terminal is reopened with
+ * O_NONBLOCK. Regular files have no non-blocking mode, but a write to a full disk fails immediately.
  */
 function openNonBlocking(fd: 1 | 2): number {
   void (fd === 1 ? process.stdout : process.stderr);
@@ -118,7 +117,7 @@ function openNonBlocking(fd: 1 | 2): number {
   try {
     return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    // No /proc, as on macOS, or a terminal of another user.
+    // There is no /proc (as on macOS), or the terminal belongs to another user.
     return fd;
   }
 }

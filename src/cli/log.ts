@@ -10,9 +10,9 @@ type LogFormat = "auto" | "json" | "text";
 interface LogOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** Said on every JSON line. */
+  /** The node ID, which is included in every JSON line. */
   readonly node: string;
-  /** More fields for every line, with their present values. Fields of the line itself take precedence. */
+  /** Returns additional fields for each line. Fields of the line itself take precedence. */
   readonly extraFields?: () => object;
 }
 
@@ -35,7 +35,7 @@ export function openLog({ level, format, node, extraFields = () => ({}) }: LogOp
   const shown = (line: string): string => (asText ? `${textLine(line)}\n` : line);
   const gap = (lines: number): string => {
     let text = "";
-    // Not through the logger itself: this line belongs before the waiting ones.
+    // Format the message with a separate logger, because the main logger would queue it behind the buffered lines.
     const write = (line: string): void => {
       text = shown(line);
     };
@@ -50,7 +50,7 @@ export function openLog({ level, format, node, extraFields = () => ({}) }: LogOp
   return { logger, dropped: () => writer.dropped };
 }
 
-/** A JSON line as a person reads it: time, level, message, then the rest as name=value. */
+/** Converts a JSON log line to text: time, level, message, then the other fields as name=value. */
 export function textLine(json: string): string {
   const { time, level, msg, node: _, err, ...rest } = JSON.parse(json) as Readonly<Record<string, unknown>>;
   const fields = Object.entries(rest).map(([name, value]) => `${name}=${show(value)}`);

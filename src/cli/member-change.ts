@@ -1,4 +1,4 @@
-/** `raftally member`: who belongs to a cluster, and changing that while it runs. */
+/** Carries out membership changes for `raftally member`: retries, waits for catch-up, and reports progress. */
 
 import {
   type CallOptions,
@@ -28,7 +28,7 @@ import { hasTimedOut, printable, type Terminal } from "./output.ts";
 import { createClient, omitUndefined } from "./request.ts";
 import { url as readUrl } from "./values.ts";
 
-/** What the changing commands share. */
+/** The steps that the commands add, promote, remove and replace share, for one run of a command. */
 export class MemberSession {
   readonly change: MemberChange;
   readonly #client: RaftallyClient;
@@ -43,7 +43,7 @@ export class MemberSession {
     this.change = new MemberChange({ calls: this.#client, timeoutMs: parsed.values.timeout, report });
   }
 
-  /** A line on how far it is; nothing for programs. */
+  /** Prints a progress message, unless --json is given. */
   report(line: string): void {
     if (!this.#parsed.values.json) this.#terminal.error(printable(line));
   }
@@ -53,8 +53,8 @@ export class MemberSession {
   }
 
   /**
-   * The node that waits at `url` to be added.
-   * @throws {CommandFailure} it is no node that could be let in.
+   * Returns the identity of the node at `url`, which is waiting to be added.
+   * @throws {CommandFailure} if the node cannot be added to this cluster.
    */
   async waitingNode(url: string): Promise<NewMember> {
     const read = readUrl(url);
@@ -75,7 +75,7 @@ export class MemberSession {
     return { id, incarnation, peer, api };
   }
 
-  /** Lets a node in, if it is not in yet, and waits until it has caught up. */
+  /** Adds a node as a learner, unless it is already a member, and waits until it has caught up. */
   async add(member: NewMember): Promise<readonly MemberView[]> {
     const isIn = (members: readonly MemberView[]): boolean =>
       members.some(({ id, incarnation }) => id === member.id && incarnation === member.incarnation);
@@ -88,7 +88,8 @@ export class MemberSession {
   }
 
   async remove(request: Extract<MembershipChange, { kind: "remove" }>): Promise<void> {
-    // The cluster knows whether an id that is no member was removed, or never was one.
+    // The ID is not a member. Send the request anyway, because only the cluster knows whether it was removed or never
+    // existed.
     if (roleOf(await this.members(), request.id) === undefined) {
       await this.change.contact((wait) => this.#client.change(request, wait));
       return;
@@ -96,7 +97,7 @@ export class MemberSession {
     await this.change.apply(request, (members) => roleOf(members, request.id) === undefined);
   }
 
-  /** `--dry-run`. */
+  /** Prints the effect that the change would have, for `--dry-run`. */
   async plan(request: MembershipChange): Promise<number> {
     const { before, after, refusal } = await this.change.contact((wait) => this.#client.plan(request, wait));
     const { out, error } = this.#terminal;
@@ -131,7 +132,6 @@ function cannotAdd(url: string, why: string): CommandFailure {
   });
 }
 
-/* A change of the membership, carried through: reports how far it is, and retries what only needs time. */
 
 /** The part of the client that a change needs. */
 export interface ChangeCalls {
@@ -141,27 +141,28 @@ export interface ChangeCalls {
 
 export interface ChangeOptions {
   readonly calls: ChangeCalls;
-  /** For everything together, ms. */
+  /** The timeout for the whole change, including all retries and waits. */
   readonly timeoutMs: number;
-  /** A line on how far it is. */
+  /** Receives progress messages. */
   readonly report: (line: string) => void;
-  /** Between two looks, ms. */
+  /** The interval at which the member list is polled. */
   readonly pollMs?: number;
 }
 
 const POLL_MS = 250;
 /**
- * Timeout of the client's own retries; then the command says what it waits for. Slightly longer than a node waits for a
- * leader (3 s), so that its answer arrives.
+ * How long the client retries one request before the command reports what it is waiting for. This is slightly longer
+ * than a node waits for a leader (3 s), so that the node's response arrives in time.
  */
 const ATTEMPT_MS = 3_800;
 const POLL_TIMEOUT_MS = 2_000;
-/** For a single question. A mistyped URL must not be tried for minutes. */
+/** The timeout of a single request. It is short so that a mistyped URL is not retried for minutes. */
 const CONTACT_MS = 5_000;
 const LINK_MS = 2_000;
-/** After this many looks in a row at which the leader does not know a member, it counts as removed. */
+/** A member counts as removed once the leader has not listed it in this many consecutive polls. */
 const MISSING_POLLS = 8;
 
+/** Applies membership changes within one deadline. Reports progress, and retries errors that are only temporary. */
 export class MemberChange {
   readonly #calls: ChangeCalls;
   readonly #deadline: number;
@@ -169,7 +170,7 @@ export class MemberChange {
   readonly #report: (line: string) => void;
   readonly #pollMs: number;
   #last = "";
-  /** Whether this command has changed the membership. From then on no error may say that nothing has changed. */
+  /** True once this command has changed the membership. After that, no error may claim that nothing has changed. */
   #hasChanged = false;
 
   constructor({ calls, timeoutMs, report, pollMs = POLL_MS }: ChangeOptions) {
@@ -185,9 +186,10 @@ export class MemberChange {
   }
 
   /**
-   * Sends a single request. A node that accepts the connection and is silent is busy: it gets all the time that is
-   * left.
-   * @throws {RaftallyError} there is no answer, or a refusal; {GaveUp} instead after a change was carried out.
+   * Sends a single request. If a node accepts the connection but does not respond, it is probably busy, so the request
+   * is repeated with all the remaining time.
+   * @throws {RaftallyError} if the request fails or is refused.
+   * @throws {CommandFailure} instead, if this command has already changed the membership.
    */
   async contact<T>(send: (wait: CallOptions) => Promise<T>): Promise<T> {
     try {
@@ -214,10 +216,10 @@ export class MemberChange {
   }
 
   /**
-   * Asks for a change until it is in force, or refused for good. An answer may be lost, so whether it is `done` is
-   * looked at before it is asked for again.
-   * @throws {RaftallyError} the refusal, or what kept it from happening until the time was over.
-   *   `OutcomeUnknown` if any attempt may still take effect.
+   * Requests a change until it takes effect or is permanently refused. A response may be lost, so `done` is checked
+   * against the member list before each retry.
+   * @throws {RaftallyError} the refusal, or the last error before the timeout. It is an `OutcomeUnknown` if an attempt
+   * may still take effect.
    */
   async apply(
     request: MembershipChange,
@@ -252,7 +254,10 @@ export class MemberChange {
     }
   }
 
-  /** The members once `done` holds of them: another node may answer than the one that made the change. */
+  /**
+   * Polls the member list until `done` returns true, because the responding node may lag behind the node that made the
+   * change.
+   */
   async #waitUntil(done: (members: readonly MemberView[]) => boolean): Promise<readonly MemberView[]> {
     for (;;) {
       const members = await this.#fetchMembers();
@@ -263,8 +268,8 @@ export class MemberChange {
   }
 
   /**
-   * Waits until `id` belongs to the cluster.
-   * @throws {CommandFailure} the time was over.
+   * Waits until `id` is a member of the cluster.
+   * @throws {CommandFailure} on timeout.
    */
   async waitForJoin(id: string): Promise<MemberView> {
     const line = `waiting for ${id} to join: start it with raftally serve --id ${id} --join and an empty directory`;
@@ -285,8 +290,9 @@ export class MemberChange {
   }
 
   /**
-   * Waits until a member holds what the leader holds, and reports its progress.
-   * @throws {CommandFailure} after the timeout, while the member continues by itself; or if it was removed.
+   * Waits until a member has caught up with the leader, and reports its progress.
+   * @throws {CommandFailure} if the member was removed, or on timeout. The member continues to catch up after a
+   * timeout.
    */
   async waitForCatchUp(id: string): Promise<void> {
     const startedMs = performance.now();
@@ -294,13 +300,14 @@ export class MemberChange {
     for (;;) {
       const members = (await this.#fetchMembers()) ?? [];
       const member = members.find((each) => each.id === id);
-      // A leader that does not know yet that there is another one may lag for a moment.
+      // A deposed leader may briefly report an outdated member list, so a single poll without the member proves
+      // nothing.
       missing = member === undefined && members.some(({ leads }) => leads) ? missing + 1 : 0;
       if (missing >= MISSING_POLLS) throw this.#removedError(id);
       const line = member === undefined ? `no leader tells how far ${id} is; waiting` : formatCatchUp(member);
-      // Only a leader knows how far it is.
+      // Only the leader knows a learner's progress. If `match` is missing, the response came from another node.
       if (member?.role === "voter" || (line === undefined && member?.match !== undefined)) return;
-      // The first link to a newcomer takes a moment, which is nothing to speak of.
+      // The first connection to a new member takes a moment, so do not report it as unreachable yet.
       const linking = member?.reachable === false && performance.now() - startedMs < LINK_MS;
       if (line !== undefined && !linking) this.#reportOnce(line);
       if (this.#isPastDeadline()) {
@@ -336,7 +343,7 @@ export class MemberChange {
     }
   }
 
-  /** Does not repeat the last line. */
+  /** Reports a progress message, unless it equals the previous one. */
   #reportOnce(line: string): void {
     if (line === this.#last) return;
     this.#last = line;
@@ -358,7 +365,7 @@ function asUnknown(error: RaftallyError): OutcomeUnknown {
   return new OutcomeUnknown(undefined, detail, error.attempts, error);
 }
 
-/** Why a change has to wait. */
+/** Returns the progress message that explains why a change has to be retried. */
 function reasonToWait(
   error: RaftallyError,
   members: readonly MemberView[],

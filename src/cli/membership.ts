@@ -1,4 +1,4 @@
-/** What people read about the members of a cluster: tables, fault tolerance, and how far a newcomer is. */
+/** Formats the members of a cluster, its fault tolerance, and the progress of learners. */
 
 import type { Json, MemberView } from "../client/index.ts";
 import { type Column, table } from "./output.ts";
@@ -6,26 +6,26 @@ import { type Column, table } from "./output.ts";
 /** The fault tolerance of a cluster. */
 interface Tolerance {
   readonly voters: number;
-  /** Voters that may fail. */
+  /** The number of voters that may fail without loss of the majority. */
   readonly mayFail: number;
-  /** Voters that can be reached now; undefined if that is not known. */
+  /** The number of voters that are currently reachable, or undefined if unknown. */
   readonly reachable?: number;
 }
 
-/** `3 voters, 1 may fail`. */
+/** Returns a text such as `3 voters, 1 may fail`. */
 export function formatTolerance({ voters, mayFail }: Tolerance): string {
   const failures = mayFail === 0 ? "none may fail" : `${mayFail} may fail`;
   return `${voters} voter${voters === 1 ? "" : "s"}, ${failures}`;
 }
 
-/** The fault tolerance of the present voters; during a change, of the future ones. */
+/** Computes the fault tolerance of the current voters or, during a membership change, of the future voters. */
 export function faultTolerance(members: readonly MemberView[]): Tolerance {
   const voters = members.filter(({ role }) => role === "voter" || role === "joining");
   const reachable = voters.filter((member) => member.reachable).length;
   return { voters: voters.length, mayFail: Math.max(0, Math.floor((voters.length - 1) / 2)), reachable };
 }
 
-/** `n4 is catching up, 62 %, about 4 s left`; undefined once it has caught up. */
+/** Returns a text such as `n4 is catching up, 62 %, about 4 s left`, or undefined once the member has caught up. */
 export function formatCatchUp({ id, catchUp, reachable }: MemberView): string | undefined {
   if (!reachable) return `${id} cannot be reached at the moment; waiting for it`;
   if (catchUp === undefined) return undefined;
@@ -33,7 +33,7 @@ export function formatCatchUp({ id, catchUp, reachable }: MemberView): string | 
   return `${id} is catching up, ${Math.floor(catchUp.percent)} %${left}`;
 }
 
-/** A rough time for people: 4 s, 3 min, 2 h. At least 1 s. */
+/** Formats an approximate duration, such as 4 s, 3 min or 2 h. The minimum is 1 s. */
 export function formatRoughTime(ms: number): string {
   const seconds = Math.max(1, Math.ceil(ms / 1_000));
   if (seconds < 120) return `${seconds} s`;
@@ -41,7 +41,7 @@ export function formatRoughTime(ms: number): string {
   return minutes < 120 ? `${minutes} min` : `${Math.round(minutes / 60)} h`;
 }
 
-/** Who changes sides, while the configuration is joint; undefined while it is not. */
+/** Lists the joining and leaving voters of a joint configuration. Returns undefined if no change is in progress. */
 export function formatChange(members: readonly MemberView[]): string | undefined {
   const named = (role: string): string => {
     const ids = members.filter((member) => member.role === role).map(({ id }) => id);
@@ -55,8 +55,7 @@ export function formatChange(members: readonly MemberView[]): string | undefined
 }
 
 /**
- * The change that is under way, and without a leader the way out of it.
- * @param hasLeader true if there is a leader. Without one the change cannot finish by itself.
+ * Describes the membership change in progress. Without a leader the change cannot finish by itself, so advice is added.
  */
 export function formatChangeWithAdvice(
   members: readonly MemberView[],
@@ -80,7 +79,7 @@ const COLUMNS: readonly Column[] = [
   { title: "peer address" },
 ];
 
-/** The members as a table, and what follows from it in sentences. */
+/** Returns the table of members, followed by the fault tolerance and any change or catch-up in progress. */
 export function formatMembership(members: readonly MemberView[]): readonly string[] {
   const rows = members.map((member) => [
     member.id,
@@ -107,7 +106,7 @@ function reachedText({ reachable, catchUp }: MemberView): string {
   return catchUp === undefined ? "yes" : `yes, ${Math.floor(catchUp.percent)} %`;
 }
 
-/** `3 voters, 1 may fail → 4 voters, 1 may fail`, with warnings about common mistakes. */
+/** Describes a planned change, as in `3 voters, 1 may fail → 4 voters, 1 may fail`, and warns about common mistakes. */
 export function formatPlan(before: Tolerance, after: Tolerance): readonly string[] {
   const lines = [`${formatTolerance(before)} → ${formatTolerance(after)}`];
   const reachable = after.reachable ?? after.voters;

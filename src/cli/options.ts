@@ -26,19 +26,19 @@ import {
 
 /** An option of a command. The parser, the help text and the checks of the documents read it. */
 export interface Option<T> {
-  /** Without the dashes. */
+  /** The name of the flag, without the leading dashes. */
   readonly flag: string;
-  /** The environment variable that stands for it; undefined for what belongs to a single call. */
+  /** The environment variable that sets this option. Options that apply only to a single call have none. */
   readonly env: string | undefined;
-  /** What help shows for the value; undefined for a switch, which takes none. */
+  /** The name of the value in the help text, such as FILE. It is undefined for a boolean flag. */
   readonly placeholder: string | undefined;
-  /** One sentence or two. */
+  /** The description in the help text: one or two sentences. */
   readonly help: string;
   readonly fallback: T;
-  /** The default as help shows it; undefined if there is nothing to show. */
+  /** The default as the help text shows it, or undefined to show no default. */
   readonly fallbackText: string | undefined;
   readonly read: (text: string) => ValueResult<T>;
-  /** A list separated by commas: a second flag adds to it. */
+  /** True if the value is a comma-separated list. Repeating the flag then appends to the list. */
   readonly isList?: true;
 }
 
@@ -283,12 +283,12 @@ type OptionFields<T> = Pick<Option<T>, "help" | "placeholder" | "read" | "isList
   readonly env?: string;
 };
 
-/** An option that is undefined unless it is given. */
+/** Declares an option that is undefined unless it is given. */
 export function optional<T>(flag: string, fields: OptionFields<T>): Option<T | undefined> {
   return { flag, fallback: undefined, fallbackText: undefined, ...fields, env: fields.env };
 }
 
-/** An option with a default. */
+/** Declares an option with a default. `fallbackLabel` is how the help text shows the default. */
 export function defaulted<T>(
   flag: string,
   fallback: T,
@@ -298,13 +298,13 @@ export function defaulted<T>(
   return { flag, fallback, fallbackText: fallbackLabel, ...rest, env: fields.env };
 }
 
-/** A switch, off unless it is given. */
+/** Declares a boolean flag, which is false unless it is given. */
 export function toggle(flag: string, help: string): Option<boolean> {
   const row = { flag, fallback: false, fallbackText: undefined, help, env: undefined };
   return { ...row, placeholder: undefined, read: parseBoolean };
 }
 
-/** A duration in ms with a default and an environment variable. */
+/** Declares a duration option with a default and an environment variable. All numbers are in ms. */
 export function durationOption(
   flag: string,
   fallback: number,
@@ -324,7 +324,7 @@ export function durationOption(
 const ON: readonly string[] = ["true", "yes", "on", "1"];
 const OFF: readonly string[] = ["false", "no", "off", "0"];
 
-/** A switch is on when named; a value is understood too, in the words of YAML and of shells. */
+/** Parses the explicit value of a boolean flag or variable. Accepts the usual spellings of YAML and shell scripts. */
 function parseBoolean(given: string): ValueResult<boolean> {
   const word = given.toLowerCase();
   return ON.includes(word) || OFF.includes(word) ? valid(ON.includes(word)) : invalid("true or false");

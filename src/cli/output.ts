@@ -1,4 +1,4 @@
-/** What people read: tables, and errors as what / why / try. */
+/** Terminal output: tables, wrapped text, and errors in the three-line form what / why / try. */
 
 import { createInterface } from "node:readline/promises";
 import { certificateReason, visible } from "../base/index.ts";
@@ -6,24 +6,24 @@ import { distrust, OutcomeUnknown, RaftallyError, Refused } from "../client/inde
 import { EXIT, KEY_RULE } from "./command.ts";
 import { LogWriter } from "./log-writer.ts";
 
-/** Where a command prints. */
+/** The output and input streams of a command. */
 export interface Terminal {
   out(line: string): void;
   error(line: string): void;
-  /** Asks a question. Returns undefined if no person can answer. */
+  /** Prompts the user. Returns undefined if there is no interactive user. */
   ask?(question: string): Promise<string | undefined>;
-  /** The same for commands that run until they are told to stop: a stalled reader does not block them. */
+  /** Returns a terminal for long-running commands, whose writes do not block if the reader stalls. */
   nonBlocking?(): Terminal;
-  /** For output that replaces itself; undefined without a terminal. */
+  /** Used for output that is redrawn in place. It is undefined if standard output is not a TTY. */
   readonly screen?: Screen | undefined;
 }
 
-/** A terminal that shows the same lines again and again. */
+/** A full-screen display that is redrawn in place. */
 export interface Screen {
-  /** How many lines fit. */
+  /** The height of the screen, in lines. */
   readonly rows: number;
   readonly columns: number;
-  /** Replaces what is shown. */
+  /** Replaces the contents of the screen. */
   show(lines: readonly string[]): void;
 }
 
@@ -42,7 +42,7 @@ export const CONSOLE: Terminal = {
   ask: async (question) => {
     if (process.stdin.isTTY !== true) return undefined;
     const lines = createInterface({ input: process.stdin, output: process.stderr });
-    // Ctrl-D is no answer either; the question would wait for ever.
+    // Treat Ctrl-D as no answer. Otherwise `question` would wait forever.
     const closed = new Promise<undefined>((resolve) => lines.once("close", () => resolve(undefined)));
     try {
       return await Promise.race([lines.question(question), closed]);
@@ -52,7 +52,7 @@ export const CONSOLE: Terminal = {
   },
 };
 
-/** Cuts long lines, so that none wraps, and clears the rest of a longer picture. */
+/** The returned screen truncates long lines so that they do not wrap, and clears what remains of the previous frame. */
 function createScreen(stream: NodeJS.WriteStream): Screen {
   const { rows, columns } = stream;
   const show = (lines: readonly string[]): void => {
@@ -64,13 +64,16 @@ function createScreen(stream: NodeJS.WriteStream): Screen {
 
 export interface Column {
   readonly title: string;
-  /** Numbers are easier to compare when their last digits stand below each other. */
+  /** Set this for numbers, which are easier to compare when they are right-aligned. */
   readonly align?: "right";
-  /** Longer cells are shown whole, but do not push those of other lines aside. In characters. */
+  /**
+   * The maximum column width in characters. A longer cell is shown in full, but does not widen the column for other
+   * rows.
+   */
   readonly widthMax?: number;
 }
 
-/** Lines of a table: a line of titles, then the rows, each cell padded to its column. */
+/** Returns the lines of a table: the titles, then the rows, with each cell padded to the width of its column. */
 export function table(columns: readonly Column[], rows: readonly (readonly string[])[]): string[] {
   const safe = rows.map((row) => row.map(printable));
   const widths = columns.map((column, at) =>
@@ -93,7 +96,7 @@ export function table(columns: readonly Column[], rows: readonly (readonly strin
 
 const WIDTH = 92;
 
-/** Lines of at most WIDTH characters, each indented. */
+/** Wraps text at spaces into indented lines of at most WIDTH characters. */
 export function wrap(text: string, indent: number): string[] {
   const lines: string[] = [];
   let line = "";
@@ -108,7 +111,7 @@ export function wrap(text: string, indent: number): string[] {
   return [...lines, line].map((each) => " ".repeat(indent) + each);
 }
 
-/** What a server or a person wrote may hold control characters; on a terminal they would act. */
+/** Escapes control characters in text from a server or a user, so that the terminal does not interpret them. */
 export function printable(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\\]/gu, (char) => {
     if (char === "\\") return "\\\\";
@@ -116,7 +119,7 @@ export function printable(text: string): string {
   });
 }
 
-/** A key as people see it on a terminal, with what cannot be seen; whatever reads a pipe gets the key itself. */
+/** On a TTY, makes the invisible characters of a key visible. A pipe gets the key unchanged. */
 export function displayKey({ screen }: Pick<Terminal, "screen">, key: string): string {
   return screen === undefined ? key : visible(key);
 }
@@ -129,14 +132,15 @@ export interface Explanation {
   readonly exitCode: number;
 }
 
-/** `text` as one word of a command line, in quotes where a shell would make something else of it. */
+/** Quotes `text` for a shell, unless it is safe as a single word without quotes. */
 export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /**
- * @param operation what was asked, as in `increment "visits"`.
- * @param advise what to try in the situation of this command, if it knows better than the error.
+ * Explains an error of the client, and rethrows any other error.
+ * @param operation what the command tried to do, as in `increment "visits"`.
+ * @param advise may return advice specific to the command, which replaces the general advice.
  */
 export function explain(
   operation: string,
@@ -180,19 +184,19 @@ function explainByType(operation: string, error: RaftallyError): Explanation {
   };
 }
 
-/** Of a bound that goes with its counter. */
+/** If a write hit a limit on a counter that has a TTL, advises retrying when the counter expires. */
 function waitAdvice({ limit }: Refused): string | undefined {
   if (limit?.expiresAt === undefined) return undefined;
   const rest = limit.remaining === 0n ? "" : `; until then, ${limit.remaining} would still fit`;
   return `again at ${limit.expiresAt}, when the counter ends${rest}`;
 }
 
-/** Returns true if a node accepted a connection and gave no answer: it is busy or paused. */
+/** Returns true if a node accepted a connection but did not respond, which means that it is busy or paused. */
 export function hasTimedOut({ attempts }: Pick<RaftallyError, "attempts">): boolean {
   return attempts.some(({ result }) => result.startsWith("no answer in"));
 }
 
-/** What to try when no node answered. */
+/** Returns the advice for the case that no node responded. */
 export function silenceAdvice(failure: Pick<RaftallyError, "attempts">): string {
   if (!hasTimedOut(failure)) return ADVICE["UNREACHABLE"] ?? "";
   return "a longer --timeout, as a node is there and is busy or stopped; --url with other nodes of its cluster asks those too";
@@ -232,14 +236,16 @@ const ADVICE: Readonly<Record<string, string>> = {
   TRANSFER_FAILED: `again in a moment, or to another voter; ${SEE_MEMBERS}`,
 };
 
-/* What keeps a node or a cluster from starting at all. */
 
-/** The configuration or the data directory is not right. The message is one sentence for people. Exit code 2. */
+/**
+ * A command cannot start because of its configuration or data directory. The message is one sentence, and the exit code
+ * is 2.
+ */
 export class StartRefusal extends Error {
   override readonly name: string = "StartRefusal";
 }
 
-/** What the system means by an error code, for people. */
+/** Translates the code of a system or TLS error into plain words. Falls back to the error's message. */
 export function systemReason(error: unknown): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   return (

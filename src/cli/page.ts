@@ -1,4 +1,4 @@
-/** Where the dashboard is, and building it where it is not. */
+/** Locates the built dashboard, and builds it if it is missing. */
 
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import type { PageControl, PageOptions } from "../api/index.ts";
 import { isLoopback } from "./values.ts";
 
-/** The same from the sources and from the packed JavaScript: both are two folders below. */
+/** The package root. It is two folders above this file, both in the sources and in the built package. */
 const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
 
 function dashboardDirectory(root: string): string {
@@ -20,9 +20,9 @@ function vitePath(root: string): string {
 }
 
 /**
- * Options of the API for the page.
- * @param environment of the process: a launcher names its control server there.
- * @param host where the node listens for clients.
+ * Returns the API's options for serving the dashboard.
+ * @param environment the process environment, in which a launcher passes the URL and token of its control server.
+ * @param host the host on which the node listens for clients.
  */
 export function pageOptions(environment: NodeJS.ProcessEnv, host: string): PageOptions {
   const control = readControlVariables(environment);
@@ -41,15 +41,15 @@ function readControlVariables({
   return url === undefined || token === undefined || !URL.canParse(url) ? undefined : { url, token };
 }
 
-/** Returns true if the page was built. */
+/** Returns true if the dashboard has been built. */
 export function hasPage(root: string = ROOT): boolean {
   return existsSync(join(dashboardDirectory(root), "index.html"));
 }
 
 /**
- * Builds the page in a clone of the repository that has none yet. Does not check whether an existing one is outdated.
- * @param warn gets one sentence if there will be no page.
- * @param root of the repository or the installed package; that of this file by default.
+ * Builds the dashboard in a clone of the repository, if it is missing. An outdated build is not detected.
+ * @param warn receives a message if the dashboard cannot be built.
+ * @param root the root of the repository or of the installed package.
  */
 export async function buildPageIfMissing(
   warn: (message: string) => void,
@@ -69,7 +69,10 @@ export async function buildPageIfMissing(
   }
 }
 
-/** Built beside its place and moved there whole: several launchers may do this at once, and nodes read it meanwhile. */
+/**
+ * Builds in a temporary folder and renames it atomically, because several launchers may build at once while nodes serve
+ * the files.
+ */
 async function build(root: string): Promise<void> {
   await mkdir(join(root, "dist"), { recursive: true });
   const scratch = await mkdtemp(join(root, "dist", ".dashboard-"));
@@ -99,7 +102,7 @@ function runVite(root: string, outDir: string): Promise<void> {
   });
 }
 
-/** The line that names an error; before it Vite says only what it was doing. */
+/** Returns the line of Vite's output that names the error. The lines before it only say what Vite was doing. */
 function findErrorLine(stderr: string): string | undefined {
   const lines = stderr.split("\n").map((line) => line.trim());
   return lines.find((line) => /^\w*Error\b/.test(line)) ?? lines.find((line) => line !== "");

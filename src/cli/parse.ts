@@ -1,4 +1,4 @@
-/** From argv and the environment to values: flags over environment over defaults. */
+/** Parses the command line and the environment. A flag overrides a variable, and a variable overrides the default. */
 
 import { parseArgs } from "node:util";
 import { defined, suggest, visible } from "../base/index.ts";
@@ -17,18 +17,18 @@ import { describeInvalid, readValue, unwrap } from "./values.ts";
 /** What a command line asks for. */
 type Request =
   | { readonly kind: "run"; readonly parsed: Parsed }
-  /** Of a command, a group, or the program. */
+  /** `about` is undefined for the general help of the program. */
   | { readonly kind: "help"; readonly about: Command | CommandGroup | undefined }
   | { readonly kind: "version" };
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Understood everywhere. */
+/** The options that every command accepts. */
 const GLOBAL_OPTIONS: Options = { help: SHARED.help, version: SHARED.version };
 
 /**
- * @param argv what follows the name of the program.
- * @throws {UsageError} with the one thing to correct first.
+ * @param argv the arguments after the program name.
+ * @throws {UsageError} for the first mistake that is found.
  */
 export function parseCommandLine(argv: readonly string[], environment: Environment): Request {
   refuseHost(argv, environment);
@@ -48,7 +48,7 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
   return { kind: "run", parsed: evaluate(command, assignPositionals(command, line), environment) };
 }
 
-/** Refuses `-h HOST` where the same line with --url can be run; everywhere else `-h` asks for help. */
+/** Rejects `-h HOST` if the same line would be valid with --url. In all other cases `-h` shows the help. */
 function refuseHost(argv: readonly string[], environment: Environment): void {
   const withUrl = translateHostFlags(argv);
   if (withUrl === undefined) return;
@@ -57,8 +57,8 @@ function refuseHost(argv: readonly string[], environment: Environment): void {
 }
 
 /**
- * The line that was probably meant where another was refused: corrected until it can be run.
- * @returns undefined if there is none.
+ * Applies the suggestions of successive usage errors until the command line is valid.
+ * @returns the corrected line, or undefined if the suggestions do not lead to a valid line.
  */
 export function suggestedLine(refusal: UsageError, environment: Environment): readonly string[] | undefined {
   let line = refusal.suggestion;
@@ -82,7 +82,10 @@ function isHelp(word: string | undefined): boolean {
   return word !== undefined && ["--help", "-h", "-help", "-?", "/?"].includes(word);
 }
 
-/** Options before the command, as kubectl and etcdctl accept them, if it is certain where they end. */
+/**
+ * Returns the options that precede the command, as kubectl and etcdctl allow. Stops at a flag that is unknown, or that
+ * takes a value in some commands but not in others.
+ */
 function leadingFlags(argv: readonly string[]): readonly string[] {
   let end = 0;
   for (;;) {
@@ -100,10 +103,13 @@ function leadingFlags(argv: readonly string[]): readonly string[] {
 
 type Named =
   | { readonly kind: "command"; readonly found: Command; readonly rest: readonly string[] }
-  /** Only their common word was given, or their help was asked for. */
+  /** The line names a group without a command, or asks for the help of the group. */
   | { readonly kind: "group"; readonly found: CommandGroup };
 
-/** The command that the first words name; undefined if there are none, or an option comes first. */
+/**
+ * Finds the command or group that the first words name. Returns undefined if there are no words, or if the first is a
+ * flag.
+ */
 function findCommand(words: readonly string[]): Named | undefined {
   const [first, second, ...rest] = words;
   if (first === undefined || first.startsWith("-")) return undefined;
@@ -130,7 +136,7 @@ function findCommand(words: readonly string[]): Named | undefined {
   );
 }
 
-/** The words of a line that name its command. */
+/** Returns the command name at the start of a line: one word, or two for a command of a group. */
 function commandName(line: readonly string[] | undefined): string | undefined {
   return line?.slice(0, GROUPS.some(({ name }) => name === line[0]) ? 2 : 1).join(" ");
 }
@@ -150,7 +156,7 @@ function findInGroup(group: CommandGroup, word: string | undefined, rest: readon
   throw new UsageError(`there is no command ${group.name} ${word}${hint}`, group.name, suggestion);
 }
 
-/** Under its name or another one; as redis-cli does, in letters of any size. */
+/** Finds a command by its name or an alias. As in redis-cli, the match is case-insensitive. */
 function findByName(words: string): Command | undefined {
   const called = normalizeWord(words);
   return COMMANDS.find(({ name, aliases = [] }) => name === called || aliases.includes(called));
@@ -160,14 +166,14 @@ function normalizeWord(text: string): string {
   return withoutReturn(text).toLowerCase();
 }
 
-/** A script with Windows line ends leaves a carriage return at the last word of each line. */
+/** Removes the carriage return that a script with Windows line endings leaves on the last word of each line. */
 function withoutReturn(word: string): string {
   return word.replace(/\r$/, "");
 }
 
-/** The arguments of a command. */
+/** The arguments of a command, split into flags and positional arguments. */
 interface Line {
-  /** As they were given. */
+  /** The unsplit arguments, from which corrections are built. */
   readonly args: readonly string[];
   readonly flags: Map<string, { readonly text: string; readonly at: number }>;
   readonly positionals: readonly string[];
@@ -181,7 +187,7 @@ function readLine(command: Command, argv: readonly string[]): Line {
       [flag, { type: placeholder === undefined ? "boolean" : "string" }] as const,
   );
   const args = withTwoDashes(argv, byFlag);
-  // Not strict: the messages of parseArgs do not say what was meant, so its tokens are judged here.
+  // Strict mode is off because the errors of parseArgs suggest no corrections. The tokens are validated below.
   const { tokens } = parseArgs({
     args: args.map(hideSign),
     options: { ...Object.fromEntries(shapes), help: { type: "boolean", short: "h" } },
@@ -208,8 +214,8 @@ function readLine(command: Command, argv: readonly string[]): Line {
 }
 
 /**
- * Flags of this command that were typed with one dash, as programs in Go take them, or with the long dash that a text
- * program makes of two.
+ * Normalises known flags to two dashes. Users may type one dash, as for Go programs, or paste the long dash into which
+ * a word processor turns two.
  */
 function withTwoDashes(argv: readonly string[], byFlag: ReadonlyMap<string, unknown>): readonly string[] {
   const end = argv.indexOf("--");
@@ -220,12 +226,15 @@ function withTwoDashes(argv: readonly string[], byFlag: ReadonlyMap<string, unkn
   });
 }
 
-/** Returns true if the option takes one of a few words and `value`, such as `-value`, is one. */
+/** Returns true if the option has a fixed set of choices and `value`, such as `-value`, is among them. */
 function isWord(option: Option<unknown>, value: string): boolean {
   return option.read(value).ok && !option.read("-").ok;
 }
 
-/** A negative number is no option, and parseArgs would take it for several. No argument holds a NUL character. */
+/**
+ * Prefixes a negative number with NUL, because parseArgs would read it as short options. A real argument never contains
+ * NUL.
+ */
 function hideSign(word: string): string {
   return /^-[0-9]+\r?$/.test(word) ? `\0${word}` : word;
 }
@@ -234,7 +243,10 @@ function showSign<T extends string | undefined>(word: T): T {
   return (word?.startsWith("\0") === true ? word.slice(1) : word) as T;
 }
 
-/** The text of an option's value. What looks like the next option is no value, but a negative number is one. */
+/**
+ * Returns the text of an option's value. A word that looks like the next flag is rejected, but a negative number is
+ * accepted.
+ */
 function flagText(
   command: Command,
   option: Option<unknown>,
@@ -280,7 +292,8 @@ function unknownFlag(
     (word) => word.replace(/^\[|\]$/g, "").toLowerCase() === name,
   );
   if (position >= 0 && given !== undefined) {
-    // The first argument goes to the front, so that they end in their order.
+    // A positional argument was given as a flag. Suggest it without the flag: the first argument at the front, others
+    // at the end.
     const rest = args.toSpliced(index, inlineValue === true ? 1 : 2);
     const words = position === 0 ? [given, ...rest] : [...rest, given];
     const hint = `: ${command.positionals[position]} stands without one`;
@@ -290,7 +303,8 @@ function unknownFlag(
   const near = findFlagAlias(name, known) ?? (owner === undefined ? suggest(name, known) : undefined);
   if (near === undefined) {
     if (owner === undefined) return new UsageError(message, command.name);
-    // `get --prefix a:`. Only from one read to another: a mistyped option must never suggest a write.
+    // Suggest the other command, as for `get --prefix a:`, only if both are reads. A mistyped option must never suggest
+    // a write.
     const bothRead = [command, owner].every(({ options }) => "consistency" in options);
     const line = bothRead ? [owner.name, ...args] : undefined;
     return new UsageError(`${message}; it belongs to raftally ${owner.name}`, command.name, line);
@@ -303,13 +317,16 @@ function didYouMean(suggestion: string | undefined): string {
   return suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
 }
 
-/** The same line with all arguments in their places: one too many may be the value of an option. */
+/**
+ * Checks the number of positional arguments. An extra argument may be the value of an option that is listed in
+ * `unflagged`.
+ */
 function assignPositionals(command: Command, { args, flags, positionals: given }: Line): Line {
   const { name, positionals } = command;
   const line = (words: readonly string[]): readonly string[] => [...name.split(" "), ...words];
   const missing = positionals[given.length];
   if (missing !== undefined && !missing.startsWith("[")) {
-    // `set visits=5`
+    // Suggest `set visits 5` for `set visits=5`.
     const pair = /^(.+)=([^=]+)$/s.exec(given.at(-1) ?? "")?.slice(1);
     const suggestion =
       pair === undefined ? undefined : line(args.flatMap((word) => (word === given.at(-1) ? pair : word)));
@@ -328,10 +345,10 @@ function assignPositionals(command: Command, { args, flags, positionals: given }
   return { args, flags: all, positionals: given.slice(0, positionals.length) };
 }
 
-/** The option that a word without a flag can only be the value of. */
+/** Returns the first of the command's `unflagged` options that accepts `word` as its value. */
 function findUnflaggedOption(command: Command, word: string): string | undefined {
   return command.unflagged?.find((name) => {
-    // Any text could be a pattern.
+    // Any text is a valid glob, so treat a word as --match only if it contains a wildcard.
     if (name === "match") return /[*?[]/.test(word);
     return readValue(getOption(command, name).read, word).ok;
   });
@@ -362,14 +379,14 @@ function extraArgumentError(command: Command, { args, flags }: Line, extra: stri
   return new UsageError(`raftally ${name} ${takes}, so "${visible(extra)}" is too much`, name, line);
 }
 
-/** The arguments in a form that has a place for `extra`, if there is one. */
+/** Suggests a correction of the arguments that makes the extra argument valid. Returns undefined if there is none. */
 function correctExtraArgument(
   command: Command,
   args: readonly string[],
   extra: string,
 ): readonly string[] | undefined {
   const { options, unflagged = [] } = command;
-  // `set visits = 5`
+  // Suggest `set visits 5` for `set visits = 5`.
   if (args.includes("=")) return args.filter((word) => word !== "=");
   const at = args.indexOf(extra);
   if ("data" in options && /^[~./]/.test(extra)) return args.toSpliced(at, 0, "--data");
@@ -381,7 +398,7 @@ function correctExtraArgument(
   return undefined;
 }
 
-/** As read aloud: an ID, an OLD, but a URL. */
+/** Chooses the article by pronunciation: an ID, an OLD, but a URL. */
 function article(word: string): string {
   return /^[AEIO]/.test(word) ? "an" : "a";
 }
@@ -410,13 +427,13 @@ function evaluate(command: Command, { args, flags, positionals }: Line, environm
   return { command, positionals, values, source: (name) => sources.get(name) ?? "default" };
 }
 
-/** With another value of the flag that stands at `at`. */
+/** Returns the arguments with the value of the flag at index `at` replaced. */
 function corrected(args: readonly string[], at: number, value: string): readonly string[] {
   const [, flag] = /^(--[a-z-]+)=/.exec(args[at] ?? "") ?? [];
   return flag === undefined ? args.with(at + 1, value) : args.with(at, `${flag}=${value}`);
 }
 
-/** @param own what the command has instead of the option's own default. */
+/** @param own the command's override of the option's default, as text. */
 function defaultValue<T>(option: Option<T>, own: string | undefined): T {
   const read = own === undefined ? undefined : option.read(own);
   return read?.ok === true ? read.value : option.fallback;

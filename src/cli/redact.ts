@@ -9,12 +9,13 @@ import type { Terminal } from "./output.ts";
 /** The comma before the next URL or member (`n2=host:4100@…`) of a list. */
 const LIST_SEPARATOR = /,(?=\s*(?:[\w+]+:\/\/|[\w.-]+=[^,@]*:\d+@))/;
 
-/** Each finds a secret with its delimiter, and has the text that replaces both. */
+/** Each pattern matches a secret together with its delimiter, and is paired with the text that replaces both. */
 const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(?<=[?&])password=[^&]+/, "password=***"],
-  // An @ before a scheme belongs to a member, and one in a path without a colon before it is part of that path.
+  // Credentials before an @ in a URL. An @ is left alone if a scheme follows it (as in --members), or if it is in the
+  // path and no colon precedes it.
   [/(?<=:\/\/)(?:[^/]*:.*|[^/]+)@(?![\w+]+:\/\/)/s, "***@"],
-  // user:password@host:port
+  // Credentials without a scheme, as in user:password@host:port.
   [/(?<=^(?:--[a-z-]+=)?)[^:=]*:(?!\/\/).+@(?=[^@/]+:\d+$)/s, "***@"],
 ];
 
@@ -41,12 +42,12 @@ function replaceSecrets(text: string, secrets: readonly Secret[]): string {
   return secrets.reduce((rest, [secret, replacement]) => rest.replaceAll(secret, replacement), text);
 }
 
-/** An argument or the value of a variable, without the credentials of its URLs. */
+/** Masks the credentials of the URLs in an argument or in the value of a variable. */
 export function redact(argument: string): string {
   return replaceSecrets(argument, findSecrets(argument));
 }
 
-/** A terminal whose error output hides the credentials in `given`. */
+/** Returns a terminal whose error output masks the credentials that occur in `given`. */
 export function redactErrors(terminal: Terminal, given: readonly string[]): Terminal {
   const secrets = given
     .flatMap(findSecrets)

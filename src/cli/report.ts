@@ -1,18 +1,18 @@
 /** Messages from a `serve` process to the launcher that started it, over Node's IPC channel. */
 
 type Report =
-  /** It answers clients. */
+  /** The node is ready to serve clients. */
   | { readonly kind: "listening" }
-  /** It stops, for this reason. */
+  /** The node is stopping, and `sentence` gives the reason. */
   | { readonly kind: "stopping"; readonly sentence: string };
 
-/** Returns true if a launcher listens. */
+/** Returns true if this process has an IPC channel to a launcher. */
 export function isSupervised(): boolean {
   return process.connected === true;
 }
 
 export function sendReport(report: Report): void {
-  // A launcher that just died is no reason to fail: the process notices by the closed channel.
+  // Ignore errors: if the launcher has just died, the process learns that from the closed channel.
   if (process.connected === true) process.send?.(report, undefined, undefined, () => {});
 }
 

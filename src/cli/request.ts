@@ -15,12 +15,15 @@ export function createClient({
   data = DEFAULT_DATA,
   consistency,
 }: ClientValues): RaftallyClient {
-  // A stale read asks what these nodes have: another one must not answer in their place.
+  // A stale read must come from the given nodes, so do not add the other nodes of a local cluster.
   const urls = consistency === "stale" ? url : withLocalNodes(url, data);
   return new RaftallyClient({ urls, timeoutMs: timeout, ...omitUndefined({ token }) });
 }
 
-/** Runs `action`; a failure is explained, in JSON where JSON was asked for. */
+/**
+ * Runs `action` and returns its exit code. If it fails, prints an explanation (as JSON with --json) and returns the
+ * error's exit code.
+ */
 export async function explainingErrors(
   parsed: Parsed<ClientValues>,
   terminal: Terminal,
@@ -53,7 +56,10 @@ function errorAsJson(error: unknown): Json {
   return { code, outcome, detail: message, idempotencyKey, position, prefixes, ...limit };
 }
 
-/** Without the fields that are undefined: an optional field is absent, not undefined. */
+/**
+ * Removes the fields whose value is undefined, because the client's optional fields must be absent rather than
+ * undefined.
+ */
 export function omitUndefined<T extends object>(
   fields: T,
 ): { [Name in keyof T]?: Exclude<T[Name], undefined> } {

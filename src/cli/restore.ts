@@ -1,4 +1,4 @@
-/** `raftally restore` and `raftally recover`: work on a data directory while no node runs on it. */
+/** `raftally restore` and `raftally recover`: create a new cluster in a data directory on which no node is running. */
 
 import { randomBytes } from "node:crypto";
 import { isIP } from "node:net";
@@ -62,7 +62,7 @@ function restoredJson(restored: Restored, data: string): Json {
   return { data, clusterId, id, index: base.index, counters, revision, digest, ended, tokens, from };
 }
 
-/** How many access tokens the backup has. */
+/** Counts the access tokens in the backup. */
 function countTokens({ settings }: Restored): number {
   return settings.filter((name) => name.startsWith(TOKEN_SETTING)).length;
 }
@@ -103,7 +103,7 @@ function formatRestored(
   ];
 }
 
-/** The only member, with what it takes to start it. */
+/** Returns the only member of the new cluster, with the values that are needed to start it. */
 function findSoleMember({ clusterId, id, members }: Restored["identity"], data: string): SoleMember {
   const self = members.find((member) => member.id === id);
   return { data, clusterId, self: defined(self, "restore: the only member is the node itself") };
@@ -118,11 +118,13 @@ export async function recover(parsed: ParsedBy<typeof recoverCommand>, terminal:
     );
   }
   const outlook = await preservingOwner(directory, () => recoveryOutlook(directory));
-  // The variables of a service name the cluster that is lost.
+  // A cluster ID from the environment is usually that of the lost cluster, left over from the service's settings.
+  // Ignore it then.
   const isOwn = parsed.source("clusterId") === "environment";
   const lost = outlook === undefined || outlook.identity.clusterId === parsed.values.clusterId;
   let clusterId = isOwn && lost ? undefined : parsed.values.clusterId;
-  // What was interrupted has been agreed to before, and there is no way back from it; nor is there to its cluster id.
+  // `outlook` is undefined when an interrupted recovery is resumed. That recovery was already confirmed and cannot be
+  // undone, and its cluster ID is fixed, so there is nothing to ask.
   if (outlook !== undefined) {
     clusterId ??= `recovered-${randomBytes(4).toString("hex")}`;
     for (const line of warning(directory, outlook, clusterId)) terminal.error(line);
@@ -151,14 +153,14 @@ function refuseFailingEntry(directory: string, { details }: EntryFailure): Start
   );
 }
 
-/** What the operator must know first. */
+/** Returns the warning about data loss that the operator must read before confirming. */
 function warning(
   directory: string,
   { identity, last, knownCommitted, voters }: RecoveryOutlook,
   clusterId: string,
 ): readonly string[] {
   const { id, clusterId: old } = identity;
-  // The smallest number that leaves no majority.
+  // The smallest number of lost voters that leaves no majority.
   const lost = Math.ceil(voters.length / 2);
   const paragraphs = [
     `${directory} is the data directory of ${id}, of cluster ${old} with the voters ${voters.join(", ")}. Its log ends ` +
@@ -223,16 +225,15 @@ function formatRecovery(recovery: Recovery, data: string): readonly string[] {
   ];
 }
 
-/* The command line that starts what `raftally restore` and `raftally recover` have made. */
 
-/** The only member of a new cluster, and where its data lies. */
+/** The only member of a new cluster, and its data directory. */
 export interface SoleMember {
   readonly data: string;
   readonly clusterId: string;
   readonly self: MemberAddress;
 }
 
-/** Flags of `raftally serve` that say where a node listens and is reached, and what the operator has to add. */
+/** The address flags for `raftally serve`. `missing` lists the flags that the operator has to add. */
 interface AddressFlags {
   readonly flags: readonly string[];
   readonly missing: readonly string[];
@@ -241,7 +242,10 @@ interface AddressFlags {
 const DEFAULT_LISTEN = "127.0.0.1:4000";
 const DEFAULT_LISTEN_PEER = "127.0.0.1:4100";
 
-/** The line, and a note if it is not whole. Never with `--new-cluster`: the directory holds the node already. */
+/**
+ * Returns the command that starts the restored or recovered node, and a note if flags are missing. The command never
+ * has `--new-cluster`, because the directory already holds the node.
+ */
 export function startLines(sole: SoleMember, { flags, missing }: AddressFlags): readonly string[] {
   const { data, clusterId, self } = sole;
   const whole = [
@@ -266,7 +270,7 @@ const ADDRESS_OPTIONS = [
   ["advertisePeer", "--advertise-peer"],
 ] as const;
 
-/** The flags as they were given to the command. */
+/** Repeats the address options that were given to `raftally restore`. */
 export function flagsFromArguments({ values, source }: ParsedBy<typeof restoreCommand>): AddressFlags {
   const flags = ADDRESS_OPTIONS.flatMap(([name, flag]) => {
     const value = values[name];
@@ -276,7 +280,10 @@ export function flagsFromArguments({ values, source }: ParsedBy<typeof restoreCo
   return { flags, missing: [] };
 }
 
-/** As far as it follows from where the node was reached: one can listen at an IP address, but hardly at a name. */
+/**
+ * Derives the address flags from the member's advertised addresses. An IP address becomes a listen address. A host name
+ * is only advertised, because the node may not be able to listen on it.
+ */
 export function flagsFromAddresses({ peer, api }: MemberAddress): AddressFlags {
   const { protocol, hostname, port, host, pathname } = new URL(api);
   const isOwn = protocol === "http:" && port !== "" && pathname === "/" && isAddress(hostname);

@@ -1,4 +1,4 @@
-/** From the command line to an exit code. */
+/** Parses a command line, runs the command, and prints usage errors. */
 
 import { suggest } from "../base/index.ts";
 import { type Adapt, type Command, type CommandGroup, EXIT, type Parsed, UsageError } from "./command.ts";
@@ -12,9 +12,9 @@ import { unwrap } from "./values.ts";
 import { version } from "./version.ts";
 
 /**
- * Runs one command line to its end.
- * @param argv what follows the name of the program.
- * @param adapt what `serve` passes the options of its node through.
+ * Runs one command line.
+ * @param argv the arguments after the program name.
+ * @param adapt lets the caller change the options of the node that `serve` starts.
  * @returns the exit code.
  */
 export async function runCommandLine(
@@ -38,7 +38,8 @@ export async function runCommandLine(
       return EXIT.refused;
     }
     if (!(error instanceof UsageError)) throw error;
-    // Messages and suggestions cut and quote the arguments, so they are built again from arguments without credentials.
+    // Error messages may truncate or quote an argument, which would defeat the redaction. So parse again with redacted
+    // arguments.
     const redacted = Object.fromEntries(variables.map(([name, text]) => [name, redact(text)]));
     const shown = findUsageError(argv.map(redact), { ...environment, ...redacted }) ?? error;
     terminal.error(`raftally: ${shown.message}`);
@@ -75,7 +76,10 @@ async function runCommand(
   return await command.run(withCredentials(parsed), terminal, adapt);
 }
 
-/** @throws {StartRefusal} (rejects) */
+/**
+ * Trusts only the certificate authorities in `file`.
+ * @throws {StartRefusal} if the file is invalid.
+ */
 async function trust(file: string): Promise<void> {
   const { readAuthorities } = await import("./certificate.ts");
   const { trustOnly } = await import("../service/index.ts");
@@ -91,12 +95,16 @@ function helpText(about: Command | CommandGroup | undefined): string {
   return "options" in about ? commandHelp(about) : groupHelp(about);
 }
 
-/* Variables of the environment that may not do what was meant. */
 
-/** Set by a launcher with `--chaos` for the page of its nodes, and by bin/raftally.js. */
+/**
+ * Internal variables. A launcher with `--chaos` sets the first two for the dashboard, and signals.ts sets RAFTALLY_HUP.
+ */
 const FROM_LAUNCHER: readonly string[] = ["RAFTALLY_CONTROL_URL", "RAFTALLY_CONTROL_TOKEN", "RAFTALLY_HUP"];
 
-/** Warns of unknown RAFTALLY_ variables, which are probably typing errors. Ignores those that Kubernetes sets. */
+/**
+ * Returns warnings for unknown RAFTALLY_ variables, which are probably typos. Ignores the service variables that
+ * Kubernetes sets.
+ */
 export function strayVariables(environment: Environment): readonly string[] {
   const known = [...OPTIONS.flatMap((option) => option.env ?? []), ...FROM_LAUNCHER];
   const strays: string[] = [];
@@ -110,8 +118,8 @@ export function strayVariables(environment: Environment): readonly string[] {
 }
 
 /**
- * The variables that this command would heed if they were not empty, in a sentence. Compose files pass on what is not
- * set as empty; in a shell it is mostly a slip.
+ * Returns a warning if variables of this command are set but empty. They count as unset, because Compose files pass
+ * unset variables on as empty strings. In a shell, an empty variable is usually a mistake.
  */
 export function emptyVariables({ command, source }: Parsed, environment: Environment): string | undefined {
   const found = Object.entries(command.options).flatMap(([name, { env, flag, fallbackText }]) => {

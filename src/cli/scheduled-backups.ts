@@ -1,4 +1,7 @@
-/** `raftally backup --every`: backups again and again, each tried by restoring it, and the latest kept. */
+/**
+ * `raftally backup --every`: takes backups on a schedule, tests each one by restoring it, and keeps the most recent
+ * ones.
+ */
 
 import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
@@ -15,16 +18,19 @@ import { systemReason, type Terminal } from "./output.ts";
 import { explainingErrors } from "./request.ts";
 import { onStopSignal } from "./signals.ts";
 
-/** By name the oldest come first. */
+/** The file name of a backup. It contains the timestamp, so sorting by name sorts by age. */
 const BACKUP_NAME = /^raftally-([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z\.backup$/;
 
 const DEFAULT_KEEP = 28;
-/** A failed attempt is repeated this soon, ms, or after `--every` if that is sooner. */
+/** A failed backup is retried after this delay, or after `--every` if that is shorter. */
 const RETRY_MS = 60_000;
-/** The alert comes if the next backup is later than this beyond its time. */
+/** The alert fires if the next backup is overdue by more than this. */
 const ALERT_GRACE_MS = 600_000;
 
-/** Runs until it is told to stop, and goes on with the schedule of an earlier run. */
+/**
+ * Takes backups until a stop signal arrives. After a restart, the schedule continues from the latest backup in the
+ * folder.
+ */
 export async function runScheduledBackups(
   parsed: ParsedBy<typeof backupCommand>,
   terminal: Terminal,
@@ -55,7 +61,7 @@ export async function runScheduledBackups(
         backupNow(parsed, terminal, {
           folder,
           stop: stop.signal,
-          // One that is made and was not handed on is there all the same.
+          // A saved backup counts for the schedule even if the --then command fails afterwards.
           onSaved: () => {
             isSaved = true;
           },
@@ -70,10 +76,10 @@ export async function runScheduledBackups(
   }
 }
 
-/** A longer timer of Node.js ends at once. */
+/** The longest delay that Node.js timers support. A timer with a longer delay fires immediately. */
 const TIMER_MS_MAX = 2_147_483_647;
 
-/** False if it was interrupted. */
+/** Returns false if the signal aborted the sleep. */
 async function sleepUnlessAborted(ms: number, signal: AbortSignal): Promise<boolean> {
   if (ms > TIMER_MS_MAX)
     return (
@@ -83,7 +89,10 @@ async function sleepUnlessAborted(ms: number, signal: AbortSignal): Promise<bool
   return await sleep(ms, true, { signal }).catch(() => false);
 }
 
-/** Oldest first. Those that a wrong clock has dated in the future are nobody's: the schedule and `--keep` pass them over. */
+/**
+ * Lists the backups, oldest first. Backups that a wrong clock dated in the future are ignored by the schedule and by
+ * `--keep`.
+ */
 function listBackups(folder: string): readonly string[] {
   const now = Date.now();
   return readdirSync(folder)
@@ -91,22 +100,24 @@ function listBackups(folder: string): readonly string[] {
     .sort();
 }
 
-/** When a backup of this name was taken, Unix ms; undefined for other files. */
+/** Returns the timestamp in a backup's file name as Unix ms, or undefined for any other file. */
 function parseBackupTime(name: string): number | undefined {
   const [, hour, minute, second] = BACKUP_NAME.exec(name) ?? [];
   return hour === undefined ? undefined : Date.parse(`${hour}:${minute}:${second}Z`);
 }
 
-/** When the latest backup was taken, Unix ms. */
+/** Returns the timestamp of the latest backup as Unix ms, or undefined if there is no backup. */
 function latestBackupTime(folder: string): number | undefined {
   return parseBackupTime(listBackups(folder).at(-1) ?? "");
 }
 
 const LEFTOVER = /^(?:raftally-.+Z\.backup\.part|\.raftally-trial-.+)$/;
-/** What is younger may belong to another process, ms. */
+/** Temporary files are deleted only above this age, because newer ones may belong to another running process. */
 const LEFTOVER_AGE_MS = 86_400_000;
 
-/** What a process left that was killed while it made a backup. Each is as large as the state. */
+/**
+ * Deletes the temporary files of processes that were killed during a backup. Each can be as large as the whole state.
+ */
 function removeLeftovers(folder: string, terminal: Terminal): void {
   for (const name of readdirSync(folder).filter((one) => LEFTOVER.test(one))) {
     const path = join(folder, name);
@@ -123,7 +134,7 @@ function removeLeftovers(folder: string, terminal: Terminal): void {
 interface BackupRun {
   readonly folder: string;
   readonly stop: AbortSignal;
-  /** The backup has its name. */
+  /** Called once the backup has been saved under its final name. */
   readonly onSaved: () => void;
 }
 
@@ -151,7 +162,7 @@ async function backupNow(
   return EXIT.done;
 }
 
-/** Restores the backup to a directory that is thrown away: what was never restored is a hope. */
+/** Verifies that the backup can be restored, by restoring it to a temporary directory. */
 async function testRestore(part: string, folder: string): ReturnType<typeof restoreBackup> {
   let scratch: string | undefined;
   try {
@@ -176,10 +187,10 @@ async function testRestore(part: string, folder: string): ReturnType<typeof rest
   }
 }
 
-/** The time that a command has to end once this program is told to stop, ms. */
+/** How long the --then command may continue after this process has received a stop signal. */
 const POST_COMMAND_GRACE_MS = 8_000;
 
-/** The name of the file is an argument, and never part of the command. */
+/** Runs the --then command. The file name is passed as an argument, so the shell never interprets it as code. */
 function runPostCommand(file: string, command: string, signal: AbortSignal): Promise<void> {
   return new Promise((done, reject) => {
     const child = spawn("sh", ["-c", command, "sh", file], { stdio: ["ignore", "inherit", "inherit"] });
@@ -196,7 +207,7 @@ function runPostCommand(file: string, command: string, signal: AbortSignal): Pro
   });
 }
 
-/** Tells the cluster when the next one is due, so that monitoring notices if it does not come. */
+/** Announces to the cluster when the next backup is due, so that an alert fires if it is missed. */
 async function announce(
   { values: { url, token, every = 0 } }: ParsedBy<typeof backupCommand>,
   terminal: Terminal,

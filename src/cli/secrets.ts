@@ -1,4 +1,4 @@
-/** The secrets of a running node: read again and again, so that a cluster can change its secret without a restart. */
+/** Reloads the secret files of a running node, so that a cluster can rotate its secret without a restart. */
 
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -9,17 +9,18 @@ import { type ReadFile, resolveNextSecret, resolveSecret } from "./serve-config.
 type SecretValues = Pick<ServeValues, "secret" | "secretFile" | "nextSecretFile">;
 
 interface SecretWatch {
-  /** Those that count at the start, the one to use first. */
+  /** The secrets that are accepted at the start. The first is the one that this node uses itself. */
   readonly current: readonly string[];
-  /** How often the files are read, ms. */
+  /** The polling interval. */
   readonly everyMs: number;
   readonly onChange: (secrets: readonly string[]) => void;
-  /** A file changed, and what it holds cannot be used. Called once for each reason. */
+  /** Called when a file has changed but is invalid, once for each reason. */
   readonly onProblem: (message: string) => void;
 }
 
 /**
- * While there is a next secret, each that has counted still does: a node whose files have not changed yet may know no other.
+ * Returns the secrets to accept. During a rotation (while there is a next secret), all previously accepted secrets stay
+ * valid, because a node whose files have not changed yet may know no other.
  */
 export function acceptedSecrets(
   accepted: readonly string[],
@@ -29,7 +30,10 @@ export function acceptedSecrets(
   return next === undefined ? [secret] : [...new Set([secret, next, ...accepted])];
 }
 
-/** Does not keep the process alive. @returns a function that gives those that count. */
+/**
+ * Polls the secret files for changes. The timer does not keep the process alive.
+ * @returns a function that returns the currently accepted secrets.
+ */
 export function watchSecrets(
   values: SecretValues,
   { current, everyMs, onChange, onProblem }: SecretWatch,
@@ -40,7 +44,7 @@ export function watchSecrets(
   const poll = async (): Promise<void> => {
     const before = seen;
     seen = await readSecrets(values);
-    // A file may be half written: only what a second look finds as well is meant.
+    // A file may be half written, so act only when two polls in a row read the same contents.
     if (!isDeepStrictEqual(seen, before)) return;
     if ("problem" in seen) {
       if (seen.problem !== reported) onProblem(seen.problem);
@@ -60,7 +64,7 @@ export function watchSecrets(
   return () => accepted;
 }
 
-/** What the files say. */
+/** The secrets that were read from the files, or the reason why they are invalid. */
 type FileState =
   | { readonly secret: string; readonly next: string | undefined }
   | { readonly problem: string };
@@ -75,7 +79,10 @@ async function readSecrets(values: SecretValues): Promise<FileState> {
   }
 }
 
-/** Reads the files without blocking the node, and gives what was read, or throws what went wrong. */
+/**
+ * Reads the files without blocking the event loop. The returned function gives a file's contents, or throws its read
+ * error.
+ */
 async function preloadFiles(files: readonly (string | undefined)[]): Promise<ReadFile> {
   const known = files.filter((file) => file !== undefined);
   const read = new Map(

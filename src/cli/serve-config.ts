@@ -1,4 +1,4 @@
-/** The configuration of `raftally serve`, checked as a whole. */
+/** Builds the configuration of `raftally serve`, and checks that the options are consistent with each other. */
 
 import { readFileSync } from "node:fs";
 import { hostname } from "node:os";
@@ -23,40 +23,40 @@ import {
 /** The configuration of one node. */
 export interface ServeConfig {
   readonly id: string;
-  /** Undefined only for a node that joins: it learns it. */
+  /** Undefined only for a joining node, which learns the ID from the cluster. */
   readonly clusterId: string | undefined;
-  /** The initial members, this node among them; this node alone if it joins. */
+  /** The initial members, including this node. For a joining node, the list contains only this node. */
   readonly members: readonly MemberAddress[];
-  /** How to find the cluster that runs already; undefined for an initial member. */
+  /** How to find the existing cluster. It is undefined for an initial member. */
   readonly join: JoinConfig | undefined;
   /** Allows the node to begin as the only member of a new cluster. */
   readonly newCluster: boolean;
   readonly autoremoveMs: number | undefined;
-  /** Voters that are never removed by {@link autoremoveMs}. */
+  /** The minimum number of voters that automatic removal ({@link autoremoveMs}) leaves. */
   readonly wantedVoters: number;
   readonly listen: Address;
   readonly listenPeer: Address;
-  /** Where to connect instead of some addresses of peers. */
+  /** Maps a peer address to the address that this node dials instead (--dial). */
   readonly detours: ReadonlyMap<string, string>;
   readonly data: string;
-  /** Empty only if every peer address is loopback. */
+  /** The cluster secret. It may be empty only if every peer address is a loopback address. */
   readonly secret: string;
   readonly nextSecret: string | undefined;
-  /** For clients that use TLS; undefined for none. */
+  /** The certificate files for client connections, or undefined if TLS is off. */
   readonly tls: (CertificateFiles & { readonly only: boolean }) | undefined;
-  /** What was accepted and is probably a slip: clauses to warn with. */
+  /** Warnings about values that are accepted but are probably mistakes. */
   readonly warnings: readonly string[];
 }
 
 interface JoinConfig {
   readonly as: JoinAs;
-  /** Peer addresses to ask, as of now. */
+  /** Returns the current peer addresses to contact. */
   readonly seeds: () => Promise<readonly string[]>;
-  /** How the seeds were named, for the log. */
+  /** The seeds as they were given on the command line, for the log. */
   readonly told: string;
 }
 
-/** @throws {UsageError} with the first thing that is not right. */
+/** @throws {UsageError} for the first invalid or inconsistent option. */
 export function serveConfig(values: ServeValues, host: string = hostname()): ServeConfig {
   const { listen, listenPeer, data, heartbeatInterval, electionTimeout } = values;
   const joins = values.join !== undefined || values.discover !== undefined;
@@ -124,7 +124,10 @@ function resolveTls(
   return { cert, key, only };
 }
 
-/** Used by habit, the flag would disable its own protection when a disk is lost. */
+/**
+ * Rejects --new-cluster where it has no use. If the flag were passed routinely, it would no longer protect against a
+ * lost disk.
+ */
 function refuseNeedlessNewCluster({ newCluster }: ServeValues, { members, join }: Membership): void {
   if (!newCluster) return;
   if (join !== undefined)
@@ -140,7 +143,7 @@ function usageError(message: string, command = "serve"): UsageError {
   return new UsageError(message, command);
 }
 
-/** Containers and pods are named by their host name; other machines often too. */
+/** Derives the node ID from the host name, which is how containers, pods and many other machines are identified. */
 function idFromHost(host: string): string {
   const [label = ""] = host.toLowerCase().split(".");
   if (parseId(label).ok) return label;
@@ -151,7 +154,10 @@ function idFromHost(host: string): string {
 
 type Membership = Pick<ServeConfig, "members" | "join">;
 
-/** With a list that names this node it makes the cluster, whatever else was said: all nodes may share settings. */
+/**
+ * A node that is listed in --members bootstraps the cluster even if --join is given, so that all nodes can share one
+ * configuration.
+ */
 function joinOrBootstrap(id: string, values: ServeValues): Membership {
   if (values.members?.some((member) => member.id === id) === true) {
     return { members: initialMembers(id, values), join: undefined };
@@ -178,7 +184,7 @@ function joinOrBootstrap(id: string, values: ServeValues): Membership {
   };
 }
 
-/** All members of the new cluster. This node's own row has its present addresses. */
+/** Returns the members of the new cluster. The advertised addresses override this node's own entry. */
 function initialMembers(id: string, values: ServeValues): readonly MemberAddress[] {
   const { members, advertise, advertisePeer } = values;
   if (members === undefined) return [ownAddress(id, values)];
@@ -196,12 +202,12 @@ function initialMembers(id: string, values: ServeValues): readonly MemberAddress
   });
 }
 
-/** `raftally restore` has these options too, except --tls-only. */
+/** The address options of `raftally serve`. `raftally restore` has them too, except for --tls-only. */
 type AddressValues = Pick<ServeValues, "listen" | "listenPeer" | "advertise" | "advertisePeer"> & {
   readonly tlsOnly?: boolean;
 };
 
-/** This node's own row, from where it listens and what it advertises. */
+/** Derives this node's member entry from its listen and advertise addresses. */
 function ownAddress(id: string, values: AddressValues, command?: string): MemberAddress {
   const { listen, listenPeer, advertise, advertisePeer } = values;
   if (advertise === undefined && isWildcard(listen.host)) {
@@ -211,7 +217,10 @@ function ownAddress(id: string, values: AddressValues, command?: string): Member
   return { id, peer, api: advertise ?? `${values.tlsOnly ? "https" : "http"}://${formatAddress(listen)}` };
 }
 
-/** The same of a node that others must be able to reach. @throws {UsageError} if they could not. */
+/**
+ * Like {@link ownAddress}, for a node that other nodes must be able to reach.
+ * @throws {UsageError} if the peer address is a wildcard.
+ */
 export function reachableOwnAddress(id: string, values: AddressValues, command?: string): MemberAddress {
   const own = ownAddress(id, values, command);
   if (values.advertisePeer === undefined && isWildcard(values.listenPeer.host)) {
@@ -221,8 +230,8 @@ export function reachableOwnAddress(id: string, values: AddressValues, command?:
 }
 
 /**
- * The secret, to the last character: nodes that run already were told the same, and would refuse one that was read in
- * another way. So what looks like a slip is only warned of.
+ * Returns the secret from --secret or --secret-file. Suspicious quotes or encodings cause a warning but are not
+ * corrected, because running nodes use the same uncorrected secret and would reject any other.
  */
 export function resolveSecret(
   { secret, secretFile }: Pick<ServeValues, "secret" | "secretFile">,
@@ -250,7 +259,7 @@ export function resolveSecret(
   return { secret: found, warnings: [`the secret has ${around} around it, which belong to it: ${without}`] };
 }
 
-/** What {@link unwrap} would leave out, so that it can be seen. */
+/** Returns the characters that {@link unwrap} would strip, in a visible form. */
 function surroundings(text: string): string {
   const inner = unwrap(text);
   const at = text.indexOf(inner);
@@ -261,7 +270,7 @@ function surroundings(text: string): string {
     .join(" and ");
 }
 
-/** Undefined while its file does not exist or is empty. */
+/** Returns the secret from --next-secret-file, or undefined while that file is missing or empty. */
 export function resolveNextSecret(
   { nextSecretFile: path }: Pick<ServeValues, "nextSecretFile">,
   read: ReadFile = readFileSync,

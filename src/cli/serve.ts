@@ -1,4 +1,4 @@
-/** `raftally serve`: one node, from its configuration to its end. */
+/** `raftally serve`: starts one node, runs it, and shuts it down. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
@@ -39,7 +39,10 @@ import { onStopSignal } from "./signals.ts";
 import { type Address, formatAddress, isLoopback } from "./values.ts";
 import { version } from "./version.ts";
 
-/** Runs until it is told to stop or fails. Throws UsageError if the configuration is wrong. */
+/**
+ * Runs a node until it is stopped or fails.
+ * @throws {UsageError} if the configuration is invalid.
+ */
 export async function serve(
   parsed: ParsedBy<typeof serveCommand>,
   terminal: Terminal,
@@ -48,21 +51,21 @@ export async function serve(
   const config = serveConfig(await withStoredIdentity(parsed.values));
   for (const warning of config.warnings) terminal.error(`raftally: warning: ${warning}`);
   const { logLevel: level, logFormat: format } = parsed.values;
-  // Lines are said before there is a server, and while there is none of a node yet.
+  // The log is opened before the server exists, and the first lines are written before the node has a role and a term.
   let server: Server | undefined;
   const log = openLog({ level, format, node: config.id, extraFields: () => server?.roleAndTerm ?? {} });
   server = new Server(config, parsed.values, { log, terminal, adapt });
   const exitCode = await server.run();
   if (server.refusal !== undefined) terminal.error(`raftally: ${server.refusal}`);
-  // A channel to a launcher would keep the process alive.
+  // An open IPC channel to the launcher would keep the process alive.
   if (process.connected === true) process.disconnect();
   return exitCode;
 }
 
 /**
- * The same options, with the id and the cluster of the node in the data directory where they were left out. A node that
- * is told how to join is not looked at: it goes by its host name, and learns its cluster.
- * @throws {StartRefusal} (rejects) the directory cannot be read, or its node has not been let into its cluster yet.
+ * Fills in a missing node ID or cluster ID from the data directory. This is skipped with --join or --discover, because
+ * a joining node takes its ID from the host name and learns the cluster ID from the cluster.
+ * @throws {StartRefusal} if the directory cannot be read, or if its node has not been admitted to its cluster yet.
  */
 export async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
   const { id, clusterId, join, discover, data } = values;
@@ -79,34 +82,35 @@ export async function withStoredIdentity(values: ServeValues): Promise<ServeValu
 }
 
 /**
- * How V8 manages the memory of a node. Unlike NODE_FLAGS, these can be set once the process runs, and then hold for threads that
- * run already. They are set after the thread that serves HTTP has been loaded, because from then on V8 compiles the modules of
- * Node.js anew for each thread. A V8 that does not know one of them says so on standard error, and goes on without it.
+ * V8 flags that tune a node's garbage collection. Unlike NODE_FLAGS, they can be set at run time, and they also apply
+ * to running threads. They are set after the front-end thread has loaded, because after a flag changes, V8 recompiles
+ * the built-in modules of Node.js for each new thread. If V8 does not know a flag, it prints a warning to standard
+ * error and continues.
  */
 export const SERVE_FLAGS: readonly string[] = [
-  // V8 remembers which allocation sites make long-lived objects, and allocates their objects as old. A burst of
-  // requests makes it misjudge the objects of each request for good: their garbage then waits for full collections. A
-  // leader counted 26,000 or 34,000 increments a second for 256 callers, depending on its first seconds.
+  // With pretenuring, V8 allocates directly in the old generation at sites whose objects have lived long. After a burst
+  // of requests it permanently misjudges the per-request objects, and their garbage then waits for full collections.
+  // With 256 callers, a leader handled either 26,000 or 34,000 increments a second, depending on its first seconds.
   "--no-allocation-site-pretenuring",
-  // Each thread collects its own young objects. Helper threads make that no cheaper, and take cores from the log and
-  // the state machine.
+  // Let each thread collect its own young generation. Helper threads do not make that cheaper, and they take cores from
+  // the log and the state machine.
   "--no-parallel-scavenge",
-  // Collect old objects when they have doubled since the last collection, not up to quadrupled.
+  // Collect the old generation when it has doubled since the last collection. By default it may grow up to fourfold.
   "--heap-growing-percent=100",
 ];
 
 /**
- * For threads that begin after this was set. Those of the store make little that lives on, so 8 MiB for young objects are
- * enough. The thread that serves HTTP needs as much as NODE_FLAGS gives, and starts before.
+ * Limits the young generation of threads that start after this flag is set. The store's threads create few long-lived
+ * objects, so 8 MiB is enough for them. The front-end thread needs the size from NODE_FLAGS, and starts earlier.
  */
 export const STORE_FLAG = "--max-semi-space-size=4";
 
 const OPEN_ACCESS_WARNING =
   "everybody who reaches this node may change every counter; raftally token create and raftally access require change that";
-/** How often it is looked whether that is so, until it is known, ms. */
+/** The interval at which the node retries reading the access settings, to decide whether to log the warning above. */
 const ACCESS_POLL_MS = 5_000;
 
-/** What ends a running node. */
+/** Why a running node stops: on request, or because of a fatal error. */
 type StopReason =
   | { readonly kind: "asked"; readonly why: string }
   | { readonly kind: "broken"; readonly error: unknown };
@@ -118,7 +122,7 @@ interface ServerParts {
 }
 
 class Server {
-  /** Why it did not start: one sentence. */
+  /** The one-sentence reason why the node refused to start, if it did. */
   refusal: string | undefined;
   readonly #config: ServeConfig;
   readonly #values: ServeValues;
@@ -128,7 +132,7 @@ class Server {
   readonly #adapt: Adapt;
   readonly #stopReason: Promise<StopReason>;
   #stop: (end: StopReason) => void = () => {};
-  /** The first thing that broke, also while stopping. */
+  /** The first fatal error, including one that occurs during shutdown. */
   #failure: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
   #telemetry: Telemetry | undefined;
@@ -153,7 +157,7 @@ class Server {
     });
   }
 
-  /** What the node is, for every line of the log. */
+  /** The node's current role and term, which are added to every log line. */
   get roleAndTerm(): Telemetry["roleAndTerm"] {
     return this.#telemetry?.roleAndTerm;
   }
@@ -165,7 +169,7 @@ class Server {
     try {
       const service = new LocalService({ ...this.#config, version: version() });
       this.#telemetry = service.telemetry;
-      // It listens before the data directory is touched, so that a port in use leaves nothing behind.
+      // Listen before touching the data directory, so that no files are left behind if the port is in use.
       api = await this.#listen(service);
       await this.#listenForProbes(service, api);
       for (const flag of [...SERVE_FLAGS, STORE_FLAG]) setFlagsFromString(flag);
@@ -197,11 +201,13 @@ class Server {
     }
   }
 
-  /** Listens for everything that can end this process from outside or inside. */
+  /**
+   * Handles stop signals, the loss of the launcher, and uncaught errors. Returns a function that removes the handlers.
+   */
   #watchProcess(): () => void {
     const requestStop = (why: string): void => this.#stop({ kind: "asked", why });
     const broken = (error: unknown): void => this.#fail(error);
-    // Ctrl-C in a terminal reaches every process: with a launcher, it is the launcher who decides.
+    // Ctrl-C in a terminal signals the whole process group. Under a launcher, wait for the launcher's SIGTERM instead.
     const ignoreSignals = onStopSignal((signal) => {
       if (signal !== "SIGTERM" && isSupervised()) return;
       // A second signal exits at once. Acknowledged writes are already on disk.
@@ -232,7 +238,7 @@ class Server {
     return frontEnd;
   }
 
-  /** Takes a new certificate over while the node runs. */
+  /** Reloads the certificate when its files change. */
   #watchCertificate(files: CertificateFiles, current: Certificate, frontEnd: FrontEnd): void {
     const log = this.#log;
     const url = this.#ownUrl();
@@ -254,7 +260,7 @@ class Server {
     });
   }
 
-  /** Follows the files with the secrets while the node runs. */
+  /** Reloads the secrets when their files change. Returns a function that returns the accepted secrets. */
   #watchSecrets(frontEnd: FrontEnd): () => readonly string[] {
     const { secret, nextSecret } = this.#config;
     const log = this.#log;
@@ -327,7 +333,10 @@ class Server {
     );
   }
 
-  /** Once this node knows the cluster's settings, which takes as long as the cluster needs to form. */
+  /**
+   * Warns if a node that is reachable from the network allows everything without a token. The settings can be read only
+   * once the cluster has formed, so the read is retried.
+   */
   async #warnIfOpen(service: LocalService): Promise<void> {
     const { host } = this.#config.listen;
     while (!isLoopback(host) && !this.#stopping.signal.aborted) {
@@ -386,11 +395,12 @@ class Server {
     return this.#config.members.find(({ id }) => id === this.#config.id)?.api ?? "";
   }
 
-  /** Becomes unready, hands leadership over, answers the requests in flight, and closes. */
+  /** Fails the readiness probe, transfers leadership, finishes the requests in flight, and closes the node. */
   async #stopGracefully(why: string, node: RunningNode, api: FrontEnd): Promise<number> {
     const { stopTimeout } = this.#values;
     this.#log.info({ why }, "stopping");
-    // Half of the time is for handing over, a quarter for the last answers, and the rest for closing files.
+    // Half of the timeout is for the leadership transfer, a quarter for the last responses, and the rest for closing
+    // files.
     await node.drain(stopTimeout / 2);
     await api.close(stopTimeout / 4);
     await node.close();
@@ -399,23 +409,23 @@ class Server {
     return EXIT.done;
   }
 
-  /** Asked to stop before it took part. */
+  /** Handles a stop request that arrives before the node has started. */
   async #stopEarly(api: FrontEnd | undefined): Promise<number> {
     this.#log.info("stopped before it had started");
     await api?.close(0);
     return EXIT.done;
   }
 
-  /** Does not clean up: the next start recovers from the disk anyway. */
+  /** Exits after a fatal error without cleaning up, because the next start recovers from disk anyway. */
   async #crash(error: unknown, api: FrontEnd | undefined): Promise<number> {
     const err = error instanceof Error ? error : new Error(String(error));
-    // A removed node has no defect: one sentence, no stack.
+    // Removal from the cluster is not a bug, so log the message without a stack trace.
     if (isRemoval(err)) this.#log.warn(err.message);
     else this.#log.fatal({ err }, err.message);
-    // The rest of the node goes on for a moment, and the last line shall say why it ended.
+    // Other parts of the node keep running briefly. Silence them, so that the last log line is the reason for the exit.
     this.#log.level = "silent";
     sendReport({ kind: "stopping", sentence: err.message });
-    // The waiting requests were answered with "unknown"; that needs a moment to leave.
+    // Pending requests have been answered with "outcome unknown". Allow some time for these responses to be sent.
     await api?.close(CRASH_GRACE_MS);
     if (isRemoval(err)) this.#terminal.error(`raftally: ${err.message}`);
     process.exit(isRemoval(err) ? EXIT.refused : EXIT.failed);
@@ -432,19 +442,17 @@ class Server {
   }
 }
 
-/** How often the files of the certificate are read. */
 const CERTIFICATE_POLL_MS = 5_000;
-/** How often the files of the secrets are read. */
 const SECRETS_POLL_MS = 2_000;
 const CRASH_GRACE_MS = 200;
 /** Additional time for requests that are forwarded to the leader. */
 const FORWARD_GRACE_MS = 1_000;
-/** Said when Prometheus first asks for more counters than it is given. */
+/** Logged the first time that a Prometheus scrape exceeds the limit on exported counters. */
 const EXPORT_LIMIT_WARNING =
   "--export-counters gives the first 1,000 counters in order of key only; raftally_counters_left_out says how many there " +
   "are beyond";
 
-/** How far the port for Redis clients is above that for HTTP, where nobody has said. */
+/** The default Redis port is the HTTP port plus this offset. */
 export const REDIS_PORT_OFFSET = 300;
 const PORT_MAX = 65_535;
 
@@ -463,7 +471,7 @@ function isRemoval(error: Error): boolean {
   return error.name === "RemovedFromCluster" || error.name === "RefusedByPeer";
 }
 
-/** Errors whose message is a sentence for the operator. */
+/** The names of errors whose message is written for the operator, and is printed without a stack trace. */
 const REFUSALS: ReadonlySet<string> = new Set([
   "StartRefusal",
   "ListenError",
@@ -481,11 +489,11 @@ function isRefusal(error: unknown): error is Error {
 }
 
 /**
- * A node that begins alone has nobody who could tell it that it was a member before. So a directory that holds nothing
- * may mean a first start or a lost disk, and only the operator knows which.
- * @returns `isFlagUnused`: `--new-cluster` was said of a directory that holds a node already.
- * @throws {IdentityError} (rejects) the directory cannot be read.
- * @throws {StartRefusal} (rejects) it would begin alone, without --new-cluster.
+ * Requires --new-cluster before a single node bootstraps from an empty directory. Such a node has no peer that could
+ * report that it was a member before, so only the operator knows whether this is a first start or a lost disk.
+ * @returns `isFlagUnused`: true if `--new-cluster` was given although the directory already holds a node.
+ * @throws {IdentityError} if the directory cannot be read.
+ * @throws {StartRefusal} if the node would bootstrap alone without --new-cluster.
  */
 export async function checkBootstrap(
   config: Pick<ServeConfig, "id" | "data" | "join" | "members" | "newCluster">,

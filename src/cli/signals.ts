@@ -1,19 +1,22 @@
-/** Being asked to stop. */
+/** Handles the signals that stop a command: SIGINT, SIGTERM and SIGHUP. */
 
 import { readFileSync } from "node:fs";
 import { constants } from "node:os";
 import type { Parsed } from "./command.ts";
 
-/** The same signal again within this time is the same wish: npm passes on a Ctrl-C that the terminal sent already. */
+/**
+ * A signal that repeats within this time counts only once, because npm forwards a Ctrl-C that the terminal has already
+ * sent.
+ */
 const DUPLICATE_SIGNAL_MS = 400;
 
-/** Tells the processes that this one starts that they ignore SIGHUP too. */
+/** The variable that makes child processes ignore SIGHUP too. */
 const HANGUP_VARIABLE = "RAFTALLY_HUP";
 
 /**
- * Whether this process was started with SIGHUP ignored, as by nohup(1). Node.js gives every signal its default action as
- * it starts (ResetSignalHandlers in its src/node.cc), so this looks for who had it ignored: the shell names the command
- * that it runs in `_` (bash, "Special Parameters"), and a parent that ignores a signal hands that down (signal(7)).
+ * Returns true if this process was started with SIGHUP ignored, as by nohup(1). Node.js resets all signal handlers at
+ * startup (ResetSignalHandlers in its src/node.cc), so this has to be inferred: the shell puts the command that it runs
+ * in `_` (bash, "Special Parameters"), and a process inherits ignored signals from its parent (signal(7)).
  */
 function ignoresHangup(): boolean {
   if (process.env[HANGUP_VARIABLE] === "ignored" || /(?:^|\/)nohup$/.test(process.env["_"] ?? ""))
@@ -23,11 +26,11 @@ function ignoresHangup(): boolean {
     const ignored = BigInt(`0x${/^SigIgn:\s*([0-9a-f]+)$/m.exec(status)?.[1] ?? "0"}`);
     return (ignored & (1n << BigInt(constants.signals.SIGHUP - 1))) !== 0n;
   } catch {
-    return false; // No /proc.
+    return false; // There is no /proc on this system.
   }
 }
 
-/** Goes on ignoring SIGHUP if this process was started so. */
+/** Continues to ignore SIGHUP if this process was started with it ignored. */
 export function keepHangupIgnored(): void {
   if (!ignoresHangup()) return;
   process.env[HANGUP_VARIABLE] = "ignored";
@@ -35,8 +38,8 @@ export function keepHangupIgnored(): void {
 }
 
 /**
- * Calls `stop` for every SIGINT, SIGTERM and SIGHUP, with its name; not for a SIGHUP that is ignored. Returns a function
- * that undoes it.
+ * Calls `stop` with the signal's name on every SIGINT, SIGTERM and SIGHUP, unless SIGHUP is ignored.
+ * @returns a function that removes the listeners.
  */
 export function onStopSignal(stop: (signal: string) => void): () => void {
   const isIgnored = process.env[HANGUP_VARIABLE] === "ignored";
@@ -56,8 +59,8 @@ export function onStopSignal(stop: (signal: string) => void): () => void {
 }
 
 /**
- * Does `work`. What ends the process meanwhile, a signal or a reader that has seen enough, first has `clean` called, which removes
- * what would be left behind.
+ * Runs `work` and then `clean`. `clean` also runs if the process ends early, because of a signal or a closed output
+ * pipe.
  */
 export async function withCleanup<T>(clean: () => void, work: () => Promise<T>): Promise<T> {
   const removeListeners = onStopSignal((signal) => {
@@ -75,8 +78,7 @@ export async function withCleanup<T>(clean: () => void, work: () => Promise<T>):
   }
 }
 
-/* When a command ends that would go on for ever: with Ctrl-C, or when its --timeout is over. */
-
+/** Stops a command that would otherwise run forever, such as `watch`, on Ctrl-C or when its --timeout expires. */
 export class StopCondition {
   readonly #controller = new AbortController();
   readonly #removeListeners: () => void;
@@ -84,7 +86,7 @@ export class StopCondition {
   #isConnected = false;
   #isTimedOut = false;
 
-  /** Only a --timeout on the command line is meant for this very call; RAFTALLY_TIMEOUT is for each question in it. */
+  /** Only the --timeout flag stops the command. RAFTALLY_TIMEOUT applies to each of its requests. */
   constructor({ values, source }: Parsed<{ readonly timeout: number }>) {
     this.#removeListeners = onStopSignal(() => this.#controller.abort());
     if (source("timeout") !== "flag") return;
@@ -98,18 +100,20 @@ export class StopCondition {
     return this.#controller.signal;
   }
 
-  /** True after the timeout. */
   get isTimedOut(): boolean {
     return this.#isTimedOut;
   }
 
-  /** Call this with the first answer. Without one the client gives up by itself, and says why. */
+  /**
+   * Call this on the first response. Before that, the timeout does not abort, so that the client can fail with its own
+   * explanation.
+   */
   markConnected(): void {
     this.#isConnected = true;
     if (this.#isTimedOut) this.#controller.abort();
   }
 
-  /** Call this at the end. */
+  /** Removes the signal listeners and the timer. */
   release(): void {
     this.#removeListeners();
     clearTimeout(this.#timer);

@@ -1,4 +1,4 @@
-/** `raftally status`: every node of a cluster in one table. */
+/** `raftally status`: shows every node of a cluster in one table. */
 
 import {
   type Json,
@@ -17,18 +17,18 @@ import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { type Column, printExplanation, silenceAdvice, type Terminal, table } from "./output.ts";
 import { omitUndefined } from "./request.ts";
 
-/** One node's answer, or why there is none. */
+/** The status of one node, or the reason why it is not available. */
 export type SurveyedNode =
   | { readonly url: string; readonly view: NodeView }
   | {
       readonly url: string;
       readonly view: undefined;
       readonly reason: string;
-      /** Of a node that answered, and refused to say more. */
+      /** Set if the node responded but refused the request. */
       readonly refusal: Refused | undefined;
     };
 
-/** Asks the nodes at these URLs, and those that their answers name. */
+/** Requests the status from the nodes at `urls`, and from all peers that they report. */
 export async function survey(
   urls: readonly string[],
   timeoutMs: number,
@@ -39,7 +39,7 @@ export async function survey(
     named: ({ view }) => view?.peers.map((peer) => peer.api) ?? [],
   });
   const own = new Set(found.flatMap(({ view }) => (view === undefined ? [] : ownUrl(view))));
-  // A node that was asked by one name may be known to the others by another: it is shown once.
+  // The same node may have been reached under two URLs, so remove duplicates.
   const ids = new Set<string>();
   return found.filter(({ url, view }) => {
     if (view === undefined) return !own.has(url);
@@ -49,12 +49,13 @@ export async function survey(
   });
 }
 
-/** Minimum timeout for a node that was named late, ms. */
+/** The minimum timeout for a node that is discovered shortly before the deadline. */
 const DISCOVERED_TIMEOUT_MS_MIN = 1_000;
 
 /**
- * Asks all of `urls` at once, and each node that an answer names immediately: a silent node delays no other.
- * @returns the answers, those of `urls` first.
+ * Queries all `urls` in parallel. A node that a response names is queried immediately, so a silent node delays no
+ * other.
+ * @returns the responses, starting with those of `urls`.
  */
 export async function askOnwards<T>(
   urls: readonly string[],
@@ -81,14 +82,17 @@ export async function askOnwards<T>(
   return responses;
 }
 
-/** The URL by which the other nodes know this one, if known; else the one that was asked. */
+/**
+ * Returns the URL that the node advertises, which is known only for the leader. Otherwise returns the URL that was
+ * queried.
+ */
 function ownUrl(view: NodeView): string {
   return view.leader?.id === view.id ? view.leader.url : view.url;
 }
 
 async function queryNode(url: string, timeoutMs: number, token: string | undefined): Promise<SurveyedNode> {
   try {
-    // One attempt has all the time, and is the only one: the pause before another would be longer.
+    // Make exactly one attempt with the full timeout: the backoff is longer than the timeout, so there is no retry.
     const once = { attemptTimeoutMs: timeoutMs, backoffMsMin: 2 * timeoutMs, backoffMsMax: 2 * timeoutMs };
     const client = new RaftallyClient({
       urls: [url],
@@ -131,7 +135,9 @@ export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): 
   return hasLeader ? EXIT.done : EXIT.failed;
 }
 
-/** The change of the membership that is under way, from the leader, or without one from any node. */
+/**
+ * Describes the membership change in progress, as the leader sees it. Without a leader, any running node is queried.
+ */
 async function describeChanges(
   views: readonly NodeView[],
   timeoutMs: number,
@@ -145,7 +151,7 @@ async function describeChanges(
     const client = new RaftallyClient({ urls: [asked.url], timeoutMs, ...omitUndefined({ token }) });
     const { members } = await client.members();
     const changes = formatChangeWithAdvice(members, hasLeader);
-    // Only a leader knows how far a newcomer is.
+    // Only the leader knows the progress of learners.
     if (!hasLeader) return changes;
     return [
       ...changes,
@@ -185,7 +191,7 @@ function printStatus(seen: readonly SurveyedNode[], views: readonly NodeView[], 
     if (view.alarm !== undefined) terminal.error(`ALARM from ${view.id}: ${view.alarm}`);
 }
 
-/** Nodes by name, those that did not answer last. */
+/** Sorts rows by node ID. Nodes that did not respond come last. */
 function byFirstCell([a = ""]: readonly string[], [b = ""]: readonly string[]): number {
   if ((a === "?") !== (b === "?")) return a === "?" ? 1 : -1;
   return a.localeCompare(b, "en", { numeric: true });

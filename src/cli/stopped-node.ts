@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type Parsed, UsageError } from "./command.ts";
 import { StartRefusal } from "./output.ts";
 
-/** Errors whose message is a sentence for the operator. */
+/** The names of errors whose message is written for the operator, and is printed without a stack trace. */
 const OPERATOR_ERRORS: ReadonlySet<string> = new Set([
   "BackupError",
   "CorruptionError",
@@ -16,7 +16,7 @@ const OPERATOR_ERRORS: ReadonlySet<string> = new Set([
   "StorageFailure",
 ]);
 
-/** Turns the errors of the store that explain themselves into refusals. */
+/** Converts the store's operator errors to a StartRefusal. */
 async function explained<T>(work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -26,7 +26,10 @@ async function explained<T>(work: Promise<T>): Promise<T> {
   }
 }
 
-/** Does what may leave files in a node's directory. If root does it, they belong to the owner of the directory: to the node's user. */
+/**
+ * Runs `work`, which may create files in a data directory. When run as root, it then gives the new files to the
+ * directory's owner, so that the node's user can access them.
+ */
 export async function preservingOwner<T>(directory: string, work: () => Promise<T>): Promise<T> {
   const before = new Set(listRootOwned(directory));
   try {
@@ -38,7 +41,9 @@ export async function preservingOwner<T>(directory: string, work: () => Promise<
   }
 }
 
-/** What belongs to root in the data directory of another user. */
+/**
+ * Lists the files that root owns in another user's data directory. The list is empty unless this process runs as root.
+ */
 function listRootOwned(directory: string): readonly string[] {
   const isOwn =
     process.getuid?.() !== 0 ||
@@ -50,7 +55,9 @@ function listRootOwned(directory: string): readonly string[] {
     .filter((path) => lstatSync(path, { throwIfNoEntry: false })?.uid === 0);
 }
 
-/** Requires --data: leaving it out must not change the default directory for good. */
+/**
+ * Requires an explicit --data, so that a forgotten flag cannot cause an irreversible change to the default directory.
+ */
 export function requireDataOption(parsed: Parsed<{ readonly data: string }>, command: string): string {
   if (parsed.source("data") !== "default") return parsed.values.data;
   throw new UsageError("--data (or RAFTALLY_DATA) is needed: the data directory", command);

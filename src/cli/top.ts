@@ -1,4 +1,4 @@
-/** `raftally top`: the greatest counters and how fast they grow, on a terminal again and again. */
+/** `raftally top`: shows the largest counters and their growth rates, and refreshes the display on a terminal. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
@@ -9,7 +9,7 @@ import { type Column, displayKey, explain, printable, type Screen, type Terminal
 import { createClient, explainingErrors, omitUndefined } from "./request.ts";
 import { StopCondition } from "./signals.ts";
 
-/** The greatest counters at one moment, and the sum of all. */
+/** One sample: the largest counters, and the sum and number of all counters. */
 interface TopCounters {
   readonly atMs: number;
   readonly counters: readonly Counter[];
@@ -17,7 +17,7 @@ interface TopCounters {
   readonly count: number;
 }
 
-/** A counter, and what it gained a second between two readings; undefined if it was not among them before. */
+/** A counter and its growth per second. The rate is undefined if the counter was not in the previous sample. */
 interface Rated {
   readonly counter: Counter;
   readonly perSecond: number | undefined;
@@ -40,7 +40,9 @@ export async function top(parsed: ParsedBy<typeof topCommand>, terminal: Termina
   });
 }
 
-/** Runs until it is told to end. If the cluster does not answer for a while, says so and waits. */
+/**
+ * Redraws the screen until the command is stopped. If the cluster stops responding, shows the error and keeps polling.
+ */
 async function refresh(
   parsed: ParsedBy<typeof topCommand>,
   client: RaftallyClient,
@@ -58,7 +60,7 @@ async function refresh(
         before = now;
       } catch (error) {
         if (signal.aborted) break;
-        // Without a first answer there is probably no cluster to wait for.
+        // If the very first request fails, there is probably no cluster to wait for.
         if (!(error instanceof RaftallyError) || before === undefined) throw error;
         const { what, why } = explain("read the greatest counters", error);
         screen.show([what, `  why: ${printable(why)}`]);

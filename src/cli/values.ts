@@ -1,4 +1,4 @@
-/** How the text of an option becomes a value: numbers, durations, addresses, URLs, members. */
+/** Parsers for the values of options: numbers, durations, addresses, URLs and members. */
 
 import { existsSync } from "node:fs";
 import { durationMs, suggest, visible } from "../base/index.ts";
@@ -6,14 +6,14 @@ import type { Right } from "../client/index.ts";
 import type { MemberAddress } from "../node/index.ts";
 import type { RateLimit } from "../service/index.ts";
 
-/** The value that a text stands for, or why it stands for none. */
+/** A parsed value, or the reason why the text is invalid. */
 export type ValueResult<T> = { readonly ok: true; readonly value: T } | InvalidValue;
 
 interface InvalidValue {
   readonly ok: false;
   /** Completes the sentence "--port must be …". */
   readonly expected: string;
-  /** What was probably meant, in the right form. */
+  /** The value that the user probably meant, in valid form. */
   readonly suggestion: string | undefined;
 }
 
@@ -25,11 +25,14 @@ export function invalid(expected: string, suggestion?: string): InvalidValue {
   return { ok: false, expected, suggestion };
 }
 
-/** White space, what cannot be seen, and a pair of quotes: `docker run --env-file` leaves them where they stand. */
+/**
+ * These patterns match white space, invisible characters and quotes around a value. `docker run --env-file` does not
+ * strip them.
+ */
 const AROUND = /^[\s\p{C}]+|[\s\p{C}]+$/gu;
 const QUOTED = /^(?:"(.*)"|'(.*)'|[“„«](.*)[”“»]|[‘‚](.*)[’‘])$/su;
 
-/** `text` without what a Windows line end, an editor or a careful hand has put around it. */
+/** Strips the white space, invisible characters (such as a Windows line ending) and quotes around a value. */
 export function unwrap(text: string): string {
   const inner = text.replace(AROUND, "");
   const quoted = QUOTED.exec(inner)
@@ -38,7 +41,10 @@ export function unwrap(text: string): string {
   return quoted === undefined ? inner : unwrap(quoted);
 }
 
-/** Reads `text` as it stands or else {@link unwrap}, so that free text, such as a secret, keeps all that it has. */
+/**
+ * Parses `text` verbatim first, so that free text such as a secret is never altered. If that fails, retries after
+ * {@link unwrap}.
+ */
 export function readValue<T>(read: (text: string) => ValueResult<T>, text: string): ValueResult<T> {
   const verbatim = read(text);
   if (verbatim.ok) return verbatim;
@@ -46,7 +52,10 @@ export function readValue<T>(read: (text: string) => ValueResult<T>, text: strin
   return within.ok || within.suggestion !== undefined ? within : verbatim;
 }
 
-/** The sentence on a value that could not be read. @param called the option, variable or argument. */
+/**
+ * Returns the error message for an invalid value.
+ * @param called the name of the option, variable or argument.
+ */
 export function describeInvalid(
   called: string,
   text: string,
@@ -56,7 +65,7 @@ export function describeInvalid(
   return `${called} must be ${expected}; ${found}${suggestion === undefined ? "" : `; did you mean ${suggestion}?`}`;
 }
 
-/** A reader for whole numbers from `low` to `high`. */
+/** Returns a parser for integers from `low` to `high`, inclusive. */
 export function wholeNumber(low: number, high: number): (text: string) => ValueResult<number> {
   const read = (text: string): number | undefined => {
     const value = Number(text);
@@ -72,7 +81,7 @@ export function wholeNumber(low: number, high: number): (text: string) => ValueR
   };
 }
 
-/** A number as programs write it that people write with groups of digits, another minus or wide digits. */
+/** Suggests the plain form of a number that has thousands separators, a typographic minus or full-width digits. */
 function plainNumber(text: string, isValid: (plain: string) => boolean): string | undefined {
   const signed = text.normalize("NFKC").replace(/^[\u2010-\u2015\u2212]/, "-");
   const isGrouped = /^[+-]?[0-9]{1,3}(?:([ .,'’_])[0-9]{3})(?:\1[0-9]{3})*$/.test(signed);
@@ -96,23 +105,23 @@ function readInt64(text: string): bigint | undefined {
   return value >= INT64_MIN && value <= INT64_MAX ? value : undefined;
 }
 
-/** Text of at least one character. */
+/** Accepts any non-empty text. */
 export function text(given: string): ValueResult<string> {
   return given === "" ? invalid("something, not empty") : valid(given);
 }
 
-/** A path. What stands around it is left out, as of other values, unless there is a file of that very name. */
+/** Parses a path. Surrounding quotes and white space are stripped, unless a file with exactly that name exists. */
 export function path(given: string): ValueResult<string> {
   const within = unwrap(given);
   return text(within !== given && existsSync(given) ? given : within);
 }
 
-/** What may stand behind `Authorization: Bearer`. */
+/** Accepts the characters that are valid in an `Authorization: Bearer` header. */
 export function bearerToken(given: string): ValueResult<string> {
   return /^[A-Za-z0-9._~+/-]+=*$/.test(given) ? valid(given) : invalid("letters, digits and - . _ ~ + / =");
 }
 
-/** A right, for keys that begin with `prefix`. */
+/** A permission, optionally limited to keys that start with `prefix`. */
 export interface Grant {
   readonly right: Right;
   readonly prefix: string | undefined;
@@ -120,7 +129,10 @@ export interface Grant {
 
 const PERMISSIONS: readonly Right[] = ["read", "count", "write", "operate"];
 
-/** `read,count=stock:`. Spaces separate nothing, for a prefix that is cut short would allow more than was meant. */
+/**
+ * Parses a list such as `read,count=stock:`. Spaces are not separators, because a truncated prefix would allow more
+ * than intended.
+ */
 export function grants(given: string): ValueResult<readonly Grant[]> {
   const found = given.split(",").map((part): Grant | undefined => {
     const [, word, prefix] = /^([a-z]+)(?:=(\S.*))?$/s.exec(part) ?? [];
@@ -137,7 +149,10 @@ export function grants(given: string): ValueResult<readonly Grant[]> {
   );
 }
 
-/** Beginnings of keys, separated by commas. An empty one, as of a variable that is not set, would allow every key. */
+/**
+ * Parses comma-separated key prefixes. An empty prefix, as from an unset shell variable, is rejected because it would
+ * allow every key.
+ */
 export function prefixes(given: string): ValueResult<readonly string[]> {
   const parts = given.split(",");
   const isClear = parts.every((part) => part !== "" && part.trim() === part);
@@ -146,13 +161,13 @@ export function prefixes(given: string): ValueResult<readonly string[]> {
     : invalid("what keys begin with, such as stock:, separated by commas without spaces");
 }
 
-/** A name that needs no quoting anywhere. */
+/** Accepts a name that never needs quoting. */
 export function name(given: string): ValueResult<string> {
   if (/^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?$/.test(given)) return valid(given);
   return invalid("1 to 64 letters, digits or inner . _ -");
 }
 
-/** One of a few words. */
+/** Returns a case-insensitive parser for a fixed set of words. */
 export function choice<T extends string>(...words: readonly T[]): (text: string) => ValueResult<T> {
   return (given) => {
     const small = given.toLowerCase();
@@ -162,13 +177,15 @@ export function choice<T extends string>(...words: readonly T[]): (text: string)
   };
 }
 
-/** A duration such as `250ms`, `5s`, `2m` or `24h`, in ms, from `lowMs` to `highMs`. */
+/**
+ * Returns a parser for durations such as `250ms`, `5s`, `2m` or `24h`. The result is in ms, from `lowMs` to `highMs`.
+ */
 export function duration(lowMs: number, highMs: number): (text: string) => ValueResult<number> {
   const isValid = (ms: number): boolean => ms >= lowMs && ms <= highMs;
   return (given) => {
     const ms = durationMs(given);
     if (isValid(ms)) return valid(ms);
-    // Other programs take seconds for granted, and some ms: the larger the number, the more likely these.
+    // Suggest a unit for a bare number. Small numbers probably mean seconds, and large numbers milliseconds.
     const units = Number(given) < 1_000 ? ["s", "ms"] : ["ms", "s"];
     const suggestion = units.map((unit) => given + unit).find((text) => isValid(durationMs(text)));
     return invalid(
@@ -178,7 +195,7 @@ export function duration(lowMs: number, highMs: number): (text: string) => Value
   };
 }
 
-/** A number of ms as {@link duration} reads it. */
+/** Formats a duration in the form that {@link duration} parses. */
 export function formatDuration(ms: number): string {
   if (ms >= 7_200_000 && ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
   return ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
@@ -188,7 +205,7 @@ const REQUESTS_MAX = 1_000_000;
 const SECONDS_MAX = 86_400;
 const UNIT_S: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600 };
 
-/** `100/10s`, `1000/m`: the number of requests, and the time in which they may come, of one unit if none is said. */
+/** Parses a rate limit such as `100/10s` or `1000/m`. A unit without a number means one of that unit. */
 export function rate(text: string): ValueResult<RateLimit> {
   const [, count, times = "1", unit = ""] = /^([0-9]{1,7})\/([0-9]{1,5})?([smh])$/.exec(text) ?? [];
   const requests = Number(count);
@@ -198,25 +215,25 @@ export function rate(text: string): ValueResult<RateLimit> {
   return invalid(`requests per time, such as 100/10s or 5000/m: 1 to ${REQUESTS_MAX} in 1s to 24h`);
 }
 
-/** As {@link rate} reads it. */
+/** Formats a rate limit in the form that {@link rate} parses. */
 export function formatRate({ requests, seconds }: RateLimit): string {
   return `${requests}/${seconds}s`;
 }
 
-/** Where to listen or to connect. An IPv6 host is kept without its brackets. */
+/** An address to listen on or connect to. An IPv6 host is stored without its brackets. */
 export interface Address {
   readonly host: string;
   readonly port: number;
 }
 
 const HOST_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?)):([0-9]{1,5})$/;
-/** As in the core: 1 to 32 of a-z, 0-9 and inner -. */
+/** The same rule as in src/raft: 1 to 32 characters of a-z, 0-9 and -, with no - at either end. */
 const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
-/** How people and other programs write something, and how it is written here. */
+/** Common mistakes, each as a pattern and the replacement that corrects it. */
 type Corrections = readonly (readonly [RegExp, string])[];
 
-/** The first way of reading `text` by a habit that makes it good; undefined if there is none. */
+/** Returns the result of the first correction that makes `text` valid, or undefined if none does. */
 function findCorrection(
   corrections: Corrections,
   text: string,
@@ -234,7 +251,7 @@ const ADDRESS_CORRECTIONS: Corrections = [
   [/^([0-9a-f:]*:[0-9a-f:]*):([0-9]+)$/i, "[$1]:$2"],
 ];
 
-/** `host:port`; an IPv6 host in brackets. */
+/** Parses `host:port`. An IPv6 host must be in brackets. */
 export function address(text: string): ValueResult<Address> {
   const found = hostPort(text);
   if (found !== undefined) return valid(found);
@@ -255,13 +272,19 @@ function hostPort(text: string): Address | undefined {
   return host === undefined || port < 1 || port > 65_535 ? undefined : { host, port };
 }
 
-/** The parts of a list. A YAML file may fold it over several lines, and a comma at its end separates nothing. */
+/**
+ * Splits a list at commas and white space, because a YAML file may fold it over several lines. A trailing comma is
+ * ignored.
+ */
 function splitList(text: string): readonly string[] {
   const parts = text.split(/[\s,]+/).filter((part) => part !== "");
   return parts.length === 0 ? [""] : parts;
 }
 
-/** Each part of a list. @param expected what the whole must be. */
+/**
+ * Parses each item of a list with `read`.
+ * @param expected describes a valid list, for the error message.
+ */
 function list<T>(
   text: string,
   read: (part: string) => ValueResult<T>,
@@ -281,7 +304,7 @@ function list<T>(
   return valid(found);
 }
 
-/** Addresses separated by commas. */
+/** Parses comma-separated addresses. */
 export function addresses(text: string): ValueResult<readonly Address[]> {
   return list(text, address, "host:port, separated by commas, such as 10.0.0.1:4100,10.0.0.2:4100");
 }
@@ -295,7 +318,7 @@ export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127(?:\.[0-9]{1,3}){3}$/.test(host);
 }
 
-/** Returns true for the address of all interfaces. Others cannot reach a node by it. */
+/** Returns true for the wildcard address, which listens on all interfaces and cannot be used to reach a node. */
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
@@ -306,7 +329,10 @@ export function id(text: string): ValueResult<string> {
   return invalid("1 to 32 of a-z, 0-9 and - (not first or last)", NODE_ID.test(small) ? small : undefined);
 }
 
-/** `10.0.0.2:4100=192.0.2.1:9100,…`: where to connect instead of the address on the left. */
+/**
+ * Parses --dial, as in `10.0.0.2:4100=192.0.2.1:9100,…`. The node dials the right-hand address instead of the left-hand
+ * one.
+ */
 export function detours(text: string): ValueResult<ReadonlyMap<string, string>> {
   const found = new Map<string, string>();
   for (const part of splitList(text)) {
@@ -325,21 +351,24 @@ export function detours(text: string): ValueResult<ReadonlyMap<string, string>> 
 
 const A_URL = "a URL such as http://127.0.0.1:4000";
 
-/** The base URL of a node, returned without trailing slashes. `host:port` is one too: nodes speak HTTP. */
+/** Parses the base URL of a node and removes trailing slashes. A plain `host:port` means HTTP. */
 export function url(text: string): ValueResult<string> {
   const where = hostPort(text);
-  // 443 is where something in front of the nodes speaks HTTPS.
+  // Do not assume HTTP for port 443, which usually belongs to an HTTPS proxy in front of the nodes.
   const base =
     where === undefined || where.port === 443 ? undefined : parseBaseUrl(`http://${formatAddress(where)}`);
   if (base !== undefined) return valid(base);
   return webAddress(text, NODE_URL_CORRECTIONS);
 }
 
-/** A URL with its scheme. @param corrections how people write it otherwise. */
+/**
+ * Parses a URL that includes its scheme.
+ * @param corrections the common mistakes for which a fix is suggested.
+ */
 function webAddress(text: string, corrections: Corrections): ValueResult<string> {
   const found = parseBaseUrl(text);
   if (found !== undefined) return valid(found);
-  // What a browser shows after the path is part of no base.
+  // A URL copied from a browser may have a query or a fragment. Suggest the URL without them.
   const path = text.replace(/\/*[?#].*$/s, "");
   if (path !== text && parseBaseUrl(path) !== undefined) return invalid(A_URL, path);
   return invalid(
@@ -363,22 +392,24 @@ const NODE_URL_CORRECTIONS: Corrections = [
   [/^(?!https?:)[a-z]*:?\/\/(.+)$/i, "http://$1"],
   [/^(?!https?:)([^/]+:[0-9]+\/.*)$/i, "http://$1"],
 ];
-/** A page may be served over HTTP or HTTPS, so the scheme cannot be guessed. */
+/** A page may be served over HTTP or HTTPS, so a missing scheme is an error, and HTTPS is only suggested. */
 const PAGE_URL_CORRECTIONS: Corrections = [[/^([^:/]+(?::[0-9]+)?)$/, "https://$1"]];
 
 const SOME_URLS = "URLs separated by commas, such as http://127.0.0.1:4000,http://127.0.0.1:4001";
 
-/** Base URLs of nodes separated by commas. */
+/** Parses comma-separated base URLs of nodes. */
 export function urls(text: string): ValueResult<readonly string[]> {
   return list(text, url, SOME_URLS);
 }
 
-/** URLs of pages separated by commas. */
+/** Parses comma-separated URLs of web pages, for --allow-origin. */
 export function pages(text: string): ValueResult<readonly string[]> {
   return list(text, (part) => webAddress(part, PAGE_URL_CORRECTIONS), SOME_URLS);
 }
 
-/** `n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=…`: for each member its id, its peer address and its API URL. */
+/**
+ * Parses a list such as `n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=…`, with each member's ID, peer address and API URL.
+ */
 export function members(text: string): ValueResult<readonly MemberAddress[]> {
   const found: MemberAddress[] = [];
   for (const [at, part] of splitList(text).entries()) {
@@ -407,7 +438,7 @@ function oneMember(text: string): ValueResult<MemberAddress> {
   return valid({ id: readId.value, peer: formatAddress(readPeer.value), api: readApi.value });
 }
 
-/** The first id, peer address or URL that two members share. */
+/** Returns the first ID, peer address or URL that two members share. */
 function firstRepeated(list: readonly MemberAddress[]): string | undefined {
   const seen = new Set<string>();
   for (const member of list) {

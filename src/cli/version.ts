@@ -1,8 +1,10 @@
-/** What this program is called and which version it is. */
+/** Reads the version of this program. */
 
 import { readFileSync } from "node:fs";
 
-/** The version in package.json, which lies two folders above this file in the sources and when packed. */
+/**
+ * Returns the version from package.json, which is two folders above this file in the sources and in the built package.
+ */
 export function version(): string {
   const text = readFileSync(new URL("../../package.json", import.meta.url), "utf8");
   const { version: found } = JSON.parse(text) as { version?: unknown };

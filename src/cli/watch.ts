@@ -1,4 +1,4 @@
-/** `raftally watch`: a line for each change, until it is told to end. */
+/** `raftally watch`: prints a line for each change until it is stopped. */
 
 import { type Json, printExact, type WatchEvent } from "../client/index.ts";
 import type { ParsedBy } from "./command.ts";
@@ -54,7 +54,7 @@ function print(event: WatchEvent, key: string | undefined, terminal: Terminal): 
       return;
     case "change": {
       const value = event.expired === true ? "ended" : event.deleted ? "deleted" : String(event.value);
-      // The value first, for it holds no spaces and a key may.
+      // Print the value first, so that the line is easy to split: a key may contain spaces, but a value cannot.
       terminal.out(key === undefined ? `${value} ${printable(displayKey(terminal, event.key))}` : value);
     }
   }

@@ -162,9 +162,9 @@ const get = command({
   },
 });
 
-/** The most that a page holds. */
+/** The maximum page size of the API. */
 const PAGE_MAX = 1_000;
-/** The values stand in a column, unless their key is longer. */
+/** The maximum width of the key column. A longer key shifts only its own value to the right. */
 const KEY_WIDTH_MAX = 60;
 
 const list = command({

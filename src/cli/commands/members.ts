@@ -152,7 +152,7 @@ const memberRemove = command({
   },
 });
 
-/** Follows each removal. */
+/** Printed after a member has been removed. */
 const REMOVAL_NOTE =
   "If it runs it stops by itself. Its id and its data directory never come back; the directory can be deleted.";
 

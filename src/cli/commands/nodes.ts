@@ -13,10 +13,15 @@ import {
   wholeNumber,
 } from "../values.ts";
 
-/** What a joining node wants to be: let in by a person, a learner, or a learner that becomes a voter. */
+/**
+ * How a node joins: it waits for `raftally member add`, joins as a learner, or joins as a learner and is then promoted.
+ */
 export type JoinAs = "wait" | "learner" | "voter";
 
-/** Running members dial missing ones at least once a second (`reconnectMsMax` of src/transport). */
+/**
+ * Running members redial a missing peer at least once a second (`reconnectMsMax` in src/transport), so this wait is
+ * long enough for an existing cluster to contact the node.
+ */
 const BOOTSTRAP_WAIT_MS = 2_000;
 
 export const clusterCommand = command({

@@ -45,7 +45,7 @@ export const ACCESS_GROUP: CommandGroup = {
   ],
 };
 
-/** A change of the tokens cannot be asked for twice, so it gets more time. */
+/** A change to the tokens cannot be retried safely, so these commands have a longer timeout. */
 const TOKEN_DEFAULTS = { timeout: "30s" } as const;
 
 const tokenCreate = command({
@@ -110,13 +110,14 @@ const tokenCreate = command({
   },
 });
 
-/** A hint is not worth a longer wait, ms. */
+/** The timeout of a request that only serves to print a hint. */
 const HINT_TIMEOUT_MS = 1_000;
 const OPEN_ACCESS_NOTE = "everything is allowed without a token, until raftally access require";
 
 /**
- * @param prefixes for the permissions that have no prefix of their own.
- * @throws {UsageError} if they would apply to operate.
+ * Converts the grants of --may or --anyone-may to the permissions of the API.
+ * @param prefixes the key prefixes for grants that have no prefix of their own.
+ * @throws {UsageError} if `prefixes` would apply to the operate permission.
  */
 function buildPermissions(
   grants: readonly Grant[],
@@ -179,10 +180,15 @@ const tokenList = command({
   },
 });
 
-/** For the last use of each token, which only the node knows that saw it, ms. */
+/**
+ * The timeout for asking one member when it last saw each token. Only the node that served a request knows of that use.
+ */
 const MEMBER_TIMEOUT_MS = 2_000;
 
-/** The tokens, each with the latest use that any member knows, and the members that did not say. */
+/**
+ * Returns the tokens, each with the latest use that any member knows of. `silent` lists the members that did not
+ * respond.
+ */
 async function collectTokens({
   values,
 }: Parsed<ClientValues>): Promise<Tokens & { readonly silent: readonly string[] }> {
@@ -194,7 +200,7 @@ async function collectTokens({
   const silent: string[] = [];
   const queryMember = async ({ id, api }: { readonly id: string; readonly api: string }): Promise<void> => {
     try {
-      // As a stale read: no other node answers in its place.
+      // A client for stale reads does not add the other nodes of a local cluster, so only this member can respond.
       const own = createClient({ ...values, url: [api], timeout, consistency: "stale" });
       for (const { name, lastUsed = "" } of (await own.tokens()).tokens) {
         if (lastUsed > (seen.get(name) ?? "")) seen.set(name, lastUsed);
@@ -212,7 +218,10 @@ async function collectTokens({
   return { tokens: tokens.map(latest), anyone, silent: silent.toSorted() };
 }
 
-/** Each node looks this often at what has changed, ms. What a command says then holds everywhere. */
+/**
+ * Every node picks up a change of tokens or access within this time. Commands wait this long before they report
+ * success.
+ */
 const PROPAGATION_MS = 1_000;
 
 const tokenRevoke = command({
@@ -329,7 +338,7 @@ function formatAnonymousAccess(anyone: Anyone): string {
   return `Access is required: without a token, ${rest === "" ? "nothing is allowed" : `clients may only ${rest}`}.`;
 }
 
-/** `read, count stock:* sale:*`; without a pattern for every key. */
+/** Formats permissions as in `read, count stock:* sale:*`. A permission for all keys has no pattern. */
 function formatPermissions(permissions: Rights): string {
   const parts = Object.entries(permissions).flatMap(([right, prefixes]) => {
     if (prefixes.length === 0) return [];
@@ -345,7 +354,7 @@ function formatExpiry(timestamp: string): string {
   return Date.parse(timestamp) > Date.now() ? formatToMinute(timestamp) : "has ended";
 }
 
-/** A moment of the API, to the minute. */
+/** Shortens an ISO 8601 timestamp to `YYYY-MM-DD hh:mm`. */
 function formatToMinute(text: string): string {
   return text.replace(/^(.{10})T(.{5}).*$/, "$1 $2");
 }
