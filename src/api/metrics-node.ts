@@ -1,4 +1,4 @@
-/** Numbers of the node for Prometheus: names, meanings, and where each comes from. */
+/** The Prometheus metrics of a node: the name, help text and source of each. */
 
 import { addHistograms, type Histogram } from "../base/index.ts";
 import {
@@ -10,36 +10,36 @@ import {
   type ThreadUse,
 } from "../service/index.ts";
 
-/** Everything that one collection reads, taken at one moment. */
+/** The data for one scrape. It is collected once, and all metrics read from it. */
 export interface Scrape extends NodeMeasures {
   readonly droppedLogLines: number;
-  /** When the next backup is due, ms since 1970; undefined if nobody has said. */
+  /** When the next backup is due, in Unix ms; undefined if no backup schedule has been reported. */
   readonly backupDueMs: number | undefined;
-  /** When the certificate for https ends, ms since 1970. */
+  /** When the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs: number | undefined;
-  /** Of each thread that serves HTTP. */
+  /** One element for each thread that serves HTTP. */
   readonly http: readonly HttpUse[];
 }
 
-/** What one thread that serves clients has counted and used. */
+/** The request counts and resource use of one front-end thread. */
 export interface HttpUse {
   readonly thread: ThreadUse;
   readonly requests: readonly HistogramSeries[];
   readonly redis?: RedisUse;
 }
 
-/** Of the port for clients of Redis. */
+/** The connection and command counts of the Redis port. */
 export interface RedisUse {
   readonly connections: number;
   readonly commands: ReadonlyMap<string, number>;
 }
 
-/** A number, or several with labels. */
+/** The value of a metric: a single number, or one number for each set of labels. */
 type GaugeReading = number | readonly { readonly labels: Labels; readonly value: number }[];
 type Labels = Readonly<Record<string, string>>;
 
 export interface NodeMetric {
-  /** Without `raftally_`. Counters end with `_total`. */
+  /** The name without the prefix `raftally_`. Names of counters end with `_total`. */
   readonly name: string;
   readonly type: "gauge" | "counter";
   readonly help: string;
@@ -68,7 +68,7 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-/** As etcd names and means them, without its prefixes. */
+/** These metrics have the same names and meanings as in etcd, apart from etcd's prefixes. */
 const AS_IN_ETCD: readonly NodeMetric[] = [
   gauge("has_leader", "Whether this node knows a leader.", ({ status }) => bit(status.leader !== undefined)),
   gauge("is_leader", "Whether this node leads.", ({ status }) => bit(status.role === "leader")),
@@ -156,7 +156,7 @@ const COUNTERS: readonly NodeMetric[] = [
   ),
 ];
 
-/** How much of each a request costs: divided by `changes_acknowledged`, of the leader. */
+/** Disk and network traffic. Divide by the leader's `changes_acknowledged` to get the cost per change. */
 const TRAFFIC: readonly NodeMetric[] = [
   counter(
     "wal_writes",
@@ -177,7 +177,7 @@ const TRAFFIC: readonly NodeMetric[] = [
   ),
 ];
 
-/** The busier one of these threads is, the nearer the node is to its limit. */
+/** The load of the main thread and the HTTP threads. The busiest of them limits the node's throughput. */
 const THREADS: readonly NodeMetric[] = [
   counter(
     "event_loop_active_seconds",
@@ -295,7 +295,6 @@ export const NODE_METRICS: readonly NodeMetric[] = [
   ...HEALTH,
 ];
 
-/** A histogram to be exported. */
 export interface HistogramMetric {
   readonly name: string;
   readonly help: string;
@@ -320,7 +319,7 @@ export const HTTP_REQUESTS: HistogramMetric = {
   read: ({ http }) => mergeSeries(http.flatMap(({ requests }) => requests)),
 };
 
-/** One series for equal labels. */
+/** Adds up the series that have the same labels. */
 function mergeSeries(all: readonly HistogramSeries[]): Iterable<HistogramSeries> {
   const sums = new Map<string, HistogramSeries>();
   for (const one of all) {

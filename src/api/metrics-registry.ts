@@ -1,4 +1,7 @@
-/** What is exported, as prom-client knows it. Loaded with the first scrape: prom-client takes longer than a start should. */
+/**
+ * Registers the metrics with the Prometheus client library. This module is imported on the first scrape, because
+ * loading the library would slow down the start.
+ */
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "@prometheus-io/client";
 import { defined } from "../base/index.ts";
@@ -22,7 +25,7 @@ export class MetricsRegistry {
   readonly #prefix: string;
   #scrape: Scrape | undefined;
 
-  /** @param prefix begins every name but those of the process. */
+  /** @param prefix is put before every metric name, except the library's default metrics of the process. */
   constructor(prefix: string, histograms: readonly HistogramMetric[]) {
     this.#prefix = prefix;
     for (const metric of NODE_METRICS) this.#register(metric);
@@ -30,19 +33,19 @@ export class MetricsRegistry {
       const series = (): Iterable<HistogramSeries> => histogram.read(this.#read());
       new SummedHistogram({ ...histogram, name: prefix + histogram.name, series }, this.#registry);
     }
-    // They watch the process (its event loop, its garbage collections), which nobody needs who does not ask.
+    // The default metrics monitor the event loop and garbage collection, so they start only with the first scrape.
     collectDefaultMetrics({ register: this.#registry, eventLoopUtilizationTimeout: TIMER_MS_MAX });
     for (const name of UNUSED_DEFAULTS) this.#registry.removeSingleMetric(name);
   }
 
-  /** Prometheus' text format 0.0.4. */
+  /** Renders all metrics in the Prometheus text format 0.0.4. */
   async text(scrape: Scrape): Promise<string> {
     this.#scrape = scrape;
     return await this.#registry.metrics();
   }
 
   #read(): Scrape {
-    return defined(this.#scrape, "metrics: they are read at some moment");
+    return defined(this.#scrape, "metrics: values are read only during a scrape");
   }
 
   #register({ name, type, help, labels = [], read }: NodeMetric): void {
@@ -74,13 +77,13 @@ export class MetricsRegistry {
   }
 }
 
-/** Without labels a reset leaves a 0 behind, which would claim something. */
+/** Removes all values of a metric. For a metric without labels, `reset` alone would leave a misleading 0. */
 function clear(metric: Gauge | Counter, labels: readonly string[]): void {
   metric.reset();
   if (labels.length === 0) metric.remove();
 }
 
-/** What prom-client makes lines of. */
+/** The shape from which the library renders the lines of a histogram. */
 interface Exported extends Pick<HistogramMetric, "name" | "help"> {
   readonly type: "histogram";
   readonly aggregator: "sum";
@@ -92,11 +95,11 @@ interface Exported extends Pick<HistogramMetric, "name" | "help"> {
 }
 
 interface ExternalHistogram extends Pick<HistogramMetric, "name" | "help" | "labels"> {
-  /** Asked at each collection; those that counted nothing are left out. */
+  /** Called on each scrape. Series without observations are left out. */
   readonly series: () => Iterable<HistogramSeries>;
 }
 
-/** A histogram that is counted outside of prom-client. */
+/** Exports a histogram whose buckets are filled outside the library. */
 class SummedHistogram extends Histogram<string> {
   readonly #metric: ExternalHistogram;
 
@@ -106,7 +109,7 @@ class SummedHistogram extends Histogram<string> {
     this.#metric = metric;
   }
 
-  /** What prom-client calls to write its text, and its JSON. */
+  /** The library calls this method to render the histogram as text or JSON. */
   async getForPromString(): Promise<Exported> {
     const { name, help, series } = this.#metric;
     const values: Exported["values"][number][] = [];

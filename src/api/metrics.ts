@@ -1,6 +1,6 @@
 /**
- * `/metrics` for Prometheus, by prom-client. The node counts and measures itself; the durations of requests are measured
- * here. No label has a value for each key, path or caller.
+ * Serves `/metrics` for Prometheus. Request durations are measured here, and everything else comes from the node's
+ * telemetry. To keep cardinality low, no label holds a key, path or caller, apart from the optional counter export.
  */
 
 import { assert, Buckets, ERRORS } from "../base/index.ts";
@@ -18,20 +18,20 @@ import type { MetricsRegistry } from "./metrics-registry.ts";
 import { ProblemError } from "./problem.ts";
 
 const PREFIX = "raftally_";
-/** Counters that are exported with `exportCounters`. */
+/** The maximum number of counters that `exportCounters` exports. */
 const EXPORTED_MAX = 1_000;
 
 interface MetricsOptions {
-  /** Also the values of the first 1,000 counters, in order of key, as `raftally_counter{key=…}`. */
+  /** Whether to export the values of the first 1,000 counters in key order, as `raftally_counter{key=…}`. */
   readonly exportCounters?: boolean | undefined;
-  /** Hears how many counters there are beyond those, when that is found for the first time. */
+  /** Called with the number of omitted counters, the first time that there are more than can be exported. */
   readonly onLeftOut?: ((counters: number) => void) | undefined;
   readonly droppedLogLines?: () => number | Promise<number>;
-  /** When the certificate for https ends, ms since 1970. */
+  /** Returns when the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs?: () => number | undefined;
-  /** What the other threads that serve HTTP have counted. */
+  /** Fetches the counts of the other threads that serve HTTP. */
   readonly others?: () => Promise<readonly HttpUse[]>;
-  /** Has another thread write the text, so that what is told of a thread is always told of the same one. */
+  /** Delegates the scrape to another thread, so that per-thread metrics always describe the same thread. */
   readonly elsewhere?: ((withCounters: boolean) => Promise<string>) | undefined;
 }
 
@@ -67,22 +67,22 @@ export class Metrics {
     this.#elsewhere = elsewhere;
   }
 
-  /** A route's handler, timed. */
+  /** Wraps a route's handler to measure its duration. */
   time(route: Pick<Route, "method" | "path">, handler: ApiHandler): ApiHandler {
     return this.#http.time(route, handler);
   }
 
-  /** The handler of whatever fits no route, timed. */
+  /** Wraps the handler for requests that match no route, to measure its duration. */
   timeOthers(handler: ApiHandler): ApiHandler {
     return this.#http.time({ method: "any", path: "none" }, handler);
   }
 
-  /** This thread serves Redis clients too. */
+  /** Adds the counts of this thread's Redis port to the metrics. */
   alsoUse(redis: () => RedisUse): void {
     this.#redis = redis;
   }
 
-  /** What this thread has counted and used. */
+  /** Returns the request counts and resource use of this thread. */
   use(): HttpUse {
     const redis = this.#redis?.();
     const use = { thread: threadUse(), requests: [...this.#http.series()] };
@@ -90,8 +90,8 @@ export class Metrics {
   }
 
   /**
-   * Prometheus' text format 0.0.4.
-   * @param withCounters whether the reader may see every counter, if they are exported.
+   * Renders all metrics in the Prometheus text format 0.0.4.
+   * @param withCounters whether the caller may read every counter. If not, counter values are not exported.
    */
   async text(withCounters: boolean): Promise<string> {
     if (this.#elsewhere !== undefined) return await this.#elsewhere(withCounters);
@@ -113,7 +113,7 @@ export class Metrics {
     return text + counters;
   }
 
-  /** Exact, unlike prom-client's numbers. */
+  /** Renders the counter values without the library, whose floating-point numbers would round 64-bit integers. */
   async #countersText(): Promise<string> {
     const query = { kind: "list", prefix: "", after: undefined, limit: EXPORTED_MAX } as const;
     const result = await this.#service.read(query, "stale");
@@ -121,10 +121,10 @@ export class Metrics {
     const lines = [`\n# HELP ${name} The value of a counter, of the first ${EXPORTED_MAX} in order of key.`];
     lines.push(`# TYPE ${name} gauge`);
     if (result.kind === "answer") {
-      assert(result.answer.kind === "list", "metrics: a list is answered by a list");
+      assert(result.answer.kind === "list", "metrics: a list query returns a list");
       const { rows, more } = result.answer;
       for (const { key, value } of rows) lines.push(`${name}{key="${escapeLabel(key)}"} ${value}`);
-      // Counted at another moment than they were listed.
+      // The total is read after the list and may have changed in between, hence the minimum of 1 below.
       const { counters } = await this.#service.status();
       const leftOut = more ? Math.max(1, counters - rows.length) : 0;
       lines.push(`\n# HELP ${name}s_left_out Counters beyond those whose values are given.`);
@@ -141,17 +141,17 @@ async function newRegistry(): Promise<MetricsRegistry> {
   return new MetricsRegistry(PREFIX, [...NODE_DURATIONS, HTTP_REQUESTS]);
 }
 
-/** As the text format wants the values of labels. */
+/** Escapes a label value for the Prometheus text format. */
 function escapeLabel(text: string): string {
   return text.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
 }
 
-/* How long requests take: by route, method and class of status; never by path, key or caller. */
+/* Request durations are grouped by route, method and status class, and never by path, key or caller. */
 
-/** Upper bounds in seconds. */
+/** The upper bounds of the duration buckets, in seconds. */
 const BOUNDS = [0.000_25, 0.000_5, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5];
 
-/** One route's requests: a class of status at the place of its first digit. */
+/** The request durations of one route. `classes` is indexed by the first digit of the HTTP status. */
 class RouteTimes {
   readonly labels: { readonly route: string; readonly method: string };
   readonly classes: (Buckets | undefined)[] = [];
@@ -174,7 +174,7 @@ class RouteTimes {
 class HttpTimes {
   readonly #routes: RouteTimes[] = [];
 
-  /** The same handler, timed until its answer is ready to leave: of a stream, until it begins. */
+  /** Wraps a handler to measure the time until its response is ready. A stream is timed until it starts. */
   time(
     { method, path }: { readonly method: string; readonly path: string },
     handler: ApiHandler,

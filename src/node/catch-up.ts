@@ -1,31 +1,31 @@
-/** How far learners have caught up with the leader's log, and how long it will still take. */
+/** Estimates how far each learner has caught up with the leader's log, and how long it still needs. */
 
 import type { NodeId, RaftStatus } from "../raft/index.ts";
 
 export interface CatchUpSample {
   readonly match: number;
-  /** The snapshot that is being sent to it: its index, and the share that was sent, 0 to 1. */
+  /** The snapshot that is being sent to the learner: its index, and the fraction sent so far, from 0 to 1. */
   readonly snapshot: { readonly index: number; readonly share: number } | undefined;
-  /** The last entry of the leader's log. */
+  /** The last index of the leader's log. */
   readonly last: number;
 }
 
 export interface CatchUpProgress {
-  /** 0 to 99, of the log as it was when the learner was first seen. */
+  /** The progress from 0 to 99, relative to the length of the log when the learner was first seen. */
   readonly percent: number;
-  /** Undefined until a rate is known, and while there is no progress. */
+  /** The estimated time left. It is undefined until a rate is known, and while the learner makes no progress. */
   readonly msLeft: number | undefined;
 }
 
 interface Track {
-  /** The end of the log when the learner was first seen. */
+  /** The last index of the log when the learner was first seen. */
   readonly goal: number;
-  /** Oldest first. */
+  /** The learner's recent positions in the log, oldest first. */
   points: { readonly atMs: number; readonly position: number }[];
   last: number;
 }
 
-/** The learners that have not caught up. Empty on a node that does not lead. */
+/** Returns the learners that have not caught up. The result is empty unless this node is the leader. */
 export function learnersBehind(
   { configuration, caughtUp, progress, last }: RaftStatus,
   sendingTo: (id: NodeId) => CatchUpSample["snapshot"],
@@ -39,9 +39,9 @@ export function learnersBehind(
   return behind;
 }
 
-/** Over how long the rate is measured, ms. */
+/** The catch-up rate is averaged over this many ms. */
 const WINDOW_MS = 5_000;
-/** Below this a rate means nothing, ms. */
+/** Samples must span at least this many ms to give a meaningful rate. */
 const SPAN_MS_MIN = 200;
 
 export class CatchUp {
@@ -54,14 +54,14 @@ export class CatchUp {
       this.#tracks.set(id, track);
       const ahead = snapshot === undefined ? 0 : Math.max(0, snapshot.index - match) * snapshot.share;
       track.points = track.points.filter(({ atMs }) => nowMs - atMs <= WINDOW_MS);
-      // After a snapshot was sent, `match` is only known again with the learner's next response.
+      // After a snapshot transfer, `match` is outdated until the learner's next response, so keep the last position.
       const reached = snapshot === undefined ? (track.points.at(-1)?.position ?? 0) : 0;
       track.points.push({ atMs: nowMs, position: Math.max(match + ahead, reached) });
       track.last = last;
     }
   }
 
-  /** Undefined for a node that has caught up or is not known here. */
+  /** Returns undefined if the node has caught up or is not being tracked. */
   progress(id: NodeId): CatchUpProgress | undefined {
     const track = this.#tracks.get(id);
     const newest = track?.points.at(-1);

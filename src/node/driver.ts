@@ -1,7 +1,7 @@
 /**
- * Joins the reducer to the world: the clock, the disk and the network. Every event goes through `feed`, every effect
- * through `#carryOut`. What happens within one turn of the event loop is drained together, so that it shares an entry,
- * a write to the disk and a round of heartbeats.
+ * Connects the reducer to the clock, the disk and the network. Every event goes through `feed`, and every effect
+ * through `#runEffects`. The events of one event loop iteration are drained together, so that they share one entry, one
+ * disk write and one heartbeat round.
  */
 
 import { FIRST_VERSION } from "../base/index.ts";
@@ -37,49 +37,50 @@ import type { Telemetry } from "./telemetry.ts";
 
 export interface DriverOptions {
   readonly clusterId: string;
-  /** This node as it should stand in the configuration. */
+  /** This node's identity and addresses, as the configuration should list them. */
   readonly own: Member;
-  /** Whether it wants a vote while it is a learner. */
+  /** Whether this node asks to be promoted while it is a learner. */
   readonly wantsVote: boolean;
-  /** Other addresses to try for members, host:port. */
+  /** Fallback addresses of members, as host:port. */
   readonly hints: ReadonlyMap<NodeId, string>;
   readonly reducer: NodeReducer;
   readonly store: NodeStore;
   readonly transport: Transport;
   readonly totals: Totals;
-  /** Digests of this node's state from before the start, oldest first. */
+  /** The digests of this node's state that were stored before this start, oldest first. */
   readonly digests: readonly StateDigest[];
-  /** Length of a tick, ms. */
+  /** The length of a tick, in ms. */
   readonly tickMs: number;
-  /** The cluster has a later version than the first; resolves when the data directory says so. */
+  /** Called when the cluster version is above the first. Resolves once the data directory has recorded the version. */
   readonly onLaterVersion: (version: number) => Promise<void>;
-  /** Hears what the driver does. */
   readonly telemetry: Telemetry;
   readonly onTrace: (trace: NodeTrace) => void;
-  /** Called after each batch of events and before its responses, so that callers see the cluster view that goes with a response. */
+  /** Called after each batch of events and before its responses, so that callers see an up-to-date cluster view. */
   readonly onBatch: () => void;
   readonly onResponse: (response: Response) => void;
-  /** The node has ended: the disk failed, an invariant broke, or the node was removed. Called at most once. */
+  /** Called at most once, if the node must exit: the disk failed, an invariant broke, or the node was removed. */
   readonly onFatal: (error: Error) => void;
 }
 
-/** How often a node tells the leader what the configuration should say of it, ms. */
+/** How often a node announces its addresses to the leader if the configuration differs, in ms. */
 const ANNOUNCE_MS = 1_000;
-/** How often a node tells the others what its clock shows, ms. */
+/** How often a node sends its wall clock to its peers, in ms. */
 const CLOCK_MS = 1_000;
-/** How often an unreachable peer is tried at another address, ms. */
+/** How often the address of an unreachable peer is switched to its alternative, in ms. */
 const SEEK_MS = 2_000;
-/** How often the progress of learners and this node's own lag are measured, ms. */
+/** How often the progress of learners and this node's own lag are sampled, in ms. */
 const SAMPLE_MS = 250;
-/** How often it is looked for a write to the log that hangs, ms. */
+/** How often the driver checks for a stalled log write, in ms. */
 const STALL_CHECK_MS = 100;
-/** How long a removed node still answers the requests that wait, ms. */
+/** A removed node keeps running for at most this many ms to finish its pending requests. */
 const LEAVE_MS_MAX = 2_000;
-/** A node is at rest when only heartbeats have come for so long, ms. What work leaves to later ticks is done by then. */
+/**
+ * A node becomes idle after this many ms with only routine events. Any work deferred to later ticks is done by then.
+ */
 const IDLE_AFTER_MS = 100;
-/** After a rest this much later than planned, a node does not take itself for paused, ticks. */
+/** An idle node may wake up this many ticks late without concluding that its process was paused. */
 const LATE_TICKS = 2;
-/** A timer counts whole ms from a clock that is rounded down. */
+/** Timers can fire up to 1 ms early, because Node rounds their clock down. This margin is added to each timeout. */
 const EARLY_MS = 1;
 
 export class NodeDriver {
@@ -94,29 +95,29 @@ export class NodeDriver {
   readonly #catchUp = new CatchUp();
   readonly #lagTrend = new LagTrend();
   readonly #periodic: readonly ((nowMs: number) => void)[];
-  /** The version that is spoken with each peer whose link is up. */
+  /** The protocol version of each peer whose link is up. */
   readonly #reachable: Map<NodeId, number> = new Map();
-  /** Peers that have told their clock since their link is up. */
+  /** The peers whose first clock packet on the current link has been replied to. */
   readonly #clockReplied: Set<NodeId> = new Set();
-  /** What the store was last told to retain. */
+  /** The retention that was last passed to the store. */
   #retention: LogRetention | undefined;
   #totals: Totals;
   /** The latest digest of this node's own state. */
   #latestDigest: StateDigest | undefined;
   #timer: NodeJS.Timeout | undefined;
   #tickedMs = performance.now();
-  /** When something other than a heartbeat happened last. */
+  /** When the last non-routine event happened. */
   #workedMs = performance.now();
-  /** Whether several ticks are counted at once. */
+  /** While idle, the driver sleeps through several ticks and then feeds them together. */
   #isIdle = false;
-  /** When the next ticks are to be counted. */
+  /** When the next ticks are due to be fed. */
   #untilMs = 0;
   #firesMs = 0;
   #drainScheduled = false;
   #closed = false;
   /** When this node learnt that it was removed. */
   #removedMs: number | undefined;
-  /** Set while the node drains; resolves {@link drain}. */
+  /** Set while the node is draining. Calling it resolves the promise of {@link drain}. */
   #endDrain: (() => void) | undefined;
 
   constructor(options: DriverOptions) {
@@ -167,9 +168,10 @@ export class NodeDriver {
     ];
   }
 
-  /** Starts the clock. */
+  /** Starts the tick timer. */
   start(): void {
-    // A state that was found wrong before the start must not be served until the next comparison.
+    // Replay the stored digests. Otherwise a state that diverged before the restart would be served until the next
+    // check.
     const { digests } = this.#options;
     for (const digest of digests) this.feed({ kind: "digest", from: this.#reducer.self, digest });
     this.#latestDigest = digests.at(-1);
@@ -180,13 +182,16 @@ export class NodeDriver {
     this.#schedule();
   }
 
-  /** Waits for the next tick, or at rest for the next one that matters: each time costs an idle node most of its CPU. */
+  /**
+   * Sets the timer for the next tick. An idle node skips to the next tick that has work, because wake-ups account for
+   * most of its CPU use.
+   */
   #wait(nowMs: number): void {
     const { tickMs } = this.#options;
     this.#isIdle = nowMs - this.#workedMs >= IDLE_AFTER_MS;
     const most = this.#isIdle ? Math.min(this.#reducer.nextTick, this.#reducer.catchUpTicks - LATE_TICKS) : 1;
     this.#untilMs = this.#tickedMs + Math.max(1, most) * tickMs;
-    // One that fires earlier waits on. Clearing it would not: Node wakes for cleared timers too.
+    // Keep a timer that fires earlier, since it sets itself again. Node would wake up for it even if it were cleared.
     if (this.#timer !== undefined && this.#firesMs <= this.#untilMs) return;
     clearTimeout(this.#timer);
     this.#firesMs = this.#untilMs;
@@ -194,8 +199,9 @@ export class NodeDriver {
   }
 
   /**
-   * Node runs timers before it reads from sockets, and immediates after (nodejs.org, "The Node.js Event Loop"). A late loop
-   * therefore reads the waiting heartbeats before it counts how long the leader was silent.
+   * Defers the tick with `setImmediate`. Node runs timers before it reads from sockets, and immediates afterwards
+   * (nodejs.org, "The Node.js Event Loop"). A delayed loop thus reads waiting heartbeats before it counts the leader as
+   * silent.
    */
   #awake(): void {
     this.#timer = undefined;
@@ -204,7 +210,7 @@ export class NodeDriver {
     else setImmediate(() => this.#tick());
   }
 
-  /** Takes in one event. Its effects are carried out at the end of this turn of the event loop. */
+  /** Passes one event to the reducer. Its effects run at the end of this event loop iteration. */
   feed(event: NodeEvent): void {
     try {
       this.#step(event);
@@ -263,7 +269,7 @@ export class NodeDriver {
       this.#telemetry.sent(message);
       this.#transport.send(message.to, { kind: "raft", message });
     }
-    // Before what the worker gets: callers are waiting.
+    // Respond before handing work to the state worker, because clients are waiting.
     this.#respond(effects.responses);
     if (restore !== undefined) this.#restore(restore);
     if (apply !== undefined) this.#apply(apply);
@@ -327,7 +333,7 @@ export class NodeDriver {
     this.#step({ kind: "applied", applied });
   }
 
-  /** Tells this node's clock to the core, and to all peers that understand it. */
+  /** Reports this node's wall clock to the reducer, and to all peers whose version supports clock packets. */
   #broadcastClock(): void {
     const clockMs = Date.now();
     this.feed({ kind: "clock", from: this.#reducer.self, clockMs });
@@ -336,8 +342,8 @@ export class NodeDriver {
   }
 
   /**
-   * Answers the first clock that a peer tells over a link with this node's own: the one of the beginning is lost if the peer was
-   * still starting, and writes wait for a majority of the clocks.
+   * Replies to a peer's first clock packet on a link with this node's clock. The packet sent when the link came up is
+   * lost if the peer was still starting, and writes wait until a majority of the clocks is known.
    */
   #replyWithClock(peer: NodeId): void {
     if (this.#clockReplied.has(peer)) return;
@@ -346,7 +352,7 @@ export class NodeDriver {
   }
 
   #broadcastDigest(digest: StateDigest): void {
-    // An older one is an answer to a peer that lags.
+    // An older digest is a reply to a lagging peer, and must not replace the latest one.
     if (digest.index >= (this.#latestDigest?.index ?? 0)) this.#latestDigest = digest;
     const packet: Packet = { kind: "digest", ...digest };
     for (const { id } of this.#reducer.configuration.members) {
@@ -354,7 +360,10 @@ export class NodeDriver {
     }
   }
 
-  /** If a promise of the store rejects, the node ends (P12). That a disk has no room for a snapshot is dealt with before. */
+  /**
+   * Runs `then` when a store operation resolves, and fails the node if it rejects (rule P12 in raft/DESIGN.md). A lack
+   * of space for a snapshot is handled earlier and does not get here.
+   */
   #await<T>(promise: Promise<T>, then: (value: T) => void): void {
     promise.then(then).catch((error: unknown) => this.fail(asError(error)));
   }
@@ -372,8 +381,8 @@ export class NodeDriver {
   }
 
   /**
-   * Counts time in whole ticks. Late ticks are made up for, as on a busy machine, but not those of a pause: after it,
-   * nobody may conclude that a peer was silent for long.
+   * Feeds the ticks that are due. Ticks missed on a busy machine are made up for, but those missed in a long pause are
+   * not, so that the node does not wrongly conclude that its peers were silent.
    */
   #tick(): void {
     if (this.#closed) return;
@@ -389,12 +398,18 @@ export class NodeDriver {
     if (!this.#closed) this.#wait(now);
   }
 
-  /** At rest, the time before an event counts before it, unless the loop is late: then more may wait to be read. */
+  /**
+   * Feeds the ticks that an idle node has slept through, so that they count before the incoming event. This is skipped
+   * if the event loop is late, because more messages may be waiting to be read.
+   */
   #tickIfIdle(): void {
     if (this.#isIdle && performance.now() < this.#untilMs) this.#tick();
   }
 
-  /** A removed node ends once it has answered the requests that wait. */
+  /**
+   * Shuts down a removed node once it has finished its pending requests and is no longer the leader, or after a
+   * timeout.
+   */
   #leave(nowMs: number): void {
     this.#removedMs ??= nowMs;
     const waits = !this.#reducer.isIdle || this.#reducer.status().role === "leader";
@@ -402,7 +417,7 @@ export class NodeDriver {
     this.fail(new RemovedFromCluster(removedMessage(this.#options.own.id)));
   }
 
-  /** A packet from an authenticated peer. */
+  /** Handles a packet from an authenticated peer. */
   receive(from: NodeId, packet: Packet): void {
     this.#telemetry.received(from, packet);
     this.#tickIfIdle();
@@ -433,26 +448,28 @@ export class NodeDriver {
     }
   }
 
-  /** Accepts only new snapshots of the leader that this node follows: a late offer must not end a wanted transfer. */
+  /**
+   * Accepts a snapshot only if it is new and from the current leader. A delayed offer must not abort a valid transfer.
+   */
   #offered(from: NodeId, offer: SnapshotOffer): void {
     const { leader, committed } = this.#reducer.status();
     if (leader === from && offer.meta.index > committed) return this.#transfers.offered(from, offer);
     this.#transfers.refuse(from, offer);
   }
 
-  /** A peer failed repeatedly to use this snapshot. Its file may be damaged, so another is taken. */
+  /** Takes a new snapshot after a peer has repeatedly failed to use this one, whose file may be damaged. */
   #retake(suspect: SnapshotMeta, peer: NodeId): void {
     this.#await(this.#keeper.retake(suspect, peer), () => undefined);
   }
 
-  /** @param version of the protocol on the link. */
+  /** Handles a new link to a peer. @param version the protocol version of the link. */
   linked(peer: NodeId, version: number): void {
     this.#tickIfIdle();
     this.#reachable.set(peer, version);
     this.feed({ kind: "linked", peer, version });
     if (version > FIRST_VERSION) this.#transport.send(peer, { kind: "clock", clockMs: Date.now() });
     const digest = this.#latestDigest;
-    // The peer may have been down when this digest was sent to all.
+    // Resend the latest digest, because the peer may have been down when it was broadcast.
     if (digest !== undefined) this.#transport.send(peer, { kind: "digest", ...digest });
     this.#transfers.reachable(peer);
   }
@@ -469,7 +486,7 @@ export class NodeDriver {
     return this.#reachable;
   }
 
-  /** Of the state as of the last apply. */
+  /** The totals of the state as of the last apply. */
   get totals(): Totals {
     return this.#totals;
   }
@@ -480,18 +497,18 @@ export class NodeDriver {
     this.#lagTrend.sample({ ...this.#reducer.lag(nowMs), term, isLoading }, nowMs);
   }
 
-  /** Why this node cannot catch up with its leader, as a clause; undefined if nothing suggests that. */
+  /** A clause that explains why this node cannot catch up with its leader; undefined if there is no sign of that. */
   get catchUpProblem(): string | undefined {
     return this.#lagTrend.problem;
   }
 
-  /** The progress of a learner that has not caught up; known on the leader only. */
+  /** Returns the progress of a learner that has not caught up. Only the leader knows it. */
   catchUp(learner: NodeId): CatchUpProgress | undefined {
     return this.#catchUp.progress(learner);
   }
 
   /**
-   * A snapshot of the state with everything that was acknowledged, held until it is released.
+   * Takes a snapshot that includes every acknowledged write. Its file is kept until the backup is released.
    * @throws {StorageFailure} (rejects)
    */
   async backup(): Promise<BackupResult> {
@@ -511,8 +528,8 @@ export class NodeDriver {
   }
 
   /**
-   * Hands leadership over, takes no more writes, and waits until no request is left, at most `graceMs`. Requests that
-   * are left then end as refused or unknown.
+   * Transfers leadership, stops accepting writes, and waits at most `graceMs` for the pending requests to finish. Any
+   * remaining requests are then refused or get an unknown outcome.
    */
   async drain(graceMs: number): Promise<void> {
     this.feed({ kind: "stop" });
@@ -527,7 +544,7 @@ export class NodeDriver {
     this.#respond(this.#reducer.abandon());
   }
 
-  /** Stops all work and ends every request that still waits. */
+  /** Stops all work and responds to every pending request. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -536,12 +553,12 @@ export class NodeDriver {
     this.#respond(this.#reducer.abandon());
   }
 
-  /** Closed: no request is answered any more. */
+  /** Whether the driver has stopped and no longer handles requests. */
   get isClosed(): boolean {
     return this.#closed;
   }
 
-  /** Ends the node at once, because the disk or an invariant broke. Pending writes end as unknown. */
+  /** Stops the node immediately after a fatal error, such as a disk failure. Proposed writes get an unknown outcome. */
   fail(error: Error): void {
     if (this.#closed) return;
     this.close();
@@ -550,14 +567,14 @@ export class NodeDriver {
   }
 }
 
-/** Whether it happens all the time, also where nobody asks for anything. */
+/** Whether the event also occurs in an idle cluster, without any client request. */
 function isRoutine(event: NodeEvent): boolean {
   if (event.kind === "receive")
     return event.message.kind === "heartbeat" || event.message.kind === "heartbeatResponse";
   return event.kind === "tick" || event.kind === "clock" || event.kind === "announce";
 }
 
-/** Calls `run` every `everyMs`, when told the time. Missed calls are not made up for. */
+/** Returns a function that takes the current time and calls `run` at most every `everyMs`. Missed calls are skipped. */
 function every(everyMs: number, run: (nowMs: number) => void): (nowMs: number) => void {
   let ranMs = performance.now();
   return (nowMs) => {

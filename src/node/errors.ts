@@ -1,15 +1,15 @@
-/** Why this node cannot take part. Each message is a sentence that says what to do. */
+/** The errors that prevent a node from being a member of its cluster. Each message tells the operator what to do. */
 
 import { InvariantViolation } from "../base/index.ts";
 import type { NodeId } from "../raft/index.ts";
 import { LOST_ADVICE } from "../store/index.ts";
 
-/** A member of the cluster refuses this node's id or data directory. */
+/** A member of the cluster has rejected this node's ID or data directory. */
 export class RefusedByPeer extends Error {
   override readonly name: string = "RefusedByPeer";
 }
 
-/** This node was removed from its cluster, for good. */
+/** This node has been permanently removed from its cluster. */
 export class RemovedFromCluster extends Error {
   override readonly name: string = "RemovedFromCluster";
 }
@@ -18,7 +18,7 @@ export function removedMessage(id: NodeId): string {
   return `${id} was removed from its cluster and cannot come back: its data directory can be deleted. To let this machine take part again, start it on an empty data directory under a new id, with --join.`;
 }
 
-/** `peer` knows this node's id with another data directory. */
+/** The message for when `peer` has recorded a different data directory (incarnation) for this node's ID. */
 export function disownedMessage(directory: string, self: NodeId, peer: NodeId): string {
   return `${directory} was wiped or replaced since ${peer} came to know ${self} (it holds another incarnation): ${LOST_ADVICE}.`;
 }
@@ -26,14 +26,14 @@ export function disownedMessage(directory: string, self: NodeId, peer: NodeId): 
 interface PeerRefusal {
   readonly peer: NodeId;
   readonly refusal: string;
-  /** The peer's sentence. */
+  /** The explanation that the peer sent. */
   readonly detail: string;
   /** This node's data directory. */
   readonly directory: string;
   readonly self: NodeId;
 }
 
-/** The error with which this node has to end; undefined if the refusal may be temporary. */
+/** Returns the fatal error for a peer's refusal, or undefined if the refusal may be temporary. */
 export function refusalError({ peer, refusal, detail, directory, self }: PeerRefusal): Error | undefined {
   switch (refusal) {
     case "removed":
@@ -41,7 +41,8 @@ export function refusalError({ peer, refusal, detail, directory, self }: PeerRef
     case "cluster":
       return new RefusedByPeer(`${peer} refuses the node in ${directory}: ${detail}`);
     case "unknownNode": {
-      // A running node would be let in as a guest. This one forms a cluster, and has reached another one.
+      // A running node would be accepted as an unknown peer. So this node is bootstrapping a cluster, and has reached a
+      // member of a different one.
       const what = `${peer} belongs to a cluster of which ${self} is no member`;
       return new RefusedByPeer(
         `${what}. If the cluster is to be new, give all its nodes the same list of members; if it runs already, start this node on an empty data directory with --join, under an id that was never used.`,

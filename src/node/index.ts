@@ -6,26 +6,27 @@
  *     await node.service.read({ kind: "get", key: "visits" }, "linearizable")
  *     await node.drain(2_500); await node.close()
  *
- * The reducer decides, and the driver acts. `decide/` is pure: no clock, no I/O, and the simulator runs it as it is.
+ * The reducer makes the decisions, and the driver carries them out. `decide/` is pure: it uses no clock and no I/O, so
+ * the simulator runs it unchanged.
  *
  * | file | contents |
  * |---|---|
- * | service.ts | answers the API, also before the node takes part |
- * | driver.ts | feeds events to the reducer and carries out its effects on disk and network |
+ * | service.ts | handles the API's requests, even while the node is starting |
+ * | driver.ts | feeds events to the reducer, and runs its effects on disk and network |
  * | decide/reducer.ts | Raft and the requests that wait for it: events in, effects out |
- * | decide/events.ts | the contract of the reducer, and its settings |
- * | decide/write-queue.ts, read-queue.ts | each request from its arrival to its response; group commit |
- * | decide/apply-queue.ts | what the state machine has to apply; answers plain adds ahead of it |
- * | decide/cluster-changes.ts, membership-plan.ts | changes of the membership, transfers of leadership; why one is refused |
+ * | decide/events.ts | the reducer's events, effects and settings |
+ * | decide/write-queue.ts, read-queue.ts | track each request until its response; group commit |
+ * | decide/apply-queue.ts | batches entries for the state machine; responds to plain adds before they are applied |
+ * | decide/cluster-changes.ts, membership-plan.ts | membership changes and their validation; leadership transfers |
  * | decide/divergence.ts | compares the digests of the replicas |
- * | decide/refusals.ts | the sentences with which a node refuses requests |
- * | options.ts, start.ts, join.ts | starting a node, founding a cluster, joining one |
- * | peers.ts | keeps the transport to the configuration of the log |
- * | snapshots.ts, catch-up.ts | sending and taking snapshots; the progress of learners |
+ * | decide/refusals.ts | the messages with which a node refuses requests |
+ * | options.ts, start.ts, join.ts | starting a node, bootstrapping a cluster, joining one |
+ * | peers.ts | keeps the transport's peers in step with the configuration |
+ * | snapshots.ts, catch-up.ts | taking and sending snapshots; the progress of learners |
  * | telemetry.ts, telemetry/ | counts, durations, events and status snapshots, for the log, the dashboard and the metrics |
- * | notices.ts, errors.ts | lines for the log of the process; why a node has to end |
+ * | notices.ts, errors.ts | rate-limited log lines; the fatal errors of a node |
  */
-/** Backups, and the commands on the data directory of a stopped node. */
+/** The store's functions for backups and for the data directory of a stopped node. */
 export {
   type BackupManifest,
   type BackupStream,

@@ -1,4 +1,7 @@
-/** Joining: a fresh node asks the members of a cluster to take it in (`joinCluster`), and a member answers (`JoinDesk`). */
+/**
+ * Both sides of joining a cluster: a new node sends requests (`joinCluster`), and a member handles them
+ * (`JoinHandler`).
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Configuration, type Member, memberOf, type NodeId } from "../raft/index.ts";
@@ -19,7 +22,7 @@ interface JoinParts {
   readonly directory: JoiningDirectory;
   readonly self: NodeId;
   readonly own: MemberAddress;
-  /** Undefined to join any cluster with this secret. */
+  /** If undefined, the node joins any cluster that has the same secret. */
   readonly clusterId: string | undefined;
   readonly secret: Secret;
   readonly detours: ReadonlyMap<string, string> | undefined;
@@ -28,15 +31,16 @@ interface JoinParts {
   readonly onNotice: (notice: NodeNotice) => void;
 }
 
-/** The pause after a round without an answer, doubled by each further one, ms. */
+/** The first pause after a round in which no member responded, in ms. It doubles with each further such round. */
 const PAUSE_MS_MIN = 200;
 const PAUSE_MS_MAX = 5_000;
 
 /**
- * Asks until the committed configuration of a cluster names this node, and records that in its data directory.
- * @throws {RefusedByPeer | RemovedFromCluster} (rejects) a member refused for good.
- * @throws {TransportError} (rejects) an address is not valid, or the secret is missing.
- * @throws {Error} (rejects) `signal` was aborted.
+ * Sends join requests until a cluster's committed configuration includes this node, then records the membership in the
+ * data directory.
+ * @throws {RefusedByPeer | RemovedFromCluster} (rejects) if a member refuses permanently.
+ * @throws {TransportError} (rejects) if an address is invalid or the secret is missing.
+ * @throws {Error} (rejects) if `signal` is aborted.
  */
 export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
   let loggedDetail = "";
@@ -56,13 +60,13 @@ export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
   }
 }
 
-/** Asks all known addresses once. */
+/** Tries each known address once. */
 async function requestRound({ directory, self, own, ...parts }: JoinParts): Promise<JoinOutcome> {
   const { join, secret, detours, clusterId, signal } = parts;
   const unreachable = (detail: string): JoinOutcome => ({ kind: "unreachable", detail });
   let addresses: readonly string[];
   try {
-    // Discovery also finds this node itself, which does not listen yet.
+    // Discovery may return this node's own address, at which nothing is listening yet.
     addresses = (await join.seeds()).filter((address) => address !== own.peer);
   } catch (error) {
     return unreachable(
@@ -91,16 +95,16 @@ function refusal(self: NodeId, { code, detail }: JoinOutcome & { readonly kind: 
   return new RefusedByPeer(`${self} cannot join: ${detail}`);
 }
 
-/** Ends early when `signal` is aborted. */
+/** Sleeps for about `ms`, or until `signal` is aborted. */
 async function pause(ms: number, signal: AbortSignal): Promise<void> {
-  // Random, so that nodes that were started together do not ask in step.
+  // Add jitter, so that nodes that were started together do not send their requests at the same time.
   await sleep(ms * (0.75 + Math.random() / 2), undefined, { signal }).catch(() => undefined);
 }
 
 interface JoinHandlerOptions {
   readonly clusterId: string;
   readonly self: NodeId;
-  /** What this node knows now. */
+  /** Returns this node's current view of the cluster. */
   readonly known: () => {
     readonly committedConfiguration: Configuration;
     readonly configuration: Configuration;
@@ -109,10 +113,10 @@ interface JoinHandlerOptions {
   readonly change: (request: MembershipRequest) => Promise<MembershipResult>;
 }
 
-/** How long a node should wait before it asks again, ms. */
+/** How long a joining node should wait before it retries, in ms. */
 const RETRY_MS = 1_000;
 
-/** Answers the nodes that ask to become members. A retry gets the same answer. */
+/** Handles the requests of nodes that want to join. A retried request gets the same reply. */
 export class JoinHandler {
   readonly #options: JoinHandlerOptions;
 
@@ -134,7 +138,7 @@ export class JoinHandler {
     return await this.#add(request);
   }
 
-  /** An answer from the committed configuration, which any member may give because it cannot be undone. */
+  /** Replies from the committed configuration, if that decides the request. Any member may do so, as it is final. */
   #replyFromCommitted({ id, incarnation, clusterId }: JoinRequest): JoinReply | undefined {
     const { clusterId: own } = this.#options;
     if (clusterId !== undefined && clusterId !== own) {

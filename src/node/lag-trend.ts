@@ -8,24 +8,27 @@ export interface LagSample extends Pick<Lag, "entries" | "isBehind"> {
   readonly isLoading: boolean;
 }
 
-/** A lag that has grown over this time is a trend, and not a burst of writes. */
+/** Lag that has grown over this many ms is treated as a trend rather than a burst of writes. */
 export const TREND_MS = 30_000;
 
 export class LagTrend {
   #term = 0;
-  /** Snapshots that this node has begun to load in this term since it fell behind, not counting resumed ones. */
+  /**
+   * The number of snapshots that this node has begun to load in this term since it fell behind, excluding resumed ones.
+   */
   #snapshots = 0;
   #restored = 0;
-  /** Since the last snapshot, oldest first. The oldest is the last one that is at least {@link TREND_MS} old. */
+  /** The lag samples since the last snapshot, oldest first. Only one sample older than {@link TREND_MS} is kept. */
   #points: { readonly atMs: number; readonly entries: number }[] = [];
 
-  /** The state was restored from a leader's snapshot. */
+  /** Records that the state was restored from a leader's snapshot. */
   restored(): void {
     this.#restored++;
   }
 
   sample({ entries, isBehind, term, isLoading }: LagSample, nowMs: number): void {
-    // A new leader has retained no log for this node, so another snapshot is expected.
+    // Start over once caught up, or in a new term: a new leader has retained no log for this node, so one more snapshot
+    // is expected.
     if (!isBehind || term !== this.#term) {
       this.#term = term;
       this.#snapshots = 0;
@@ -39,7 +42,7 @@ export class LagTrend {
     while (nowMs - (this.#points[1]?.atMs ?? nowMs) >= TREND_MS) this.#points.shift();
   }
 
-  /** Why this node cannot catch up, as a clause; undefined if nothing suggests that. */
+  /** A clause that explains why this node cannot catch up; undefined if there is no sign of that. */
   get problem(): string | undefined {
     const oldest = this.#points[0];
     const newest = this.#points.at(-1);

@@ -1,4 +1,4 @@
-/** Notices: lines for the log of the process, and how often each may come. */
+/** Notices are the lines that a node writes to the process log. This file defines them and limits their repetition. */
 
 import type { Term } from "../raft/index.ts";
 
@@ -9,23 +9,24 @@ export interface NodeNotice {
   readonly term?: Term;
 }
 
-/** A notice is written this often within {@link WINDOW_MS}; further ones are only counted. */
+/** The same notice is logged at most this many times within {@link WINDOW_MS}. Further repeats are only counted. */
 const REPEATS_MAX = 5;
 const WINDOW_MS = 600_000;
-/** Notices that are remembered; beyond this the oldest are forgotten. */
+/** The maximum number of distinct notices to track. Beyond that, the oldest are forgotten. */
 const REMEMBERED_MAX = 1_000;
 
-/** Keeps one notice from filling the log, as while a link comes and goes. */
+/** Prevents a repeated notice from flooding the log, for example while a link is flapping. */
 export class NoticeFilter {
   readonly #written: Map<string, { readonly sinceMs: number; times: number }> = new Map();
 
   /**
-   * The notice to write; undefined if it is only counted. Changes of role pass: `TraceFilter` has judged them.
-   * @param nowMs of a monotonic clock.
+   * Returns the notice to log, or undefined if it is suppressed. Changes of role or leader always pass, because
+   * `TraceFilter` has already filtered them.
+   * @param nowMs the time on a monotonic clock.
    */
   filter(notice: NodeNotice, nowMs: number): NodeNotice | undefined {
     if (notice.term !== undefined) return notice;
-    // The same client connects from another port each time.
+    // Ignore the port when comparing notices, because a client connects from a different port each time.
     const line = `${notice.event} ${notice.detail.replace(/^(\S+):\d+: /, "$1: ")}`;
     const seen = this.#written.get(line);
     if (seen !== undefined && nowMs - seen.sinceMs < WINDOW_MS) {
@@ -37,7 +38,7 @@ export class NoticeFilter {
     }
     const more = Math.max(0, (seen?.times ?? 0) - REPEATS_MAX);
     this.#written.delete(line);
-    // A notice that went on for a whole window is written once in each further one.
+    // A notice that was suppressed in the previous window is logged only once in this one.
     this.#written.set(line, { sinceMs: nowMs, times: more > 0 ? REPEATS_MAX : 1 });
     for (const oldest of this.#written.keys()) {
       if (this.#written.size <= REMEMBERED_MAX) break;

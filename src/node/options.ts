@@ -7,75 +7,77 @@ import type { NodeSettings, NodeTrace } from "./decide/events.ts";
 import type { NodeNotice } from "./notices.ts";
 import type { LocalService } from "./service.ts";
 
-/** A member as named on the command line. */
+/** A member as given on the command line. */
 export interface MemberAddress {
-  /** 1 to 32 of `a-z 0-9 -`. */
+  /** Between 1 and 32 characters from `a-z 0-9 -`. */
   readonly id: string;
-  /** host:port for its peers. */
+  /** The host:port at which peers reach the member. */
   readonly peer: string;
   /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
 }
 
-/** How a fresh node joins a running cluster. */
+/** How a new node joins a running cluster. */
 export interface JoinSettings {
-  /** host:port of peers to ask. Called before each round, because what a name resolves to may change. */
+  /** Returns the host:port of the peers to contact. It is called before each round, because DNS results may change. */
   readonly seeds: () => Promise<readonly string[]>;
   /**
-   * `wait`: wait until somebody adds this node. `learner`: ask to be added without a vote. `voter`: the same, and ask for
-   * a vote after catching up.
+   * - `wait`: wait until an operator adds this node.
+   * - `learner`: ask to be added as a learner.
+   * - `voter`: ask to be added as a learner, and to be promoted after catching up.
    */
   readonly as: "wait" | "learner" | "voter";
 }
 
 export interface NodeOptions {
   readonly id: string;
-  /** May be undefined with `join`, to join any cluster with this secret. */
+  /** With `join` this may be undefined, in which case the node joins any cluster that has the same secret. */
   readonly clusterId: string | undefined;
   /**
-   * For a new cluster: all initial members, the same on every node. Later, and with `join`, this node's own row says
-   * where it is now, and the others are additional addresses to try for members that cannot be reached.
+   * For a new cluster, this lists all initial members and must be the same on every node. On later starts, and with
+   * `join`, this node's own element gives its current addresses, and the others are fallback addresses for unreachable
+   * members.
    */
   readonly members: readonly MemberAddress[];
-  /** For an empty data directory: join a running cluster. Later only `as: "voter"` has an effect. */
+  /** Makes a node with an empty data directory join a running cluster. On later starts only `as: "voter"` matters. */
   readonly join?: JoinSettings;
   /**
-   * How long the first start of a new cluster listens for members that already belong to a cluster of the same id, ms. 0
-   * by default, which suits a new random id.
+   * On the first start of a new cluster, how many ms to listen for members of an existing cluster with the same ID. The
+   * default of 0 is suitable for a new random ID.
    */
   readonly bootstrapMs?: number;
-  /** While this node leads, it removes members that were silent for this long, ms. Never by default. */
+  /** As leader, this node removes members that have been silent for this many ms. By default it never does. */
   readonly autoremoveMs?: number;
-  /** Voters are not removed automatically below this number; 3 by default. */
+  /** Automatic removal never reduces the number of voters below this. The default is 3. */
   readonly wantedVoters?: number;
   readonly directory: string;
   readonly listenPeer: { readonly host: string; readonly port: number };
-  /** Addresses to connect to in place of those of peers, host:port to host:port. */
+  /** Maps the host:port of a peer to another host:port that is dialled instead. */
   readonly detours?: ReadonlyMap<string, string>;
-  /** Shared by all nodes; may be empty only if every peer address is loopback. */
+  /** The secret that all nodes share. It may be empty only if every peer address is a loopback address. */
   readonly secret: Secret;
   readonly version: string;
   readonly settings?: { readonly raft?: Partial<RaftSettings>; readonly node?: Partial<NodeSettings> };
-  /** Answers for the node, even before it takes part; made by `startNode` if left out. */
+  /** The service that handles requests for this node, even during startup. By default `startNode` creates one. */
   readonly service?: LocalService;
-  /** Replaces the real disk and network. */
+  /** Replacements for the real disk and network, for tests. */
   readonly parts?: NodeParts;
   readonly onNotice: (notice: NodeNotice) => void;
-  /** Hears every transition of the core and the node. */
+  /** Receives every state transition of Raft and the reducer. */
   readonly onTrace?: (trace: NodeTrace) => void;
   /**
-   * Something happened that is final: something broke, the node was removed ({@link RemovedFromCluster}), or it founds
-   * a second time a cluster that knows it already ({@link RefusedByPeer}). The process has to exit with an error.
-   * Called at most once.
+   * Called at most once, when the process must exit with an error. Either something broke, or the node was removed
+   * ({@link RemovedFromCluster}), or it is bootstrapping a cluster that already exists and knows its ID ({@link
+   * RefusedByPeer}).
    */
   readonly onFatal: (error: Error) => void;
-  /** Stops a start that still waits for other members. */
+  /** Aborts a start that is still waiting for other members. */
   readonly signal?: AbortSignal;
 }
 
 /** The disk and the network of a node, so that tests can wrap them. */
 export interface NodeParts {
-  /** @param onFailure hears of a disk that failed while no call was under way. */
+  /** @param onFailure is called if the disk fails while no store call is in progress. */
   readonly openStore: (directory: DataDirectory, onFailure: (failure: Error) => void) => Promise<NodeStore>;
   /** Listens for peers and dials them. @throws {TransportError} (rejects) */
   readonly openTransport: (options: TransportOptions) => Promise<Transport>;

@@ -1,6 +1,6 @@
 /**
- * Follows the configuration of the log: tells the transport which peers there are, tells the leader what the
- * configuration should say of this node, and notices when this node was removed.
+ * Keeps a node in step with the configuration in its log. It updates the transport's list of peers, announces this
+ * node's addresses to the leader, and detects that this node has been removed.
  */
 
 import { FIRST_VERSION } from "../base/index.ts";
@@ -18,22 +18,22 @@ import { isSameMember } from "./decide/membership-plan.ts";
 
 interface PeersOptions {
   readonly transport: Pick<Transport, "setPeers" | "send">;
-  /** This node as it should stand in the configuration. */
+  /** This node's identity and addresses, as the configuration should list them. */
   readonly own: Member;
-  /** Whether it wants a vote while it is a learner. */
+  /** Whether this node asks to be promoted while it is a learner. */
   readonly wantsVote: boolean;
   /**
-   * Other addresses of members, host:port, from the command line. Tried where the configuration's address does not
-   * answer: if all nodes moved at once, none can tell the others through the log.
+   * Fallback addresses of members (host:port) from the command line. They are tried when a configured address is
+   * unreachable: if all nodes move at once, they cannot announce their new addresses through the log.
    */
   readonly hints: ReadonlyMap<NodeId, string>;
-  /** The cluster has a later version than the first. Called for each configuration that says so. */
+  /** Called for each configuration change while the committed cluster version is above the first. */
   readonly onLaterVersion: (version: number) => void;
-  /** This node leads, and has something to announce of itself. */
+  /** Called instead of sending an announcement when this node is itself the leader. */
   readonly onOwnAnnouncement: (member: Member) => void;
 }
 
-/** The configuration in force, and the latest that cannot be undone. */
+/** The current configuration, which may be uncommitted, and the latest committed one. */
 interface Configurations {
   readonly configuration: Configuration;
   readonly committedConfiguration: Configuration;
@@ -42,7 +42,7 @@ interface Configurations {
 export class Peers {
   readonly #options: PeersOptions;
   #followed: Configurations | undefined;
-  /** Peers that are tried at their hint. */
+  /** The peers that are currently dialled at their fallback address. */
   readonly #usingHint: Set<NodeId> = new Set();
   #removed = false;
 
@@ -50,7 +50,7 @@ export class Peers {
     this.#options = options;
   }
 
-  /** Whether this node was removed, for good. */
+  /** Whether this node has been permanently removed from the cluster. */
   get isRemoved(): boolean {
     return this.#removed;
   }
@@ -69,7 +69,7 @@ export class Peers {
     this.#updateTransport(this.#followed);
   }
 
-  /** Tries each unreachable peer at its hint and at its configured address in turn. */
+  /** Switches each unreachable peer between its configured address and its fallback address. */
   alternateAddresses(reachable: { has(peer: NodeId): boolean }): void {
     if (this.#followed === undefined) return;
     const { own, hints } = this.#options;
@@ -84,7 +84,7 @@ export class Peers {
   #updateTransport(configurations: Configurations): void {
     const { own, hints, transport } = this.#options;
     const peers = wantedPeers(configurations, own.id);
-    // A node that has only begun to join keeps the peers that it was told of.
+    // A joining node has no configuration yet, and keeps the peers from the join reply.
     if (peers === undefined) return;
     const resolved = peers.map((peer) => {
       const hint = this.#usingHint.has(peer.id) ? hints.get(peer.id) : undefined;
@@ -94,7 +94,7 @@ export class Peers {
     transport.setPeers(resolved, committedConfiguration.removed, versionOf(committedConfiguration));
   }
 
-  /** Tells the leader what the configuration should say of this node, if it says something else. */
+  /** Notifies the leader if this node's addresses differ from the configuration, or if it wants to be promoted. */
   announce(leader: NodeId | undefined): void {
     const { own, wantsVote, transport, onOwnAnnouncement } = this.#options;
     const { configuration } = this.#followed ?? {};
@@ -113,9 +113,9 @@ function isSameNode(a: RemovedMember, b: RemovedMember): boolean {
 }
 
 /**
- * All members of the configuration in force and of the committed one, except this node. An appended configuration
- * counts at once; while it can still be undone, the members that it removes are needed too. Undefined if there is no
- * configuration.
+ * Returns the members of the current and the committed configuration, except this node, or undefined if there is no
+ * configuration. A configuration takes effect as soon as it is appended, but the members that it removes are still
+ * needed until it is committed.
  */
 export function wantedPeers(
   { configuration, committedConfiguration }: Configurations,
@@ -130,8 +130,8 @@ export function wantedPeers(
 }
 
 /**
- * Whether this node is the only voter of both configurations, so that no other voter could keep it from answering. That
- * is also the state of a node that was wiped and then founded its cluster a second time.
+ * Whether this node is the only voter in both configurations, so that it can serve requests without any other node.
+ * This is also the state of a node that was wiped and then bootstrapped its cluster a second time.
  */
 export function isOnlyVoter(
   { configuration, committedConfiguration }: Configurations,

@@ -1,7 +1,7 @@
 /**
- * The node as the HTTP API sees it, from the first moment of the process to its last: turns each call into an event for
- * the driver and keeps the caller's promise until the response comes; says what the node is and whether it is ready.
- * Before the node takes part, every request is refused.
+ * Implements `NodeService` for the whole lifetime of the process. It turns each call into an event for the driver and
+ * holds the caller's promise until the response arrives. It also reports the node's status and readiness. Until the
+ * node is running, every request is refused.
  */
 
 import type { Bundle, Command } from "../counter/index.ts";
@@ -36,25 +36,25 @@ import type { NodeOptions } from "./options.ts";
 import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
-/** What is known of a node that does not take part yet. */
+/** What is known about a node that is still joining or bootstrapping. */
 interface StartingState {
   readonly state: "joining" | "forming";
   readonly incarnation: string;
-  /** Undefined while a node that joins has not learnt it. */
+  /** Undefined until a joining node has learnt the ID of its cluster. */
   readonly clusterId: string | undefined;
 }
 
-/** The parts of a node that takes part. */
+/** The components of a running node. */
 interface Running extends TelemetryParts {
   readonly driver: NodeDriver;
   readonly reducer: NodeReducer;
   readonly transport: Transport;
   readonly clusterId: string;
-  /** This node as it should stand in the configuration. */
+  /** This node's identity and addresses, as the configuration should list them. */
   readonly own: Member;
 }
 
-/** How often a backup waits for what was answered, each time for as long as a read. */
+/** How many read timeouts a backup waits for the acknowledged writes to be applied. */
 const BACKUP_READS = 10;
 
 export class LocalService implements NodeService, NodeView {
@@ -69,12 +69,12 @@ export class LocalService implements NodeService, NodeView {
   );
   readonly #options: Pick<NodeOptions, "id" | "clusterId" | "members" | "version">;
   readonly #startedMs: number = performance.now();
-  /** Who waits for the response to each request. */
+  /** The callback of each pending request. */
   readonly #callers: Map<RequestId, (result: never) => void> = new Map();
   #requests = 0;
   #starting: StartingState | undefined;
   #running: Running | undefined;
-  /** Whether it began without a state, and has not caught up with the cluster since. */
+  /** Whether this node started with an empty state and has not caught up with the cluster since. */
   #isNew = false;
 
   constructor(options: Pick<NodeOptions, "id" | "clusterId" | "members" | "version">) {
@@ -92,15 +92,16 @@ export class LocalService implements NodeService, NodeView {
     return this.#failFast.writeAll(bundle);
   }
 
-  /** For writes that were gathered elsewhere. Calls `answer` once. */
+  /** Submits writes that another thread has already bundled. Calls `callback` exactly once. */
   writeBundle(bundle: Bundle, callback: (result: BundleResult) => void): void {
     this.#submit<BundleResult>((id) => ({ kind: "write", id, bundle }), callback);
   }
 
   read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {
-    // Without settings everybody may do everything, so nobody may take those of an incomplete state for true.
+    // Empty settings allow every client to do everything, so they must not be read from a state that is still
+    // incomplete.
     if (query.kind === "settings" && consistency === "stale" && this.#lacksSettings()) {
-      // A new cluster has its first leader in a moment, and its first request waits for that.
+      // A new cluster is about to elect its first leader, so wait for that instead of refusing.
       if (this.#starting?.state === "forming") return this.read(query, "linearizable", minIndex);
       return Promise.resolve(CATCHING_UP);
     }
@@ -120,7 +121,7 @@ export class LocalService implements NodeService, NodeView {
   }
 
   async backup(): Promise<BackupResult> {
-    // It must have every write that was answered. A read waits for them, for a while each time.
+    // A backup must include every acknowledged write. A stale read waits until those are applied, or times out.
     for (let reads = 1; ; reads++) {
       const reached = await this.read({ kind: "get", key: "" }, "stale");
       if (reached.kind !== "failed") break;
@@ -138,7 +139,10 @@ export class LocalService implements NodeService, NodeView {
     return new Promise((resolve) => this.#submit<R>(createEvent, resolve));
   }
 
-  /** Calls `answer` as soon as there is one, and a promise only once this turn has done all of its work. */
+  /**
+   * Submits a request to the driver. It takes a callback, which runs as soon as the result is known, whereas a promise
+   * would continue only after all other work of the current task.
+   */
   #submit<R>(createEvent: (id: RequestId) => NodeEvent, callback: (result: R | NodeRefusal) => void): void {
     const driver = this.#running?.driver;
     if (driver === undefined) return callback(this.#notRunningRefusal());
@@ -148,7 +152,7 @@ export class LocalService implements NodeService, NodeView {
     driver.feed(createEvent(id));
   }
 
-  /** Ends a request. */
+  /** Passes a response to the caller that is waiting for it. */
   respond(response: Response): void {
     this.telemetry.recordResponse(response);
     const resolve = this.#callers.get(response.id);
@@ -156,13 +160,13 @@ export class LocalService implements NodeService, NodeView {
     resolve?.(response.result as never);
   }
 
-  /** The data directory has said who this node is, and it does not take part yet. */
+  /** Records the node's identity from the data directory, before the node is running. */
   begin(starting: StartingState): void {
     this.#starting = starting;
     this.cluster.publish();
   }
 
-  /** The node takes part from now on. */
+  /** Starts to serve requests with the components of the running node. */
   run(running: Running): void {
     this.#running = running;
     this.#isNew = running.reducer.status().applied === 0;
@@ -372,7 +376,6 @@ function memberRole({ voters, outgoing, learners }: Configuration, id: NodeId): 
   return voters.includes(id) ? "voter" : "leaving";
 }
 
-/** Milliseconds, rounded to whole microseconds. */
 function roundToMicroseconds(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.round(ms * 1_000) / 1_000;
 }
@@ -381,7 +384,9 @@ function wholeMs(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.ceil(ms);
 }
 
-/** Compares with the leader's commit index: a follower's own one does not cover the entries that it lacks. */
+/**
+ * Checks the lag against the leader's commit index, because a follower's own does not cover the entries that it lacks.
+ */
 function appliedCheck({ entries, ageMs, isBehind }: Lag): Check {
   const name = "applied";
   if (ageMs === undefined)
@@ -395,19 +400,19 @@ function catchUpCheck(problem: string | undefined): Check {
   return { name: "catchup", ok: problem === undefined, detail };
 }
 
-/** A node whose oldest write to the log has waited for the disk for longer is not ready, ms. */
+/** A node is not ready if its oldest log write has been waiting for the disk for more than this many ms. */
 const HANGING_MS = 1_000;
-/** With less free space the next write or two will fail. */
+/** With fewer free bytes than this, one of the next writes is likely to fail. */
 const FREE_BYTES_MIN = 4_194_304;
 
 /** The disk that holds the data directory. */
 interface Disk {
-  /** How long the oldest write to the log has been waiting, ms; 0 if none is. */
+  /** How long the oldest pending log write has been waiting, in ms; 0 if there is none. */
   readonly writeAgeMs: number;
   readonly diskSpace: DiskSpace | undefined;
 }
 
-/** Not ok while the disk hangs or is nearly full. */
+/** The readiness check that fails while the disk is stalled or almost out of space. */
 export function diskCheck({ writeAgeMs, diskSpace }: Disk): Check {
   const name = "disk";
   if (writeAgeMs > HANGING_MS) {

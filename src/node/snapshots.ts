@@ -1,6 +1,6 @@
 /**
- * Snapshots: `SnapshotTransfers` moves their files between nodes, and `SnapshotKeeper` takes them and keeps the files that
- * are in use.
+ * `SnapshotTransfers` moves snapshot files between nodes. `SnapshotKeeper` takes snapshots, and prevents the deletion
+ * of files that are in use.
  */
 
 import type { NodeId, SnapshotMeta } from "../raft/index.ts";
@@ -13,12 +13,12 @@ interface SnapshotTransfersOptions {
   readonly clusterId: string;
   readonly store: NodeStore;
   readonly transport: Transport;
-  /** A whole, verified snapshot is durable on this node. */
+  /** Called when a received snapshot is complete, verified and durable. */
   readonly onReceived: (snapshot: SnapshotMeta) => void;
   readonly onSent: (to: NodeId, ok: boolean) => void;
-  /** A peer is receiving the file. */
+  /** Called when a peer reports that it is still receiving the file. */
   readonly onProgress: (to: NodeId) => void;
-  /** A peer failed repeatedly to use this snapshot: its file may be damaged. */
+  /** Called when a peer has repeatedly failed to use a snapshot, whose file may therefore be damaged. */
   readonly onSuspect: (snapshot: SnapshotMeta, peer: NodeId) => void;
   readonly onFatal: (error: Error) => void;
 }
@@ -28,30 +28,30 @@ interface Sending {
   readonly offer: SnapshotOffer;
 }
 
-/** Failed transfers in a row to one peer. */
+/** The consecutive failed transfers to one peer. */
 interface Failures {
   readonly times: number;
-  /** The last snapshot, and how far the last transfer of it came. */
+  /** The snapshot of the last failed transfer. `sentBytes` says how far that transfer got. */
   readonly meta: SnapshotMeta;
   readonly sentBytes: number;
-  /** The last transfers of it that came as far as the one before, or sent all of it. */
+  /** How many transfers of this snapshot in a row failed at the same offset as before, or after sending all of it. */
   readonly fruitless: number;
 }
 
-/** Time until a snapshot is tried again for which the disk had no room, ms. */
+/** If the disk has no room for a snapshot, the next attempt follows after this many ms. */
 const NO_SPACE_RETRY_MS = 60_000;
-/** How often a receiver reports progress, ms. */
+/** How often a receiver reports progress, in ms. */
 const PROGRESS_MS = 1_000;
-/** The pause after a failed transfer, doubled by each further one, ms. */
+/** The first pause after a failed transfer, in ms. It doubles with each further failure. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
-/** After this many failures the sender checks its file. */
+/** The sender verifies its snapshot file after this many fruitless transfers. */
 const FAILURES_BEFORE_VERIFY = 3;
 
 /**
- * Moves snapshot files beside the peer links: the leader offers one, and the follower fetches it at its own pace and
- * reports the result. A follower fetches one at a time. A newer offer, or one of another leader, replaces it. A transfer
- * that broke is resumed.
+ * Transfers snapshot files on connections separate from the peer links. The leader offers a snapshot, and the follower
+ * fetches it at its own pace and reports the result. A follower fetches one snapshot at a time: a newer offer, or an
+ * offer from another leader, replaces the current transfer. An interrupted transfer is resumed.
  */
 export class SnapshotTransfers {
   readonly #options: SnapshotTransfersOptions;
@@ -84,7 +84,10 @@ export class SnapshotTransfers {
     transport.send(to, { kind: "snapshotOffer", offer });
   }
 
-  /** Repeats what may have been lost with the previous link, so that the leader does not wait for ever. */
+  /**
+   * Resends the offer or result that may have been lost with the previous link, so that the leader does not wait
+   * forever.
+   */
   reachable(peer: NodeId): void {
     const { transport } = this.#options;
     const sending = this.#sending.get(peer);
@@ -93,7 +96,10 @@ export class SnapshotTransfers {
     transport.send(peer, { kind: "snapshotResult", meta: this.#received.meta, ok: true });
   }
 
-  /** The peer reports the end of a transfer. @returns false if there is none: peers repeat what may have been lost. */
+  /**
+   * Handles a peer's report that a transfer has finished.
+   * @returns false if there is no such transfer, which happens because peers resend results that may have been lost.
+   */
   result(from: NodeId, meta: SnapshotMeta, ok: boolean): boolean {
     const sending = this.#sending.get(from);
     if (sending?.meta.index !== meta.index) return false;
@@ -107,8 +113,8 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Reports the failure after a pause, so that the next attempt does not follow at once. Where attempts end at different places, the
-   * way is in doubt, and not the file.
+   * Reports a failed transfer after a pause, so that the next attempt does not follow immediately. Attempts that fail
+   * at different offsets point to the network, so they do not make the file suspect.
    */
   #failed(to: NodeId, { meta, bytes }: SnapshotOffer, sentBytes: number): void {
     const last = this.#failures.get(to);
@@ -126,12 +132,12 @@ export class SnapshotTransfers {
     this.#pauses.add(pause);
   }
 
-  /** The peer reports progress. */
+  /** Handles a peer's progress report. */
   progress(from: NodeId): void {
     if (this.#sending.has(from)) this.#options.onProgress(from);
   }
 
-  /** The snapshot that is being sent to a peer: its index, and the share that was sent, 0 to 1. */
+  /** Returns the index of the snapshot that is being sent to a peer, and the fraction sent so far, from 0 to 1. */
   sendingTo(peer: NodeId): { readonly index: number; readonly share: number } | undefined {
     const sending = this.#sending.get(peer);
     if (sending === undefined) return undefined;
@@ -144,26 +150,27 @@ export class SnapshotTransfers {
     return this.#fetching !== undefined;
   }
 
-  /** This node lost its leadership: the next leader sends its own snapshot. */
+  /** Cancels all outgoing transfers. After a loss of leadership, the next leader sends its own snapshot. */
   endSending(): void {
     for (const to of [...this.#sending.keys()]) this.#endTransfer(to);
     this.#failures.clear();
   }
 
-  /** The link to a peer broke. The core probes it again, and asks for a new offer if needed. */
+  /** Fails the transfer to a peer whose link broke. Raft probes the peer again, and requests a new offer if needed. */
   unreachable(peer: NodeId): void {
     if (!this.#sending.has(peer)) return;
     this.#endTransfer(peer);
     this.#options.onSent(peer, false);
   }
 
-  /** A leader offers a snapshot to this node. */
+  /** Handles a leader's offer of a snapshot to this node. */
   offered(from: NodeId, offer: SnapshotOffer): void {
     const current = this.#fetching;
     if (current !== undefined) {
-      // An offer of another node comes from a later leader. The earlier one may be gone.
+      // An offer from a different node comes from a later leader. It always wins, because the earlier leader may be
+      // gone.
       const ahead = current.from === from ? current.offer.meta.index - offer.meta.index : -1;
-      // The same snapshot, offered again after the link had broken: how this fetch ends is the answer to both.
+      // The same snapshot was offered again after a reconnect. The result of the running fetch covers both offers.
       if (ahead === 0) return;
       if (ahead > 0) return this.refuse(from, offer);
       current.stop.abort();
@@ -220,7 +227,7 @@ export class SnapshotTransfers {
     return await this.#verify(from, incoming);
   }
 
-  /** Reports progress as well, because reading a large file again takes a while. */
+  /** Verifies the received file. It keeps reporting progress, because reading a large file again takes a while. */
   async #verify(from: NodeId, incoming: { finish(): Promise<boolean> }): Promise<boolean> {
     const reporting = setInterval(
       () => this.#options.transport.send(from, { kind: "snapshotProgress" }),
@@ -251,29 +258,29 @@ export class SnapshotTransfers {
 
 interface SnapshotKeeperOptions {
   readonly store: NodeStore;
-  /** Hears of each snapshot as soon as it is durable. */
+  /** Called for each snapshot as soon as it is durable. */
   readonly onTaken: (manifest: SnapshotManifest) => void;
-  /** What operators have to know, in sentences. */
+  /** Receives messages about problems that an operator has to know of. */
   readonly onAlarm: (text: string) => void;
-  /** Whether the state is still worth a snapshot. */
+  /** Whether a snapshot of the state may still be taken. */
   readonly mayTake: () => boolean;
 }
 
 /** Takes snapshots of this node's state, and keeps files from being deleted while they are needed. */
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
-  /** The latest attempt. */
+  /** The latest snapshot attempt, which the next one waits for. */
   #taking: Promise<unknown> = Promise.resolve();
-  /** The one that may wait for room on the disk. */
+  /** The pending call of `takeWithRoom`, which may be waiting for disk space. */
   #due: Promise<void> | undefined;
-  /** Held until the state was restored from them. */
+  /** The snapshots whose files are held until the state has been restored from them. */
   #installing: SnapshotMeta[] = [];
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
   }
 
-  /** Takes a snapshot after the one under way, if any. */
+  /** Takes a snapshot, after waiting for any snapshot that is in progress. */
   take(): Promise<SnapshotManifest> {
     const taken = this.#taking.then(() => this.#options.store.takeSnapshot());
     this.#taking = taken.catch(() => undefined);
@@ -283,7 +290,7 @@ export class SnapshotKeeper {
     });
   }
 
-  /** Takes a snapshot as soon as the disk has room for it. Until then the log keeps what it would have covered. */
+  /** Takes a snapshot as soon as the disk has room for it. Until then the log is not compacted. */
   takeWithRoom(): Promise<void> {
     this.#due ??= this.#takeWithRoom().finally(() => {
       this.#due = undefined;
@@ -307,21 +314,21 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Takes a snapshot whose file stays until it is released.
+   * Takes a snapshot whose file is kept until `release` is called.
    * @throws {NoRoom} (rejects) if the disk is too full.
    */
   async backup(): Promise<Backup> {
     for (;;) {
       const manifest = await this.take();
       const path = this.#options.store.holdSnapshot(manifest.meta);
-      // A newer snapshot may have replaced it already: try again.
+      // A newer snapshot has already replaced this one, so try again.
       if (path === undefined) continue;
       const release = once(() => this.#options.store.releaseSnapshot(manifest.meta));
       return { kind: "backup", manifest, path, release };
     }
   }
 
-  /** Checks a snapshot that a peer could not use, and takes another. */
+  /** Verifies a snapshot that a peer could not use, raises an alarm, and takes a new snapshot. */
   async retake(suspect: SnapshotMeta, peer: string): Promise<void> {
     const isIntact = await this.#options.store.verifySnapshot(suspect);
     const what = `The snapshot at index ${suspect.index}`;
@@ -334,14 +341,14 @@ export class SnapshotKeeper {
   }
 
   /**
-   * The log is about to begin with this snapshot. Its file must stay until the state was restored from it, even if a
-   * newer snapshot arrives before that.
+   * Holds the file of a snapshot that is being installed in the log. The file must remain until the state has been
+   * restored from it, even if a newer snapshot arrives first.
    */
   holdUntilRestored(install: SnapshotMeta): void {
     if (this.#options.store.holdSnapshot(install) !== undefined) this.#installing.push(install);
   }
 
-  /** The state was restored from `meta`. Older installs are never restored, and are released too. */
+  /** Releases the snapshot that the state was restored from, and any older ones, which will never be restored. */
   restored(meta: SnapshotMeta): void {
     const done = this.#installing.filter((held) => held.index <= meta.index);
     this.#installing = this.#installing.filter((held) => held.index > meta.index);

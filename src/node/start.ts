@@ -1,6 +1,6 @@
 /**
- * Starts a node: opens or joins its data directory, meets the other initial members on the first start of a cluster,
- * recovers the log, and begins to take part.
+ * Starts a node. It opens the data directory or joins a cluster, waits for the other initial members on a cluster's
+ * first start, recovers the log, and starts the driver.
  */
 
 import { randomBytes } from "node:crypto";
@@ -31,15 +31,15 @@ import { isOnlyVoter, wantedPeers } from "./peers.ts";
 import { LocalService } from "./service.ts";
 import type { Telemetry } from "./telemetry.ts";
 
-/** Length of a tick, the core's unit of time, ms. */
+/** The length of a tick, which is Raft's unit of time, in ms. */
 export const TICK_MS = 10;
 
-/** An election after 300 to 600 ms without a leader, and a heartbeat every 50 ms. */
+/** These settings give an election timeout of 300 to 600 ms, and a heartbeat every 50 ms. */
 export const RAFT_SETTINGS: RaftSettings = {
   electionTicks: 30,
   heartbeatTicks: 5,
   commitNewsTicks: 1,
-  // Small enough that a follower behind a link of 1 MB/s gets a message within each election timeout.
+  // This is small enough for a follower on a 1 MB/s link to receive a message within each election timeout.
   messageBytesMax: 262_144,
   inflightMessagesMax: 256,
   inflightBytesMax: 16_777_216,
@@ -53,19 +53,19 @@ export const RAFT_SETTINGS: RaftSettings = {
 export interface RunningNode {
   readonly service: LocalService;
   readonly incarnation: string;
-  /** Hands leadership over and waits for the requests in flight, at most `graceMs`. */
+  /** Transfers leadership and waits at most `graceMs` for the requests in flight. */
   drain(graceMs: number): Promise<void>;
   /** Closes links, files and workers. Call it after {@link drain} and after closing the HTTP server. */
   close(): Promise<void>;
 }
 
 /**
- * Resolves when the node takes part in the cluster. On the first start of a cluster that is once all initial members have
- * met, and with `join` once the cluster has taken it in.
- * @throws {IdentityError | CorruptionError | NewerFormatError | StorageFailure} the data directory does not fit.
- * @throws {TransportError} the peer port cannot be listened on, or a secret is missing.
- * @throws {RefusedByPeer} a member refuses this node's id or data directory.
- * @throws {RemovedFromCluster} this node was removed.
+ * Resolves when the node is running as a member. On a cluster's first start, that is after all initial members have
+ * connected. With `join`, it is after the cluster has added the node.
+ * @throws {IdentityError | CorruptionError | NewerFormatError | StorageFailure} if the data directory is unusable.
+ * @throws {TransportError} if the peer port cannot be opened, or the secret is missing.
+ * @throws {RefusedByPeer} if a member rejects this node's ID or data directory.
+ * @throws {RemovedFromCluster} if this node has been removed.
  */
 export async function startNode(given: NodeOptions): Promise<RunningNode> {
   const self = nodeId(given.id);
@@ -89,7 +89,7 @@ export async function startNode(given: NodeOptions): Promise<RunningNode> {
 
 type StartOptions = NodeOptions & { readonly service: LocalService };
 
-/** The data directory of a member: opened, founded, or joined to a running cluster. */
+/** Opens the data directory. An empty one is initialized, either for a new cluster or by joining a running one. */
 async function openOrJoinDirectory(options: StartOptions, self: NodeId): Promise<DataDirectory> {
   const { clusterId, join, members, service } = options;
   if (join !== undefined) return await joinWithDirectory(options, join, self);
@@ -155,9 +155,9 @@ class Start {
   #reducer: NodeReducer | undefined;
   #driver: NodeDriver | undefined;
   #joinHandler: JoinHandler | undefined;
-  /** The version that is spoken with each peer whose link stands. */
+  /** The protocol version of each peer whose link is up. */
   readonly #linked = new Map<NodeId, number>();
-  /** The latest digest of each peer from before the driver was started. */
+  /** The latest digest from each peer that arrived before the driver was started. */
   readonly #earlyDigests = new Map<NodeId, Packet>();
 
   constructor(options: StartOptions, directory: DataDirectory, self: NodeId) {
@@ -200,14 +200,17 @@ class Start {
     await this.#store?.close();
   }
 
-  /** The members that the data directory names. */
+  /** Returns the other members that are recorded in the data directory. */
   #knownPeers(): readonly Peer[] {
     return this.#directory.identity.members
       .filter(({ id }) => id !== this.#self)
       .map(({ id, peer, incarnation }) => ({ id, address: peer, incarnation }));
   }
 
-  /** The members that the log names, or else the data directory. `met` is false for those that could still be undone. */
+  /**
+   * Returns the peers from the log's configuration, or from the data directory if the log has none. `met` is false for
+   * a member whose addition could still be rolled back.
+   */
   #peersAtStart(reducer: NodeReducer): readonly Peer[] {
     const certain = [...reducer.committedConfiguration.members, ...this.#directory.identity.members];
     return (wantedPeers(reducer, this.#self) ?? this.#knownPeers()).map((peer) => ({
@@ -226,7 +229,7 @@ class Start {
         incarnation: identity.incarnation,
         address: findOwnAddress(this.#options)?.peer,
       },
-      // The cluster may have changed while this node was down.
+      // Accept unknown peers, because members may have been added while this node was down.
       unknownPeers: identity.formed,
       listen: listenPeer,
       peers,
@@ -250,11 +253,11 @@ class Start {
 
   #receive(from: NodeId, packet: Packet): void {
     if (this.#driver !== undefined) this.#driver.receive(from, packet);
-    // Raft repeats its messages, but a digest is sent only once for each link.
+    // Raft resends its messages, so they can be dropped. A digest is sent only once per link, so it must be kept.
     else if (packet.kind === "digest") this.#earlyDigests.set(from, packet);
   }
 
-  /** A failed write ends the node here too (P12). */
+  /** Records a peer's incarnation. As with any disk write, a failure is fatal (rule P12 in raft/DESIGN.md). */
   async #firstContact(peer: NodeId, incarnation: string): Promise<void> {
     try {
       await this.#directory.pinMember(peer, incarnation);
@@ -288,9 +291,9 @@ class Start {
   }
 
   /**
-   * A peer of this cluster knows this node's id with another data directory. If this node forms the cluster, or is its only
-   * voter, it was wiped and founds the cluster a second time. Otherwise it goes on: the other voters have recorded its
-   * incarnation, so the peer is wrong.
+   * Handles a peer that has recorded a different data directory for this node's ID. If this node is bootstrapping or is
+   * the only voter, it was wiped and is creating the cluster a second time, which is fatal. Otherwise it continues: the
+   * other voters have recorded its incarnation, so the peer is wrong.
    */
   #disowned(peer: NodeId): void {
     const error = new RefusedByPeer(disownedMessage(this.#options.directory, this.#self, peer));
@@ -325,7 +328,10 @@ class Start {
     });
   }
 
-  /** This node as it should stand in the configuration: at the given address, or else at its previous one. */
+  /**
+   * Returns this node as the configuration should list it: at the addresses in the options, or else at its previous
+   * ones.
+   */
   #ownMember(reducer: NodeReducer): Member {
     const { incarnation, members } = this.#directory.identity;
     const id = this.#self;
@@ -393,18 +399,18 @@ class Start {
   }
 }
 
-/** How often a formation that does not complete says what to do, ms. */
+/** While a bootstrap is incomplete, advice for the operator is logged at this interval, in ms. */
 export const LATE_MS = 30_000;
 
 /**
- * The first start of a new cluster. No node votes before it has met every initial member once.
+ * The bootstrap of a new cluster. No node votes before it has connected to every initial member once.
  *
- * A majority is not enough, because a vote is bound to the disk that remembers it. Each node records the incarnation of
- * every other before it answers. Once all have answered, none of them will accept another disk under the same id. A member
- * whose disk is wiped later is refused by all, and cannot vote twice in one term (T44).
+ * A majority is not enough, because a vote is safe only as long as the disk that stores it survives. Each node records
+ * a peer's incarnation before it completes the handshake, and then accepts no other disk under the same ID. A member
+ * whose disk is wiped later is thus refused by all, and cannot vote twice in one term.
  *
- * It also listens for a while: if the initial members were all wiped, they meet as if they were new. Members that joined
- * later are still running, and disown them as soon as they dial.
+ * The node also listens for a while. If all initial members were wiped, they would connect as if they were new. Members
+ * that joined later are still running, and reject the wiped nodes as soon as they dial them.
  */
 export class Formation {
   readonly #awaited: Set<NodeId>;
@@ -416,7 +422,7 @@ export class Formation {
 
   /**
    * @param members all initial members except this node.
-   * @param listenMs minimum time to listen for members that know this node with another data directory, ms.
+   * @param listenMs the minimum time to listen for members that have recorded another data directory for this node.
    */
   constructor(members: Iterable<NodeId>, listenMs = 0) {
     this.#awaited = new Set(members);
@@ -426,7 +432,7 @@ export class Formation {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    // `complete` reports the rejection. Without a call of it there would be an unhandled one.
+    // `complete` reports the rejection. This handler prevents an unhandled rejection if `complete` is never called.
     this.#formed.catch(() => undefined);
     this.#check();
   }
@@ -435,26 +441,26 @@ export class Formation {
     if (this.#hasListened && this.#awaited.size === 0) this.#resolve();
   }
 
-  /** Members that have not answered yet. */
+  /** The members that have not completed a handshake yet. */
   get awaited(): readonly NodeId[] {
     return [...this.#awaited];
   }
 
-  /** A member has answered the handshake: each side has recorded the other's incarnation. */
+  /** Records a completed handshake, after which each side has stored the other's incarnation. */
   met(id: NodeId): void {
     this.#awaited.delete(id);
     this.#check();
   }
 
-  /** A member refuses this node. */
+  /** Fails the bootstrap because a member has refused this node. */
   fail(refused: Error): void {
     this.#reject(refused);
   }
 
   /**
-   * Resolves when all members have answered and `lookMs` have passed. Rejects with the error of {@link fail}, or when
-   * `signal` is aborted.
-   * @param onLate hears what to do, every {@link LATE_MS}.
+   * Resolves when all members have completed a handshake and `listenMs` has passed. Rejects with the error passed to
+   * {@link fail}, or when `signal` is aborted.
+   * @param onLate receives advice for the operator every {@link LATE_MS}.
    */
   async complete(signal: AbortSignal, onLate: (advice: string) => void = () => undefined): Promise<void> {
     const late = setInterval(() => onLate(formatAdvice(this.awaited)), LATE_MS);

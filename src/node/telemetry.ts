@@ -1,7 +1,7 @@
 /**
- * What a node tells of itself while it works (`LiveSource`): the driver reports what it does, and watchers get events,
- * counts and pictures. It costs a few operations for each entry, each message and each bundle of requests; percentiles
- * are kept only while somebody watches.
+ * Collects a node's telemetry. The driver reports what it does, and subscribers get events, counts and status
+ * snapshots. The cost is a few operations per entry, message and bundle. Percentiles are computed only while there is a
+ * subscriber.
  */
 
 import { randomUUID } from "node:crypto";
@@ -42,16 +42,16 @@ import { LoopDelay } from "./telemetry/loop-delay.ts";
 import { TraceFilter } from "./telemetry/trace-filter.ts";
 import { type Measure, Viewer } from "./telemetry/viewer.ts";
 
-/** Events that are remembered for later watchers. */
+/** The number of past events that are kept for new subscribers. */
 const EVENTS_KEPT = 200;
-/** Digests of this node's state that a picture shows. */
+/** The number of recent state digests in a status snapshot. */
 const DIGESTS_SHOWN = 8;
-/** Upper bounds in seconds: from a fast disk to one that is about to be given up. */
+/** Bucket bounds in seconds. They range from a fast disk to one that is about to be treated as failed. */
 const DISK_BOUNDS = [
   0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024,
   2.048, 4.096,
 ];
-/** Upper bounds in seconds: from an election on fast disks to one that needs several terms on slow ones. */
+/** Bucket bounds in seconds. They range from one election on fast disks to several terms on slow disks. */
 const ELECTION_BOUNDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 4, 8, 16, 32];
 /** After these events, subscribers get a new status snapshot without waiting for their interval. */
 const STATUS_CHANGES: ReadonlySet<TelemetryEvent["kind"]> = new Set([
@@ -62,22 +62,22 @@ const STATUS_CHANGES: ReadonlySet<TelemetryEvent["kind"]> = new Set([
 ]);
 const NO_TRAFFIC: Traffic = { log: { appends: 0, entries: 0, bytes: 0 }, peers: new Map() };
 
-/** The parts of a running node that a picture shows. */
+/** The components of a running node that telemetry reads. */
 export interface TelemetryParts {
   readonly reducer: Pick<NodeReducer, "status">;
   readonly store: Pick<NodeStore, "recovered" | "diskBytes" | "logWritten">;
   readonly transport: Pick<Transport, "sentToPeers">;
   /** The data directory. */
   readonly directory: string;
-  /** Length of a tick, ms. */
+  /** The length of a tick, in ms. */
   readonly tickMs: number;
-  /** Of the state at the start. */
+  /** The totals of the state at startup. */
   readonly totals: Pick<Totals, "revision">;
-  /** Of the state before the start, oldest first. */
+  /** The state digests that were stored before this start, oldest first. */
   readonly digests: readonly StateDigest[];
 }
 
-/** What the node is and whether it is ready, at this moment. */
+/** Provides the node's current status and readiness checks. */
 export interface NodeView {
   status(): NodeStatus;
   checks(): readonly Check[];
@@ -111,7 +111,7 @@ export class Telemetry implements TelemetrySource {
   #events: ClusterEvent[] = [];
   readonly #observers: Set<TelemetryObserver> = new Set();
   readonly #viewers: Set<Viewer> = new Set();
-  /** Peers that this node has reached before. */
+  /** The peers that this node has had a link to at any time. */
   readonly #everLinked: Set<NodeId> = new Set();
   #tail = new LogTail();
   readonly #commits = new CommitClock();
@@ -123,7 +123,7 @@ export class Telemetry implements TelemetrySource {
   #hasLeader = false;
   /** When this node lost its leader; undefined while it knows one. */
   #leaderLostMs: number | undefined;
-  /** Votes that this node was given, its own included. */
+  /** The votes that this node received in `term`, including its own. */
   #ballot: { readonly term: number; readonly from: Set<NodeId> } = { term: 0, from: new Set() };
   #writing: PendingLogWrite[] = [];
   readonly #space = new DiskSpaceWatch();
@@ -138,7 +138,7 @@ export class Telemetry implements TelemetrySource {
     this.#log = log;
   }
 
-  /** The node takes part from now on. */
+  /** Connects the components once the node is running. */
   attach(parts: TelemetryParts): void {
     this.#parts = parts;
     const raft = parts.reducer.status();
@@ -150,18 +150,18 @@ export class Telemetry implements TelemetrySource {
     this.report({ kind: "started", last: raft.last, committed: raft.committed });
   }
 
-  /** Ends all timers. */
+  /** Stops all timers. */
   close(): void {
     this.#space.close();
     this.#loopDelay.close();
   }
 
-  /** Undefined until the node takes part. */
+  /** Undefined until the node is running. */
   get roleAndTerm(): { readonly term: number; readonly role: string } | undefined {
     return this.#parts === undefined ? undefined : { term: this.#term, role: this.#role };
   }
 
-  // What watchers ask.
+  // Methods for scrapes and subscribers.
 
   async measures(): Promise<NodeMeasures> {
     const diskBytes = (await this.#parts?.store.diskBytes()) ?? 0;
@@ -200,7 +200,7 @@ export class Telemetry implements TelemetrySource {
     return this.#space.space;
   }
 
-  /** How long the oldest write to the log has been waiting for the disk, ms; 0 if none is. */
+  /** How long the oldest pending log write has been waiting for the disk, in ms; 0 if there is none. */
   get writeAgeMs(): number {
     const oldest = this.#writing[0];
     return oldest === undefined ? 0 : performance.now() - oldest.beganMs;
@@ -210,19 +210,21 @@ export class Telemetry implements TelemetrySource {
     return this.#observers.size;
   }
 
-  /** @returns ends the observation. */
+  /** Subscribes to events. @returns a function that unsubscribes. */
   observe(observer: TelemetryObserver): () => void {
     this.#observers.add(observer);
     return () => this.#observers.delete(observer);
   }
 
-  /** The remembered events after `seq`, oldest first, and the lowest number that is remembered. */
+  /**
+   * Returns the kept events after `afterSeq`, oldest first, and the sequence number of the oldest event that is kept.
+   */
   events(afterSeq: number): { readonly events: readonly ClusterEvent[]; readonly first: number } {
     const first = this.#events[0]?.seq ?? this.#seq + 1;
     return { events: this.#events.filter(({ seq }) => seq > afterSeq), first };
   }
 
-  /** For taking pictures again and again; `close` it. */
+  /** Creates a viewer, which collects data between calls of {@link statusSnapshot}. The caller must close it. */
   viewer(): Viewer {
     const viewer = new Viewer(this.#sent, (closed) => {
       this.#viewers.delete(closed);
@@ -261,7 +263,7 @@ export class Telemetry implements TelemetrySource {
     };
   }
 
-  // What the driver reports.
+  // Methods through which the node reports what happens.
 
   #emit(update: StreamEvent): void {
     this.#seq += 1;
@@ -330,7 +332,7 @@ export class Telemetry implements TelemetrySource {
     countResponse(this.#counts, response);
   }
 
-  /** A write to the log has begun. @returns to be called when it is durable. */
+  /** Records the start of a log write. @returns a function to call when the write is durable. */
   writing(write: LogWrite): () => void {
     const beganMs = performance.now();
     this.#tail.write(write);
@@ -350,7 +352,7 @@ export class Telemetry implements TelemetrySource {
     if (digests.length > 0) this.#digests = [...this.#digests, ...digests].slice(-DIGESTS_SHOWN);
   }
 
-  /** A snapshot replaced the state. */
+  /** Records that a snapshot has replaced the state. */
   restored({ index }: SnapshotMeta, { digests }: Applied): void {
     this.#digests = digests.slice(-DIGESTS_SHOWN);
     this.report({ kind: "snapshotRestored", index });
@@ -368,12 +370,12 @@ export class Telemetry implements TelemetrySource {
       this.#term = event.term;
       this.#trackLeader(event.leader);
     } else if (event.kind === "configuration") {
-      // A promoted learner becomes a follower without a event of its own.
+      // Raft emits no `role` event when a promoted learner becomes a follower.
       this.#role = this.#parts?.reducer.status().role ?? this.#role;
     }
   }
 
-  /** Measures how long this node knew no leader. The search for its first leader does not count. */
+  /** Counts leader changes, and measures how long the node was without a leader, except before its first one. */
   #trackLeader(leader: NodeId | undefined): void {
     const now = performance.now();
     if (leader === undefined) {
@@ -390,7 +392,7 @@ export class Telemetry implements TelemetrySource {
     this.#leaderLostMs = undefined;
   }
 
-  /** Reports a write that hangs while it still does. The driver calls it. */
+  /** Reports a stalled log write once, while it is still pending. The driver calls this periodically. */
   checkForStalledWrite(): void {
     const [oldest] = this.#writing;
     const ms = this.writeAgeMs;

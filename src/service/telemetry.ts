@@ -5,29 +5,29 @@ import type { NodeId } from "../raft/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { LogWritten } from "../store/index.ts";
 
-/** In seconds. */
+/** The duration histograms of a node, in seconds. */
 export interface Durations {
-  /** From handing entries to the log until they are on disk. */
+  /** The time from handing entries to the log until they are on disk. */
   readonly fsync: Histogram;
-  /** From handing committed entries to the state machine until they are applied. */
+  /** The time from handing committed entries to the state machine until they are applied. */
   readonly apply: Histogram;
-  /** From proposing an entry on this leader until it is committed. */
+  /** The time from proposing an entry on this leader until it is committed. */
   readonly commit: Histogram;
-  /** From missing a leader until this node knows one again. */
+  /** The time from losing a leader until this node knows a leader again. */
   readonly election: Histogram;
-  /** How late the timers of this thread are. */
+  /** The event loop delay of the main thread. */
   readonly loopDelay: Histogram;
 }
 
-/** How busy the thread is that runs Raft. */
+/** How busy a thread is. */
 export interface ThreadUse {
-  /** Time that its event loop has not waited for events, s. */
+  /** The time that the thread's event loop has not been idle. */
   readonly activeSeconds: number;
-  /** Undefined where Node.js does not know it. */
+  /** The CPU time of the thread; undefined if Node.js cannot report it. */
   readonly cpuSeconds: number | undefined;
 }
 
-/** Something that happened to the node or that it noticed. */
+/** An event in the stream of `GET /v1/cluster/events`. */
 export interface ClusterEvent extends Complete<ResponseBody<"ClusterEvent">> {
   readonly kind: ClusterEventKind;
 }
@@ -44,13 +44,13 @@ type ClusterEventKind =
   | "started"
   | "stopping";
 
-/** One entry at the end of a log. */
+/** One of the last entries of a node's log. */
 export type TailEntry = ResponseBody<"NodePicture">["tail"][number];
 
-/** Percentiles of one kind of duration since the last picture, ms; undefined if there was none. */
+/** The percentiles of one kind of duration since the last status snapshot, in ms. */
 export type Percentiles = NonNullable<ResponseBody<"NodePicture">["fsync"]>;
 
-/** Messages of one kind that this node sent to one peer since the last picture. */
+/** The number of messages of one kind that this node has sent to one peer since the last status snapshot. */
 export type MessageCount = ResponseBody<"NodePicture">["messages"][number];
 
 /** How a count is exported to Prometheus. */
@@ -119,17 +119,17 @@ export type Counts = Readonly<Record<CountName, number>>;
 /** The request counts in a status snapshot. The field names are part of the HTTP API. */
 export type Tally = ResponseBody<"Tally">;
 
-/** A write to the log that takes longer than this is worth an event, ms. */
+/** A log write that takes more than this many ms is reported as an event. */
 export const SLOW_WRITE_MS = 500;
 
-/** What went to this node's log and to its peers since the process started. */
+/** The disk and network traffic of this node since the process started. */
 export interface Traffic {
   readonly log: LogWritten;
-  /** Bytes that left over the link to each peer. */
+  /** The number of bytes sent over the link to each peer. */
   readonly peers: ReadonlyMap<NodeId, number>;
 }
 
-/** Of the file system that holds the data directory, as of a few seconds ago. */
+/** The space on the file system of the data directory, as of a few seconds ago. */
 export interface DiskSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;

@@ -1,9 +1,10 @@
 /**
- * What the state machine was asked to apply and has not done yet: bounded, and watched for a stall.
+ * Tracks the batches of entries that the state machine has been given and has not applied yet. It limits their number
+ * and measures how long they wait, so that a stall can be detected.
  *
- * Where no request waits for the state, as on most followers, everything that is committed within one tick is applied
- * together. One apply for each entry would cost a node about as much as its log does. A leader does the same with
- * entries whose outcomes it has predicted.
+ * If no request is waiting for the state, as on most followers, all entries committed within one tick are applied as
+ * one batch. Applying each entry separately would cost about as much as writing the log. A leader batches in the same
+ * way for entries whose outcomes it has predicted.
  */
 
 import type { Bundle, Foresight } from "../../counter/index.ts";
@@ -12,32 +13,34 @@ import type { Applied, QueryAnswers } from "../../store/index.ts";
 import type { Effects } from "./events.ts";
 import { Foretelling, type WaitingWrites } from "./foretelling.ts";
 
-/** Applies that may be under way: one at work, and one so that the worker need not wait for the event loop. */
+/**
+ * The maximum number of batches in flight: one running, and one queued so that the worker never waits for this thread.
+ */
 const IN_FLIGHT_MAX = 2;
 
 interface HandOut {
   readonly nowMs: number;
-  /** False if the state is known to be wrong. */
+  /** False if this node's state is known to have diverged. */
   readonly isStateValid: boolean;
-  /** Whether entries with known outcomes may wait for the next ones, because no request waits for the state. */
+  /** Whether entries with predicted outcomes may be deferred to a later batch, because no request needs the state. */
   readonly mayDefer: boolean;
 }
 
 export class ApplyQueue {
-  /** Open applies, oldest first, with the indexes of their commands. */
+  /** The batches in flight, oldest first, each with the indexes of its command entries. */
   readonly #inFlight: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
   #handedOut: number;
-  /** Whether a tick has passed since something was handed out. */
+  /** Whether a tick has passed since the last batch was handed out. */
   #due = true;
-  /** Entries with known outcomes, which are applied with the next ones. */
+  /** Entries with predicted outcomes that will be applied with the next batch. */
   #deferred: readonly Entry[] = [];
   #isBackupPending = false;
   readonly #writes: WaitingWrites;
   readonly #foretelling: Foretelling;
 
   /**
-   * @param applied how far the state machine had applied at the start.
-   * @param foresight one with less memory in tests.
+   * @param applied the state machine's applied index at startup.
+   * @param foresight lets tests pass a prediction cache with less memory.
    */
   constructor(applied: number, writes: WaitingWrites, foresight?: Foresight) {
     this.#handedOut = applied;
@@ -45,7 +48,7 @@ export class ApplyQueue {
     this.#foretelling = new Foretelling(applied, writes, foresight);
   }
 
-  /** Entries and snapshots up to here have been handed to the state machine. */
+  /** The last index that has been handed to the state machine, as an entry or in a snapshot. */
   get handedOut(): number {
     return this.#handedOut;
   }
@@ -54,22 +57,22 @@ export class ApplyQueue {
     this.#due = true;
   }
 
-  /** A backup is about to read the state: it must have everything that was acknowledged. */
+  /** Flushes deferred entries with the next batch, because a backup must contain every acknowledged write. */
   prepareBackup(): void {
     this.#isBackupPending = true;
   }
 
-  /** An entry with these items will be committed. */
+  /** Starts to look up the counters of a proposed entry, so that its outcomes can be predicted at commit. */
   proposed(items: Bundle["items"]): void {
     this.#foretelling.proposed(items);
   }
 
-  /** Answers the writes that were committed, as far as their outcomes can be predicted. The state machine may be busy. */
+  /** Responds to committed writes whose outcomes can be predicted, even while the state machine is busy. */
   committed(): void {
     this.#foretelling.committed(this.#handedOut);
   }
 
-  /** The last entry that has been answered and not handed out; 0 if there is none. */
+  /** The last index whose writes were acknowledged before it was handed to the state machine; 0 if there is none. */
   get answeredAhead(): number {
     const { upTo } = this.#foretelling;
     return upTo > this.#handedOut ? upTo : 0;
@@ -80,7 +83,7 @@ export class ApplyQueue {
     return this.#foretelling.predicting;
   }
 
-  /** What has to be asked of the state for the next predictions. Answer with {@link lookupDone}. */
+  /** Returns the queries for counter values that the next predictions need. Pass the results to {@link lookupDone}. */
   takeLookups(): Effects["queries"] {
     return this.#foretelling.takeLooks();
   }
@@ -89,14 +92,17 @@ export class ApplyQueue {
     this.#foretelling.looked(answers);
   }
 
-  /** Whether more may be handed out now. @param awaited whether any request waits for the state. */
+  /**
+   * Whether another batch may be handed out now.
+   * @param awaited whether any request is waiting for the state.
+   */
   hasRoom(awaited: boolean): boolean {
     return this.#inFlight.length < IN_FLIGHT_MAX && (awaited || this.#due);
   }
 
   /**
-   * Takes committed entries, and answers the writes whose outcomes can be predicted.
-   * @returns what the state machine has to apply now, if anything.
+   * Takes committed entries, and responds to the writes whose outcomes can be predicted.
+   * @returns the batch that the state machine has to apply now, if any.
    */
   handOut(entries: readonly Entry[], { nowMs, isStateValid, mayDefer }: HandOut): Effects["apply"] {
     if (isStateValid) this.#foretelling.foretell(entries);
@@ -116,14 +122,14 @@ export class ApplyQueue {
     return { entries: all, wantOutcomes };
   }
 
-  /** The state machine has to load a snapshot up to `last`, which covers all entries that are kept here. */
+  /** Records that the state machine is to restore a snapshot at index `last`, which covers all deferred entries. */
   beginRestore(last: number, nowMs: number): void {
     this.#deferred = [];
     this.#push(last, [], nowMs);
     this.#foretelling.askedToRestore();
   }
 
-  /** The oldest apply is done. @returns the indexes of its commands. */
+  /** Records that the oldest batch has been applied. @returns the indexes of its command entries. */
   applyDone(applied: Applied): readonly number[] {
     const commands = this.#inFlight.shift()?.commands ?? [];
     this.#foretelling.answered(applied, commands);
@@ -137,7 +143,7 @@ export class ApplyQueue {
     this.#inFlight.push({ commands, atMs: nowMs });
   }
 
-  /** How long the oldest apply has been waiting, ms. */
+  /** Returns how long the oldest batch has been in flight, in ms. */
   waitingMs(nowMs: number): number {
     const oldest = this.#inFlight[0];
     return oldest === undefined ? 0 : nowMs - oldest.atMs;

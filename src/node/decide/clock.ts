@@ -1,47 +1,49 @@
 /**
- * The cluster's time, by which counters end: ms since 1970, written into each entry by the leader.
+ * The cluster time, against which counters expire. It is in Unix ms, and the leader writes it into each entry.
  *
- * It goes on from the entry before by this node's monotonic clock. Only a majority of all voters corrects it by their own clocks:
- * forward at once; if it is ahead of them, it runs at half speed until they agree. So from three voters on, no single wrong
- * clock ends a counter early or keeps it, not even the leader's. Voters that cannot be asked count as unknown. If only a bare
- * majority is there, the time follows the slower of its clocks: ends may come late, never early.
+ * The time advances from the previous entry by this node's monotonic clock. It is corrected only when the wall clocks
+ * of a majority of all voters agree: it jumps forward if it is behind them, and runs at half speed if it is ahead. With
+ * three or more voters, no single wrong clock, not even the leader's, can expire a counter early or keep it alive.
+ *
+ * The clocks of unreachable voters count as unknown. If only a bare majority is reachable, the time follows its slowest
+ * clock, so counters may expire late but never early.
  */
 
 import { majority, type NodeId } from "../../raft/index.ts";
 
-/** A clock that was not heard of for this long is unknown, ms. */
+/** A clock reading is ignored once it is older than this many ms. */
 const READING_MS_MAX = 10_000;
 
 interface ClockReading {
-  /** The peer's clock minus this node's monotonic one, ms. */
+  /** The reported wall clock minus this node's monotonic clock, in ms. */
   readonly aheadMs: number;
   readonly atMs: number;
 }
 
 export class ClusterClock {
   readonly #clocks: Map<NodeId, ClockReading> = new Map();
-  /** The time at `#atMs` of the monotonic clock; 0 as long as it is unknown. */
+  /** The cluster time when the monotonic clock showed `#atMs`; 0 while the cluster time is unknown. */
   #time = 0;
   #atMs = 0;
 
-  /** What the clock of a node, this one included, shows now. */
+  /** Records the current wall clock of a node, which may be this node. */
   record(id: NodeId, clockMs: number, nowMs: number): void {
     this.#clocks.set(id, { aheadMs: clockMs - nowMs, atMs: nowMs });
   }
 
-  /** An entry with this time was applied. */
+  /** Advances the cluster time to that of an applied entry, if the entry's time is later. */
   reached(time: number, nowMs: number): void {
     if (time <= this.at(nowMs)) return;
     this.#time = time;
     this.#atMs = nowMs;
   }
 
-  /** The time, not corrected since the last entry. */
+  /** Returns the cluster time, extrapolated from the last entry without any correction. */
   at(nowMs: number): number {
     return this.#time === 0 ? 0 : this.#time + (nowMs - this.#atMs);
   }
 
-  /** The time of the next entry, in whole ms; 0 as long as no majority of `voters` has told its clock. */
+  /** Returns the time for the next entry, in whole ms; 0 until a majority of `voters` has reported its clock. */
   next(voters: readonly NodeId[], nowMs: number): number {
     const agreed = this.#agreed(voters, nowMs);
     const time = this.at(nowMs);
@@ -54,8 +56,10 @@ export class ClusterClock {
   }
 
   /**
-   * How far a clock is ahead of the cluster's time, ms; undefined if either is unknown. A node that was away has applied entries long
-   * after they were written, so the time may be later than they say: at least what a majority of `voters` shows.
+   * Returns how far a node's wall clock is ahead of the cluster time, in ms; undefined if either is unknown.
+   *
+   * A node that was down applies entries long after they were written, so their times may be too old. The cluster time
+   * is therefore taken to be at least what a majority of `voters` has reached.
    */
   aheadOf(id: NodeId, voters: readonly NodeId[], nowMs: number): number | undefined {
     const record = this.#fresh(id, nowMs);
@@ -63,7 +67,7 @@ export class ClusterClock {
     return record.aheadMs + nowMs - Math.max(this.at(nowMs), this.#agreed(voters, nowMs)?.least ?? 0);
   }
 
-  /** A majority of the voters has at least reached `least`, and a majority is not past `most`. */
+  /** Returns two bounds: a majority of the voters' clocks has reached `least`, and a majority is not past `most`. */
   #agreed(
     voters: readonly NodeId[],
     nowMs: number,

@@ -1,5 +1,5 @@
 /**
- * Changes of the cluster: requests to change the membership or to transfer leadership, announcements by members, and the
+ * Handles changes to the cluster: membership requests, leadership transfers, announcements by members, and the
  * automatic removal of silent members.
  */
 
@@ -46,9 +46,9 @@ interface ClusterChangesOptions {
   readonly versions: Versions;
   readonly self: NodeId;
   readonly settings: NodeSettings;
-  /** A peer that was silent for longer counts as unreachable. */
+  /** A peer counts as unreachable after more than this many ticks without a message from it. */
   readonly reachableTicks: number;
-  /** Ticks between two heartbeats. */
+  /** The heartbeat interval, in ticks. */
   readonly heartbeatTicks: number;
 }
 
@@ -64,12 +64,12 @@ export class ClusterChanges {
   readonly #autoremove: Autoremove;
   readonly #reachableTicks: number;
   readonly #heartbeatTicks: number;
-  /** Ticks since this node became leader; 0 if it does not lead. */
+  /** The number of ticks since this node became leader; 0 if it is not the leader. */
   #leaderTicks = 0;
-  /** A node that stops proposes no more changes. */
+  /** Set when the node begins to shut down. It then proposes no more changes. */
   #stopping = false;
   #trace: NodeTrace[] = [];
-  /** Peers whose link broke and that were silent since. */
+  /** Peers whose link has broken and that have sent no message since. */
   readonly #unlinked: Set<NodeId> = new Set();
 
   constructor({ raft, versions, self, settings, reachableTicks, heartbeatTicks }: ClusterChangesOptions) {
@@ -94,7 +94,7 @@ export class ClusterChanges {
     });
   }
 
-  /** Whether every request has its response. */
+  /** Whether no request is pending. */
   get isEmpty(): boolean {
     return this.#changes.isEmpty && this.#transfers.isEmpty;
   }
@@ -107,15 +107,15 @@ export class ClusterChanges {
     this.#transfers.add(id, target, nowMs);
   }
 
-  /** Whether this node takes over when its leader asks it to. */
+  /** Whether this node accepts a leadership transfer from its leader. */
   acceptsLeadership(fitness: Fitness): boolean {
     return this.#handover.accepts(fitness);
   }
 
-  /** Whether a member was heard from within an election timeout; true for this node. */
+  /** Whether a message from the member arrived within the last election timeout. Always true for this node. */
   readonly isReachable = (id: NodeId): boolean => id === this.#self || this.#lastContact.isReachable(id);
 
-  /** The same, and its link has not broken since: a process that just died was heard from a moment ago. */
+  /** Like `isReachable`, but false once the link has broken: a process that just died still has a recent message. */
   readonly #isConnected = (id: NodeId): boolean => this.isReachable(id) && !this.#unlinked.has(id);
 
   recordContact(peer: NodeId): void {
@@ -146,7 +146,10 @@ export class ClusterChanges {
     this.#removeSilent(nowMs);
   }
 
-  /** A member announces its addresses or wants a vote. It repeats that until the configuration agrees. */
+  /**
+   * Handles a member's announcement of its addresses or its request for a vote. The member repeats the announcement
+   * until the configuration matches, so it is safe to ignore one.
+   */
   announced(member: Member, wantsVote: boolean, nowMs: number): void {
     const status = this.#freeToChange();
     const known = status === undefined ? undefined : memberOf(status.configuration, member.id);
@@ -158,8 +161,8 @@ export class ClusterChanges {
   }
 
   /**
-   * Refuses, redirects or proposes the waiting requests, and hands over if this node is unfit to lead. Called before the
-   * core is asked what to do.
+   * Refuses, redirects or proposes the waiting requests, and transfers leadership if this node is unfit to lead. Call
+   * it before `Raft.ready`.
    */
   advance(fitness: Fitness, nowMs: number): void {
     this.#transfers.advance();
@@ -169,7 +172,7 @@ export class ClusterChanges {
     if (!isLeader) return this.#redirect(leader);
     const status = this.#raft.status();
     if (this.#stopping) {
-      // The next leader takes these. Where no other node can lead, they end here.
+      // The requests wait to be redirected to the next leader. If no other node can lead, they are refused.
       const others = status.configuration.voters.some((id) => id !== this.#self);
       if (!others) for (const change of this.#changes.waiting) this.#changes.refuse(change, stopping());
       return;
@@ -195,7 +198,7 @@ export class ClusterChanges {
     }
   }
 
-  /** Whether it will be known in a moment if the member concerned is running. */
+  /** Whether the request should wait, because it will soon be clear whether the member concerned is running. */
   #isUncertain(request: Change): boolean {
     switch (request.kind) {
       case "move":
@@ -209,36 +212,36 @@ export class ClusterChanges {
     }
   }
 
-  /** Whether a peer was heard from within two heartbeats, plus a tick for the network. */
+  /** Whether a message from the peer arrived within two heartbeat intervals, plus one tick for network delay. */
   readonly #isResponsive = (id: NodeId): boolean =>
     id === this.#self || this.#lastContact.isReachable(id, 2 * this.#heartbeatTicks + 1);
 
-  /** Whether this node has led for long enough to have heard from every reachable peer. */
+  /** Whether this node has been leader for long enough to have received a message from every reachable peer. */
   get #isInformed(): boolean {
     return this.#leaderTicks > this.#reachableTicks;
   }
 
   #redirect(leader: NodeId): void {
     const url = memberOf(this.#raft.configuration, leader)?.api;
-    // Its entries will bring a configuration that names it.
+    // The leader is not in this node's configuration yet. Wait until its entries bring one that includes it.
     if (url === undefined) return;
     for (const change of this.#changes.waiting)
       this.#changes.refuse(change, { kind: "redirect", leader, url });
   }
 
-  /** Takes note of the messages that the core sends now. */
+  /** Shows the outgoing Raft messages to the transfer queue, which watches for `timeoutNow`. */
   sent(messages: readonly Message[]): void {
     this.#transfers.sent(messages);
   }
 
-  /** Takes the outcome of a proposal if it was made here. @returns whether it was. */
+  /** Handles the outcome of a proposal. @returns false if the proposal was not a membership change from this class. */
   settle(outcome: ProposalOutcome): boolean {
     if (!this.#changes.owns(outcome.id)) return false;
     this.#changes.settle(outcome);
     return true;
   }
 
-  /** Called after the core was asked what to do. */
+  /** Returns the responses that are ready. Call it after `Raft.ready`. */
   takeResponses(): readonly Response[] {
     if (!this.#changes.isEmpty) {
       const { committed, configurationIndex } = this.#raft.status();
@@ -257,7 +260,7 @@ export class ClusterChanges {
     return trace;
   }
 
-  /** Ends every request: the process is about to exit. */
+  /** Responds to every pending request, because the process is about to exit. */
   abandon(): void {
     this.#changes.abandon();
     this.#transfers.abandon();
@@ -267,7 +270,7 @@ export class ClusterChanges {
     const status = this.#raft.status();
     const { leader, configuration } = status;
     if (leader === undefined) return NO_LEADER_NOW;
-    // The request itself would wait until it is certain whether the member runs. The plan assumes that it does.
+    // A real request would wait until it is certain that the member is running. The plan assumes that it is.
     const view = { ...this.#view(status), responsive: this.isReachable };
     if (leader === this.#self) return { kind: "planned", plan: planChange(view, request) };
     const url = memberOf(configuration, leader)?.api;
@@ -286,7 +289,7 @@ export class ClusterChanges {
     };
   }
 
-  /** Undefined unless this node leads and could change the configuration now. */
+  /** Returns the Raft status if this node is the leader and may change the configuration now, otherwise undefined. */
   #freeToChange(): RaftStatus | undefined {
     if (!this.#raft.isLeader || this.#stopping || this.#changes.isChanging) return undefined;
     const status = this.#raft.status();
@@ -295,7 +298,7 @@ export class ClusterChanges {
     return settled && status.opened && !status.transferring ? status : undefined;
   }
 
-  /** Proposes a change of this node's own, if it can be made now. */
+  /** Proposes a change that this leader initiates itself. @returns false if the change is not possible now. */
   #proposeOwn(request: Change, nowMs: number): boolean {
     const judgement = judge(this.#view(this.#raft.status()), request);
     if (judgement.kind !== "change") return false;
@@ -304,7 +307,7 @@ export class ClusterChanges {
     return true;
   }
 
-  /** The cluster gets a new version as soon as all of its members speak it. */
+  /** Raises the cluster version as soon as all members support a later one. */
   #raiseVersion(nowMs: number): void {
     if (!this.#raft.isLeader) return;
     const version = this.#versions.next(this.#raft.configuration);
@@ -331,7 +334,7 @@ const NO_LEADER_NOW: NodeRefusal = {
 };
 
 interface PendingChange {
-  /** Undefined for a change of this node's own, such as a learner promoted or a silent member removed. */
+  /** Undefined if the leader initiated the change itself, such as promoting a learner or removing a silent member. */
   readonly id: RequestId | undefined;
   readonly request: Change;
   readonly arrivedMs: number;
@@ -340,30 +343,30 @@ interface PendingChange {
 interface CommittedConfiguration {
   readonly committed: Configuration;
   readonly committedIndex: number;
-  /** Index of the configuration in force. */
+  /** The log index of the current configuration, which may be uncommitted. */
   readonly configurationIndex: number;
 }
 
 /**
- * Changes of the membership from their arrival to their response.
+ * Tracks membership changes from request to response. A change is in one of three states:
  *
- *   waiting    in no log: it has changed nothing, and can still be refused or redirected
- *   proposed   in this node's log, not committed yet
- *   taking     committed; the response comes when the configuration is no longer joint
+ * - waiting: it is in no log, so it has had no effect and can still be refused or redirected.
+ * - proposed: it is in this node's log, but not committed yet.
+ * - completing: it is committed, and the response is sent once the configuration is no longer joint.
  *
  * Each request gets exactly one response.
  */
 class MembershipQueue {
   #waiting: PendingChange[] = [];
   readonly #proposed: Map<ProposalId, PendingChange> = new Map();
-  /** `isOwn`: the entry at `at` was proposed for this request, and not for an earlier one. */
+  /** `isOwn` is true if the entry at index `at` was proposed for this request, and false if for an earlier one. */
   #completing: { readonly change: PendingChange; readonly at: number; readonly isOwn: boolean }[] = [];
-  /** Timed out while proposed. The core still reports their fate. */
+  /** Proposed changes whose requests have timed out. Raft will still report their outcomes. */
   readonly #timedOut: Set<PendingChange> = new Set();
-  /** Ended by {@link abandon}. The core goes on for a moment and still reports their fate. */
+  /** Proposals dropped by {@link abandon}. Raft keeps running briefly and may still report their outcomes. */
   readonly #abandoned: Set<ProposalId> = new Set();
   #responses: Response[] = [];
-  /** Counted down, so that no id is that of a write. */
+  /** Proposal IDs count down from -1, so that they never collide with the positive IDs of writes. */
   #proposals = 0;
 
   get waiting(): readonly PendingChange[] {
@@ -374,12 +377,12 @@ class MembershipQueue {
     return this.#waiting.length === 0 && this.#proposed.size === 0 && this.#completing.length === 0;
   }
 
-  /** Whether a proposal of this queue is on its way through the log. */
+  /** Whether a change has been proposed and its outcome is not known yet. */
   get isChanging(): boolean {
     return this.#proposed.size > 0;
   }
 
-  /** Whether the cluster gets a new version just now. Requests wait for that moment. */
+  /** Whether a raise of the cluster version is in flight. Requests wait for it instead of being refused. */
   get isRaising(): boolean {
     return [...this.#proposed.values()].some(({ request }) => request.kind === "raise");
   }
@@ -394,13 +397,13 @@ class MembershipQueue {
     return responses;
   }
 
-  /** Ends a request that waits. */
+  /** Responds to a waiting request without proposing it. */
   refuse(change: PendingChange, result: MembershipResult): void {
     this.#stopWaiting(change);
     this.#respond(change, result);
   }
 
-  /** @returns the id under which the change is to be proposed. */
+  /** Marks a change as proposed. @returns the proposal ID to pass to Raft. */
   propose(change: PendingChange): ProposalId {
     this.#stopWaiting(change);
     const id = --this.#proposals;
@@ -408,7 +411,9 @@ class MembershipQueue {
     return id;
   }
 
-  /** The log has this change already, at `at`. The response comes when that is committed. */
+  /**
+   * Handles a request whose change is already in the log at index `at`. It gets its response once that is committed.
+   */
   awaitCommit(change: PendingChange, at: number): void {
     this.#stopWaiting(change);
     this.#completing.push({ change, at, isOwn: false });
@@ -418,7 +423,7 @@ class MembershipQueue {
     return this.#proposed.has(id) || this.#abandoned.has(id);
   }
 
-  /** A proposal's fate is known. */
+  /** Handles the outcome that Raft reports for a proposal. */
   settle(outcome: ProposalOutcome): void {
     if (this.#abandoned.delete(outcome.id)) return;
     const change = defined(this.#proposed.get(outcome.id), "membership: each proposal ends exactly once");
@@ -448,15 +453,16 @@ class MembershipQueue {
       case "transferring":
       case "notOpened":
       case "superseded":
-        // Nothing was changed, nor will be: the request waits for a leader again. A change of this node's own is dropped.
+        // The proposal has had no effect and never will, so the request waits for a leader again. A change that this
+        // node initiated itself is dropped.
         if (change.id !== undefined) this.#waiting.unshift(change);
         return;
       case "overloaded":
-        assert(false, "membership: a change is not refused for its weight");
+        assert(false, "membership: Raft never rejects a change as overloaded");
     }
   }
 
-  /** Ends the requests that are now in force. */
+  /** Responds to the requests whose changes are committed, once the configuration is no longer joint. */
   resolve({ committedIndex, committed, configurationIndex }: CommittedConfiguration): void {
     if (this.#completing.length === 0 || committed.outgoing.length > 0) return;
     const open = [];
@@ -469,14 +475,14 @@ class MembershipQueue {
       } else if (isOwn) {
         this.#respond(change, unknown("it was committed, but a later change has undone it"));
       } else if (change.id !== undefined) {
-        // The earlier request's entry was replaced by another leader's, or has been undone: this request is judged again.
+        // The earlier request's entry was overwritten by another leader, or undone since. Validate this request again.
         this.#waiting.push(change);
       }
     }
     this.#completing = open;
   }
 
-  /** Ends the requests that have waited too long: as refused if they are in no log, else as unknown. */
+  /** Times out old requests. A request that is in no log is refused, and any other gets an unknown outcome. */
   expire(nowMs: number, limits: { readonly holdMs: number; readonly writeMs: number }, leads: boolean): void {
     for (const change of [...this.#waiting]) {
       if (nowMs - change.arrivedMs < limits.holdMs) continue;
@@ -493,7 +499,7 @@ class MembershipQueue {
     this.#completing = this.#completing.filter(({ change }) => !isLate(change));
   }
 
-  /** Ends all requests: the node stops. */
+  /** Responds to all requests, because the node is stopping. */
   abandon(): void {
     for (const change of [...this.#waiting]) this.refuse(change, stopping());
     const open = [...this.#proposed.values(), ...this.#completing.map(({ change }) => change)];
@@ -524,23 +530,23 @@ function unknown(why: string): NodeRefusal {
   };
 }
 
-/** This node leads, but could not begin with the change. */
+/** The refusal for a change that this node, although it is the leader, could not start in time. */
 function notYet(heldMs: number): MembershipRefusal {
   const detail = `This leader could not begin with the change for ${heldMs} ms, because it has only just taken office, hands over, or hears too seldom of the member concerned. Nothing was changed; try again.`;
   return { kind: "failed", code: "ALREADY_CHANGING", detail, retryAfterMs: 1_000 };
 }
 
 /**
- * Which silent members a leader removes by itself: only if configured, one at a time, and never below the wanted number
- * of voters. `judge` makes sure that the quorum is not lost.
+ * Selects the silent members that a leader removes automatically. It does so only if configured, one member at a time,
+ * and never below the wanted number of voters. `judge` ensures that the quorum is not lost.
  *
- * Silence counts from when this node became leader, since the member spoke to another leader before; and from when the
- * member was added, since it has to be started first.
+ * Silence is measured from this node's election at the earliest, because the member was talking to another leader
+ * before. For a new member it is measured from when it was added, because it needs time to start.
  */
 class Autoremove {
   readonly #limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">;
   readonly #lastContact: LastContact;
-  /** Since when this leader has waited for each member, in the time of `heard`. Empty on other nodes. */
+  /** When this leader began to wait for each member, by the `LastContact` clock. Empty unless this node leads. */
   #since: Map<NodeId, number> = new Map();
 
   constructor(limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">, lastContact: LastContact) {
@@ -548,7 +554,10 @@ class Autoremove {
     this.#lastContact = lastContact;
   }
 
-  /** Called at each tick, after that of `heard`. @param configuration undefined on a node that does not lead. */
+  /**
+   * Call this on every tick, after `LastContact.tick`.
+   * @param configuration undefined if this node is not the leader.
+   */
   tick(configuration: Configuration | undefined): void {
     const now = this.#lastContact.nowMs;
     const members = configuration?.members ?? [];
@@ -556,7 +565,7 @@ class Autoremove {
     this.#since = new Map(members.map(({ id }) => [id, this.#since.get(id) ?? now]));
   }
 
-  /** Members to remove, the one with the longest silence first. */
+  /** Returns the members that are due for removal, longest silence first. */
   due(
     configuration: Configuration,
     self: NodeId,
@@ -578,10 +587,10 @@ class Autoremove {
   }
 }
 
-/** A longer gap between two ticks is a pause of this process, ms. */
+/** A gap between two ticks counts as at most this many ms. A longer gap means that this process was paused. */
 const GAP_MS_MAX = 100;
 
-/** When this node last heard from each peer, by a clock that stands still while this process is paused. */
+/** Records when each peer last sent a message, by a clock that stops while this process is paused. */
 class LastContact {
   readonly #reachableTicks: number;
   readonly #at: Map<NodeId, { readonly tick: number; readonly ms: number }> = new Map();
@@ -589,7 +598,7 @@ class LastContact {
   #ms = 0;
   #tickedMs: number | undefined;
 
-  /** @param reachableTicks a peer that was silent for longer counts as unreachable. */
+  /** @param reachableTicks a peer counts as unreachable after more than this many ticks of silence. */
   constructor(reachableTicks: number) {
     this.#reachableTicks = reachableTicks;
   }
@@ -604,18 +613,18 @@ class LastContact {
     this.#at.set(peer, { tick: this.#ticks, ms: this.#ms });
   }
 
-  /** Whether `peer` was heard from within so many ticks. */
+  /** Whether a message from `peer` arrived within the last `withinTicks` ticks. */
   isReachable(peer: NodeId, withinTicks: number = this.#reachableTicks): boolean {
     const at = this.#at.get(peer);
     return at !== undefined && this.#ticks - at.tick <= withinTicks;
   }
 
-  /** By this clock, ms. */
+  /** The current time in ms, not counting pauses of this process. */
   get nowMs(): number {
     return this.#ms;
   }
 
-  /** When `peer` was last heard from, by this clock; undefined if never. */
+  /** Returns when the last message from `peer` arrived, on the scale of {@link nowMs}; undefined if none has. */
   lastContactMs(peer: NodeId): number | undefined {
     return this.#at.get(peer)?.ms;
   }

@@ -1,6 +1,6 @@
 /**
- * Compares the digests of the replicas' states. A node whose digest differs from that of a majority of voters stops
- * serving. Where no majority agrees, nobody can tell which state is right, and all nodes raise the alarm.
+ * Compares the state digests of the replicas. A node whose digest differs from that of a majority of voters stops
+ * serving. If no majority agrees, it is unknown which state is correct, and all nodes raise an alarm.
  */
 
 import { type Configuration, isQuorum, type NodeId } from "../../raft/index.ts";
@@ -9,7 +9,7 @@ import type { StateDigest } from "../../store/index.ts";
 export class DivergenceCheck {
   readonly #watch: DigestWatch;
   #alarm: string | undefined;
-  /** Who differed when the alarm was raised. */
+  /** The nodes whose digests differed from this node's when the alarm was raised. */
   #differing: readonly NodeId[] = [];
   #diverged = false;
   #digests: StateDigest[] = [];
@@ -18,7 +18,7 @@ export class DivergenceCheck {
     this.#watch = new DigestWatch(self);
   }
 
-  /** Set when replicas differ: what is known, in a sentence. */
+  /** A sentence that describes how the replicas differ; undefined if no difference is known. */
   get alarm(): string | undefined {
     return this.#alarm;
   }
@@ -28,7 +28,7 @@ export class DivergenceCheck {
     return this.#diverged;
   }
 
-  /** Sends a digest of this node's own state to all peers. */
+  /** Queues a digest of this node's state to be sent to all peers. */
   broadcast(digest: StateDigest): void {
     this.#digests.push(digest);
   }
@@ -39,7 +39,10 @@ export class DivergenceCheck {
     return digests;
   }
 
-  /** Takes in the digest of one node. @returns a new alarm, and whether this node was just found to be wrong. */
+  /**
+   * Records one node's digest and compares it with the others.
+   * @returns the alarm if it is new, and whether this call found this node's state to be wrong.
+   */
   compare(
     from: NodeId,
     digest: StateDigest,
@@ -47,7 +50,7 @@ export class DivergenceCheck {
   ): { readonly alarm: string | undefined; readonly wrong: boolean } {
     const nothing = { alarm: undefined, wrong: false };
     const verdict = this.#watch.add(from, digest, configuration);
-    // Whoever differed has been replaced.
+    // Clear the alarm once all nodes that differed have left the cluster.
     if (
       !this.#diverged &&
       !this.#differing.some((id) => configuration.members.some((member) => member.id === id))
@@ -64,21 +67,21 @@ export class DivergenceCheck {
   }
 }
 
-/** Indexes for which digests are kept. Peers that lag further are compared at a later one. */
+/** Digests are kept for this many log indexes. A peer that lags further behind is compared at a later index. */
 const KEPT = 32;
 
 type DigestVerdict =
   | { readonly kind: "equal" }
-  /** `ownIsWrong`: a majority agrees on another digest than this node's. */
+  /** `ownIsWrong` is true if a majority agrees on a digest that differs from this node's. */
   | {
       readonly kind: "differ";
       readonly ownIsWrong: boolean;
-      /** Whose digests are others than this node's. */
+      /** The members whose digests differ from this node's. */
       readonly others: readonly NodeId[];
       readonly text: string;
       /**
-       * This node's digest, if it has to be sent again: a peer that was down the first time would never learn that its
-       * state differs.
+       * This node's digest, if it has to be sent again. A peer that was down when it was first sent would otherwise
+       * never learn that its state differs.
        */
       readonly reply: StateDigest | undefined;
     };
@@ -91,7 +94,7 @@ export class DigestWatch {
     this.#self = self;
   }
 
-  /** Takes in the digest of this node or a peer, and compares all digests at its index. */
+  /** Records a digest of this node or a peer, and compares all digests for the same index. */
   add(from: NodeId, { index, digest }: StateDigest, configuration: Configuration): DigestVerdict {
     let at = this.#seen.get(index);
     if (at === undefined) {
@@ -100,7 +103,7 @@ export class DigestWatch {
       if (this.#seen.size > KEPT) this.#seen.delete(Math.min(...this.#seen.keys()));
     }
     const own = at.get(this.#self);
-    // Once for each peer and index, or two nodes that differ would answer each other for ever.
+    // Reply only once per peer and index, or two differing nodes would reply to each other forever.
     const isNewDifference = own !== undefined && own !== digest && !at.has(from);
     at.set(from, digest);
     const verdict = this.#compare(index, at, configuration);
@@ -108,7 +111,7 @@ export class DigestWatch {
     return { kind: "differ", ...verdict, reply: isNewDifference ? { index, digest: own } : undefined };
   }
 
-  /** Undefined if no difference is known. */
+  /** Returns undefined if no difference is known at this index. */
   #compare(
     index: number,
     at: ReadonlyMap<NodeId, number>,

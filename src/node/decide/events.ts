@@ -1,4 +1,4 @@
-/** The contract of the reducer: what it is told (`NodeEvent`), what it wants done (`Effects`), and its settings. */
+/** The interface of the reducer: its input (`NodeEvent`), its output (`Effects`), and its settings. */
 
 import type { Bundle } from "../../counter/index.ts";
 import type {
@@ -22,7 +22,7 @@ import type {
 } from "../../service/index.ts";
 import type { Applied, Query, QueryAnswers, StateDigest } from "../../store/index.ts";
 
-/** Names one request; unique within the process. */
+/** Identifies a request within this process. */
 export type RequestId = number;
 
 export type NodeEvent =
@@ -34,32 +34,32 @@ export type NodeEvent =
       readonly id: RequestId;
       readonly query: Query;
       readonly consistency: Consistency;
-      /** The state that answers must have applied this entry; 0 by default. */
+      /** The read waits until this log index has been applied. The default is 0. */
       readonly minIndex?: number;
     }
   | { readonly kind: "receive"; readonly message: Message }
   | { readonly kind: "digest"; readonly from: NodeId; readonly digest: StateDigest }
-  /** What the clock of a node shows now, ms since 1970; told every second, this node's own too. */
+  /** The current wall clock of a node, in Unix ms. Every node, including this one, reports it once a second. */
   | { readonly kind: "clock"; readonly from: NodeId; readonly clockMs: number }
-  /** The write with this number and all before it are durable. */
+  /** The log write with this sequence number, and all earlier ones, are durable. */
   | { readonly kind: "persisted"; readonly seq: number }
-  /** The oldest open `apply` or `restore` is done. */
+  /** The oldest pending `apply` or `restore` effect has finished. */
   | { readonly kind: "applied"; readonly applied: Applied }
-  /** The `queries` with this ticket are answered. */
+  /** The state machine has returned the results of the `queries` effect with this ticket. */
   | { readonly kind: "queried"; readonly ticket: number; readonly answers: QueryAnswers }
-  /** A backup is about to read the state: it must have everything that was acknowledged. */
+  /** A backup is about to read the state, so every acknowledged write must be applied now. */
   | { readonly kind: "stateLookedAt" }
-  /** `bytes` is the size of its file. */
+  /** A snapshot has been written. `bytes` is the size of its file. */
   | { readonly kind: "snapshotTaken"; readonly snapshot: SnapshotMeta; readonly bytes: number }
   | { readonly kind: "snapshotReceived"; readonly snapshot: SnapshotMeta }
   | { readonly kind: "snapshotProgress"; readonly to: NodeId }
   | { readonly kind: "snapshotSent"; readonly to: NodeId; readonly ok: boolean }
   | Extract<Event, { readonly kind: "entriesLoaded" }>
   | { readonly kind: "unreachable"; readonly peer: NodeId }
-  /** `version` of the protocol on the link. */
+  /** A link to a peer is up. `version` is the protocol version of the link. */
   | { readonly kind: "linked"; readonly peer: NodeId; readonly version: number }
   | { readonly kind: "membership"; readonly id: RequestId; readonly request: MembershipRequest }
-  /** A member's own addresses, and whether it wants a vote. */
+  /** A member announces its current addresses, and whether it wants to be promoted to voter. */
   | {
       readonly kind: "announce";
       readonly from: NodeId;
@@ -67,20 +67,20 @@ export type NodeEvent =
       readonly wantsVote: boolean;
     }
   /**
-   * Hand leadership to `to`, or to the voter whose log reaches furthest. Without an id nobody waits for a response, and
-   * a node that does not lead does nothing.
+   * Transfers leadership to `to`, or by default to the voter with the longest log. Without an `id` there is no
+   * response, and a node that is not the leader ignores the event.
    */
   | {
       readonly kind: "transfer";
       readonly id?: RequestId;
       readonly to?: NodeId | undefined;
-      /** Only if this node leads; undefined for any leader. */
+      /** Transfer only if the node `from` is still the leader. If undefined, any leader transfers. */
       readonly from?: NodeId | undefined;
     }
-  /** Hand leadership over and take no more writes: the node is about to stop. */
+  /** The node is about to stop, so it should transfer leadership and accept no more writes. */
   | { readonly kind: "stop" };
 
-/** A request that has ended. */
+/** The result of a finished request. */
 export type Response =
   | {
       readonly kind: "write";
@@ -92,29 +92,29 @@ export type Response =
   | {
       readonly kind: "read";
       readonly id: RequestId;
-      /** The number of requests that it stands for. */
+      /** The number of client requests that were combined into this read. */
       readonly reads: number;
       readonly result: ReadResult;
     }
   | { readonly kind: "membership"; readonly id: RequestId; readonly result: MembershipResult }
   | { readonly kind: "transfer"; readonly id: RequestId; readonly result: TransferResult };
 
-/** What the driver does now, in the order of the fields. */
+/** The actions that the driver has to perform now, in the order of these fields. */
 export interface Effects {
-  /** Start this write; report `persisted` when it is durable. */
+  /** Start this log write, and report `persisted` when it is durable. */
   readonly write: LogWrite | undefined;
-  /** Send at once, even before `write` is durable. */
+  /** Send these messages immediately, without waiting for `write` to be durable. */
   readonly send: readonly Message[];
-  /** Replace the state by the local snapshot at this position; report `applied`. */
+  /** Replace the state with the local snapshot at this position, then report `applied`. */
   readonly restore: SnapshotMeta | undefined;
   /** Apply these entries; report `applied`. */
   readonly apply: { readonly entries: readonly Entry[]; readonly wantOutcomes: boolean } | undefined;
-  /** Run these on the state after all earlier applies; report `queried`. */
+  /** Run these queries after all earlier applies, then report `queried`. */
   readonly queries: readonly { readonly ticket: number; readonly queries: readonly Query[] }[];
   readonly responses: readonly Response[];
-  /** Send to every peer. */
+  /** Send these digests to every peer. */
   readonly digests: readonly StateDigest[];
-  /** Take a snapshot; report `snapshotTaken`. No other is under way. */
+  /** Take a snapshot, then report `snapshotTaken`. This is never set while another snapshot is in progress. */
   readonly takeSnapshot: boolean;
   /** Offer the latest snapshot to these peers; report `snapshotSent`. */
   readonly sendSnapshot: readonly { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
@@ -123,45 +123,47 @@ export interface Effects {
   readonly trace: readonly NodeTrace[];
 }
 
-/** Transitions, for logs, metrics and checkers. */
+/** A state transition, reported to the log, the metrics and the simulator's checkers. */
 export type NodeTrace =
   | TraceEvent
-  /** A group of commands became an entry. */
+  /** The leader has proposed a group of commands as one entry. */
   | { readonly kind: "entry"; readonly commands: number; readonly bytes: number }
-  /** This leader removes a member that was silent for `silentMs`. */
+  /** This leader is removing a member that has been silent for `silentMs`. */
   | { readonly kind: "autoremove"; readonly peer: NodeId; readonly silentMs: number }
   | { readonly kind: "alarm"; readonly text: string };
 
 export interface NodeSettings {
-  /** A write waits this long for a leader before it is refused, ms. */
+  /** A write waits this many ms for a leader before it is refused. */
   readonly holdMs: number;
-  /** A write in the log that is not committed after this long ends as unknown, ms. */
+  /** A proposed write gets an unknown outcome if it has no result this many ms after its arrival. */
   readonly writeMs: number;
-  /** A read that is not confirmed after this long is refused, ms. */
+  /** A read is refused if it has no result after this many ms. */
   readonly readMs: number;
-  /** Bytes of commands that may wait in this node; further ones are refused. */
+  /** New writes are refused while the pending commands take up this many bytes. */
   readonly pendingBytesMax: number;
-  /** Reads that may wait in this node; further ones are refused. */
+  /** New reads are refused while this many reads are pending. */
   readonly pendingReadsMax: number;
-  /** Bytes of entries that may wait for the state machine; beyond this, writes are refused. */
+  /** New writes are refused while this many bytes of entries are waiting to be applied. */
   readonly unappliedBytesMax: number;
-  /** Bytes of entries handed to the state machine at a time. */
+  /** The maximum size in bytes of one batch of entries for the state machine. */
   readonly applyBytesMax: number;
-  /** A leader whose state machine has not answered for this long hands over, ms. */
+  /** A leader transfers leadership if its state machine has not responded for this many ms. */
   readonly applyStallMs: number;
-  /** While counters end and nobody writes, the leader writes the time this often, ms. */
+  /**
+   * If counters are due to expire and no client writes, the leader appends a time-only entry at this interval, in ms.
+   */
   readonly timeEveryMs: number;
-  /** Bytes of commands in one entry; one command always fits. */
+  /** The maximum size in bytes of the commands in one entry. A single larger command is still accepted. */
   readonly entryBytesMax: number;
-  /** A leader removes a member that was silent for this long, ms; undefined for never. */
+  /** A leader removes a member that has been silent for this many ms. Undefined disables automatic removal. */
   readonly autoremoveMs: number | undefined;
-  /** A leader does not remove voters by itself below this number. */
+  /** Automatic removal never reduces the number of voters below this. */
   readonly wantedVoters: number;
-  /** A snapshot is due when the log has grown by this much since the latest one, or by that one's size if larger … */
+  /** A snapshot is due when the log has grown by this many bytes, or by the last snapshot's size if that is larger. */
   readonly snapshotBytes: number;
-  /** … but at most by this much … */
+  /** The upper limit in bytes for the log growth that the size of the last snapshot allows. */
   readonly snapshotBytesMax: number;
-  /** … or by this many entries. */
+  /** A snapshot is also due when the log has grown by this many entries. */
   readonly snapshotEntries: number;
 }
 

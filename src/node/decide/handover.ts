@@ -1,17 +1,18 @@
 /**
- * When a leader hands over by itself, to which voter, and when a voter declines.
+ * Decides when a leader transfers leadership on its own, which voter it chooses, and when a voter declines.
  *
- * The successor judges its own health: it ignores `timeoutNow` unless it would be a better leader. So the leader needs no
- * reports from its peers, and members of older releases, which always accept, can still replace a stuck leader.
+ * The successor checks its own health: it ignores `timeoutNow` unless it would be a better leader. The leader therefore
+ * needs no health reports from its peers, and members on older releases, which always accept, can still replace a stuck
+ * leader.
  */
 
 import { Backoff, type NodeId, type Raft } from "../../raft/index.ts";
 
-/** What may keep a node from answering the writes that it commits. */
+/** The conditions that can prevent a node from responding to the writes that it commits. */
 export interface Fitness {
-  /** Whether the node is stopping or its state has diverged. Neither ends while the process runs. */
+  /** Whether the node is stopping or its state has diverged. Both last until the process exits. */
   readonly mustLeave: boolean;
-  /** How long the oldest open apply has been waiting, ms. */
+  /** How long the oldest pending apply has been waiting, in ms. */
   readonly applyWaitMs: number;
 }
 
@@ -26,10 +27,10 @@ export class Handover {
   readonly #applyStallMs: number;
   readonly #isReachable: (id: NodeId) => boolean;
   readonly #backoff: Backoff;
-  /** Whether a transfer because of a stalled state machine is under way. */
+  /** Whether a transfer caused by a stalled state machine is in progress. */
   #isAttempting = false;
   #nextAttemptMs = 0;
-  /** The successors that this leader has tried in a term, the most recent one last. */
+  /** The successors that this leader has tried in `term`, most recent last. */
   #tried: { readonly term: number; readonly ids: readonly NodeId[] } = { term: 0, ids: [] };
 
   constructor({ raft, applyStallMs, isReachable }: HandoverOptions) {
@@ -40,14 +41,17 @@ export class Handover {
   }
 
   /**
-   * Whether this node takes over when its leader asks it to. A follower starts on an entry a little later than its leader,
-   * so it declines after half of the time that makes a leader hand over.
+   * Whether this node accepts a leadership transfer. A follower starts to apply an entry slightly later than its
+   * leader, so it declines after only half of the stall time that makes a leader hand over.
    */
   accepts({ mustLeave, applyWaitMs }: Fitness): boolean {
     return !mustLeave && applyWaitMs < this.#applyStallMs / 2;
   }
 
-  /** Starts a transfer if this node leads and should not. An unfit node may still be elected, and then hands over again. */
+  /**
+   * Starts a transfer if this node is the leader but unfit. An unfit node can still be elected, and then transfers
+   * again.
+   */
   advance({ mustLeave, applyWaitMs }: Fitness, nowMs: number): void {
     if (this.#raft.transferring) return;
     if (this.#isAttempting) {
@@ -56,13 +60,17 @@ export class Handover {
       this.#backoff.record(nowMs);
     }
     if (!this.#raft.isLeader) return;
-    // A transfer holds back writes, so a stalled leader pauses between attempts. A leader that must leave takes no writes.
+    // A transfer blocks writes, so a stalled leader backs off between attempts. A leader that must leave accepts no
+    // writes anyway, and retries immediately.
     if (mustLeave) this.begin(undefined);
     else if (applyWaitMs >= this.#applyStallMs && nowMs >= this.#nextAttemptMs)
       this.#isAttempting = this.begin(undefined);
   }
 
-  /** Starts a transfer to `to`, or to the best successor. Call it on a leader only. @returns whether one is under way. */
+  /**
+   * Starts a transfer to `to`, or by default to the best successor. Call it only on a leader.
+   * @returns whether a transfer is in progress.
+   */
   begin(to: NodeId | undefined): boolean {
     const { term } = this.#raft;
     const tried = this.#tried.term === term ? this.#tried.ids : [];

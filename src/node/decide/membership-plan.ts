@@ -1,7 +1,8 @@
 /**
- * Judges a change of the membership before it is proposed: what it does to the fault tolerance, and why it is refused.
- * The core checks again what safety needs (`changeProblem`, R1, R7). It does not know which members can be reached:
- * that matters for availability only.
+ * Validates a membership change before it is proposed, and works out its effect on fault tolerance.
+ *
+ * Raft repeats the checks that safety requires (`changeProblem`; rules R1 and R7 in raft/DESIGN.md). Reachability is
+ * checked only here, because it affects availability but not safety.
  */
 
 import {
@@ -23,32 +24,32 @@ import type {
   MembershipRequest,
 } from "../../service/index.ts";
 
-/** A change of the configuration: asked for, or the leader's own. */
+/** A configuration change, either requested by a client or initiated by the leader. */
 export type Change = MembershipRequest | { readonly kind: "raise"; readonly version: number };
 
 /** The cluster as its leader sees it. */
 export interface LeaderView {
-  /** The configuration in force. */
+  /** The current configuration, which may be uncommitted. */
   readonly configuration: Configuration;
-  /** Whether it is committed and not joint, so that another may follow. */
+  /** Whether the configuration is committed and not joint, so that the next change may start. */
   readonly settled: boolean;
-  /** Learners that may be promoted. */
+  /** The learners that have caught up and may be promoted. */
   readonly caughtUp: readonly NodeId[];
-  /** Whether a member was heard from lately; true for the leader itself. */
+  /** Whether a member has sent a message recently. Always true for the leader itself. */
   readonly reachable: (id: NodeId) => boolean;
-  /** Whether a member was heard from within about two heartbeats; true for the leader itself. */
+  /** Whether a member has sent a message within about two heartbeats. Always true for the leader itself. */
   readonly responsive: (id: NodeId) => boolean;
-  /** The last entry that a member is known to hold, and the last one of the leader. */
+  /** Returns a member's match index, and the last index of the leader's log. */
   readonly held: (id: NodeId) => { readonly match: number; readonly last: number };
 }
 
 type Judgement =
-  /** The configuration in force says so already. */
+  /** The current configuration already includes the change. */
   | { readonly kind: "done" }
   | { readonly kind: "change"; readonly change: ConfigurationChange }
   | { readonly kind: "refused"; readonly refusal: MembershipRefusal };
 
-/** {@link judge} for requests by an operator: a running node announces its addresses itself. */
+/** Like {@link judge}, but refuses to move a running node, because its next announcement would undo the move. */
 export function judgeOperatorRequest(view: LeaderView, request: Change): Judgement {
   const judgement = judge(view, request);
   if (judgement.kind !== "change" || request.kind !== "move") return judgement;
@@ -62,7 +63,7 @@ export function judgeOperatorRequest(view: LeaderView, request: Change): Judgeme
   };
 }
 
-/** Whether a request can be proposed now, and as which change. */
+/** Decides whether a request can be proposed now, and converts it to a Raft configuration change. */
 export function judge(view: LeaderView, request: Change): Judgement {
   const { configuration } = view;
   if (isSatisfied(configuration, request)) return { kind: "done" };
@@ -76,7 +77,7 @@ export function judge(view: LeaderView, request: Change): Judgement {
   return refusal === undefined ? { kind: "change", change } : { kind: "refused", refusal };
 }
 
-/** What a request would mean, even if it is refused now. */
+/** Returns the fault tolerance before and after a request, even if the request would be refused now. */
 export function planChange(view: LeaderView, request: MembershipRequest): MembershipPlan {
   const { configuration } = view;
   const judgement = judgeOperatorRequest(view, request);
@@ -92,7 +93,7 @@ function votersAfter(configuration: Configuration, request: MembershipRequest): 
   return leaveJoint(configurationAfter(configuration, toConfigurationChange(configuration, request))).voters;
 }
 
-/** Whether the configuration already agrees with the request, so that a retry does no harm. */
+/** Whether the configuration already satisfies the request. This makes retries harmless. */
 export function isSatisfied(configuration: Configuration, request: Change): boolean {
   const isGone = (id: NodeId): boolean => configuration.removed.some((gone) => gone.id === id);
   switch (request.kind) {
@@ -113,7 +114,7 @@ export function isSatisfied(configuration: Configuration, request: Change): bool
   }
 }
 
-/** The same node at the same addresses. */
+/** Whether both have the same ID, incarnation and addresses. */
 export function isSameMember(a: Member, b: Member): boolean {
   return a.id === b.id && a.incarnation === b.incarnation && a.peer === b.peer && a.api === b.api;
 }
@@ -128,7 +129,7 @@ function toConfigurationChange(configuration: Configuration, request: Change): C
     case "remove":
       return { ...none, remove: [request.id] };
     case "replace": {
-      // If the successor votes already, the other one only has to leave.
+      // If the successor is already a voter, only the removal remains to be done.
       const promote = configuration.voters.includes(request.by) ? [] : [request.by];
       return { ...none, promote, remove: [request.id] };
     }
@@ -147,7 +148,7 @@ function tolerance({ reachable }: LeaderView, voters: readonly NodeId[]): FaultT
   };
 }
 
-/** Why a request contradicts the configuration. */
+/** Returns a refusal if the request is impossible in this configuration. */
 function contradiction(configuration: Configuration, request: Change): MembershipRefusal | undefined {
   switch (request.kind) {
     case "raise":
@@ -236,7 +237,9 @@ function notCaughtUp(
   return { kind: "failed", code: "NOT_CAUGHT_UP", detail, retryAfterMs: 1_000 };
 }
 
-/** A learner that has just stopped would be needed to commit the joint configuration. */
+/**
+ * Refuses to promote a learner that may have just stopped, because committing the joint configuration could need it.
+ */
 function notResponsive(
   { responsive }: LeaderView,
   { promote }: ConfigurationChange,
@@ -247,7 +250,7 @@ function notResponsive(
   return { kind: "failed", code: "NOT_CAUGHT_UP", detail, retryAfterMs: 1_000 };
 }
 
-/** Both halves of the joint configuration need a majority, and afterwards the new one alone. */
+/** Refuses a change unless a majority of both the old and the new voters is reachable, as joint consensus requires. */
 function lostQuorum(view: LeaderView, change: ConfigurationChange): MembershipRefusal | undefined {
   const { configuration, reachable } = view;
   if (!changesVoters(configuration, change)) return undefined;
@@ -276,7 +279,9 @@ function refusal(code: MembershipRefusal["code"], detail: string): MembershipRef
   return { kind: "failed", code, detail, retryAfterMs: undefined };
 }
 
-/** The core refused a change that was judged to be possible: the configuration changed in between. */
+/**
+ * The refusal for a change that passed validation here but that Raft rejected, because the cluster changed meanwhile.
+ */
 export function refusedByCore(reason: "changing" | "behind" | "invalid"): MembershipRefusal {
   switch (reason) {
     case "changing":

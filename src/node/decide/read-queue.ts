@@ -1,7 +1,7 @@
 /**
- * Reads from their arrival to their response. A linearizable read first gets a read index from the leader. It is answered
- * from this node's own state once that has applied the read index, and the entry that the read itself asks for. Every
- * attempt to get a read index has an id of its own (T30).
+ * Tracks reads from request to response. A linearizable read first gets a read index from the leader. It is then served
+ * from this node's state, once both the read index and the read's own `minIndex` have been applied. Each attempt to get
+ * a read index has its own ID, so that a late response cannot confirm reads that arrived after the request.
  */
 
 import { assert } from "../../base/index.ts";
@@ -21,14 +21,14 @@ import type { RequestId, Response } from "./events.ts";
 interface WaitingRead {
   readonly id: RequestId;
   query: Query;
-  /** The cluster's time that came with the read index. */
+  /** The cluster time that the leader sent with the read index. */
   time?: number | undefined;
-  /** The counter that a read of the current period is for. */
+  /** For a read of the current period, the key of that period's counter. */
   counter?: string;
   readonly arrivedMs: number;
-  /** The state that answers must have applied this entry. */
+  /** The read waits until this log index has been applied. */
   readonly minIndex: number;
-  /** Age of the state that answers; 0 for a linearizable read. */
+  /** The maximum age of the state that serves the read; 0 for a linearizable read. */
   ageMs: number | undefined;
   readonly isStale: boolean;
   hasResponse: boolean;
@@ -38,21 +38,21 @@ interface NewRead {
   readonly id: RequestId;
   readonly query: Query;
   readonly nowMs: number;
-  /** 0 for any state. */
+  /** The log index that must be applied first; 0 if any state will do. */
   readonly minIndex: number;
 }
 
-/** Queries that may run now; their answers come back under the same ticket. */
+/** Queries that may run now. Their results come back with the same ticket. */
 interface QueryTicket {
   readonly ticket: number;
   readonly queries: readonly Query[];
 }
 
-/** What reads need to know of the node when they are answered. */
+/** The information about the node that reads need when they are served. */
 interface NodeState {
-  /** Maximum age of its state. */
+  /** Returns the maximum age of the node's state. */
   readonly ageMs: () => number | undefined;
-  /** The cluster's time as it knows it. */
+  /** Returns the cluster time, if the node knows it. */
   readonly time: () => number | undefined;
 }
 
@@ -63,19 +63,19 @@ const TIME_UNKNOWN: NodeRefusal = {
   retryAfterMs: 250,
 };
 
-/** How far this node is. */
+/** The applied and commit indexes of this node. */
 type LogPosition = Pick<Raft, "applied" | "committed">;
 
 export class ReadQueue {
-  /** Waiting for an attempt to get a read index. */
+  /** Reads that are waiting for the next attempt to get a read index. */
   #waiting: WaitingRead[] = [];
-  /** Waiting for their read index, by attempt. */
+  /** Reads whose read index has been requested, by the ID of the attempt. */
   readonly #awaitingIndex: Map<ReadId, readonly WaitingRead[]> = new Map();
-  /** Waiting until `index` is applied: the read index or the read's own `minIndex`, whichever is later. */
+  /** Reads that wait until `index` is applied, which is the later of the read index and their own `minIndex`. */
   #confirmed: { readonly index: number; readonly reads: readonly WaitingRead[] }[] = [];
-  /** May be answered from the current state. */
+  /** Reads that can be served from the current state. */
   #ready: WaitingRead[] = [];
-  /** Handed to the state machine, by ticket. */
+  /** Reads that have been handed to the state machine, by ticket. */
   readonly #querying: Map<number, readonly WaitingRead[]> = new Map();
   #responses: Response[] = [];
   #attempts = 0;
@@ -87,7 +87,7 @@ export class ReadQueue {
     this.#periodAt = periodAt;
   }
 
-  /** Reads that take up memory here, including those that timed out while the state machine is late. */
+  /** The number of reads held in memory, including timed-out reads that the state machine has not finished. */
   get size(): number {
     return this.#size;
   }
@@ -121,7 +121,7 @@ export class ReadQueue {
     });
   }
 
-  /** Needs no read index. Its age is that of the state when the query is handed out. */
+  /** Adds a stale read, which needs no read index. Its age is measured when its query goes to the state machine. */
   addStale({ id, query, nowMs, minIndex }: NewRead): void {
     this.#size += requestCount(query);
     const ageMs = undefined;
@@ -130,12 +130,12 @@ export class ReadQueue {
     else this.#confirmed.push({ index: minIndex, reads: [read] });
   }
 
-  /** Ends a read that was never added. */
+  /** Responds to a read without adding it to the queue. */
   refuse(id: RequestId, query: Query, result: ReadResult): void {
     this.#responses.push({ kind: "read", id, reads: requestCount(query), result });
   }
 
-  /** Begins one attempt for all reads that wait for a read index; undefined if none does. */
+  /** Starts one attempt for all reads that need a read index. @returns its ID, or undefined if no read is waiting. */
   beginAttempt(): ReadId | undefined {
     const open = this.#stillOpen(this.#waiting);
     this.#waiting = [];
@@ -145,7 +145,7 @@ export class ReadQueue {
     return id;
   }
 
-  /** An attempt got its read index. @param time the leader's; undefined if this node leads. */
+  /** Records the read index of an attempt. `time` is the leader's cluster time, and undefined if this node leads. */
   confirm({ id, index, time }: Ready["reads"][number]): void {
     const reads = this.#awaitingIndex.get(id);
     assert(reads !== undefined, "reads: each attempt ends exactly once");
@@ -157,7 +157,7 @@ export class ReadQueue {
     for (const read of later) this.#confirmed.push({ index: read.minIndex, reads: [read] });
   }
 
-  /** An attempt failed: its reads wait for the next one. */
+  /** Requeues the reads of a failed attempt for the next attempt. */
   fail(id: ReadId): void {
     const reads = this.#awaitingIndex.get(id);
     assert(reads !== undefined, "reads: each attempt ends exactly once");
@@ -166,8 +166,8 @@ export class ReadQueue {
   }
 
   /**
-   * Takes the queries that may run once everything up to `handedOut` is applied. They share one ticket, except for scans,
-   * which take long and get one each.
+   * Returns the queries that may run once the log is applied up to `handedOut`. They share one ticket, except that each
+   * scan gets its own, because scans are slow.
    */
   takeQueries(handedOut: number, node: NodeState): readonly QueryTicket[] {
     if (this.#confirmed.length > 0) {
@@ -185,7 +185,7 @@ export class ReadQueue {
     return [this.#ticket(quick), ...scans];
   }
 
-  /** Finds the counter of the current period, if the read is for that, or refuses the read. */
+  /** Resolves a read of the current period to that period's key. Refuses the read if the cluster time is unknown. */
   #findPeriod(read: WaitingRead, node: NodeState): void {
     const { query } = read;
     if (query.kind !== "get" || query.per === undefined) return;
@@ -201,11 +201,11 @@ export class ReadQueue {
     return { ticket, queries: reads.map((read) => read.query) };
   }
 
-  /** The state machine has answered. */
+  /** Responds to the reads of a ticket with the state machine's results. */
   queried(ticket: number, { answers, index, term }: QueryAnswers): void {
     const reads = this.#querying.get(ticket);
-    assert(reads !== undefined, "reads: each ticket is answered once");
-    assert(reads.length === answers.length, "reads: each query has one answer");
+    assert(reads !== undefined, "reads: each ticket gets its results once");
+    assert(reads.length === answers.length, "reads: each query has one result");
     this.#querying.delete(ticket);
     this.#size -= totalRequestCount(reads);
     for (const [at, read] of reads.entries()) {
@@ -216,7 +216,7 @@ export class ReadQueue {
     }
   }
 
-  /** Refuses the reads that have waited too long, for whatever reason. */
+  /** Refuses the reads that have timed out, at whatever stage they are. */
   expire(nowMs: number, readMs: number, position: LogPosition): void {
     for (const reads of this.#all()) {
       for (const read of reads) {
@@ -226,13 +226,13 @@ export class ReadQueue {
       }
     }
     this.#waiting = this.#stillOpen(this.#waiting);
-    // An index that never comes must not keep these in memory.
+    // Drop timed-out reads now, because the index that they wait for may never be applied.
     this.#confirmed = this.#confirmed
       .map(({ index, reads }) => ({ index, reads: this.#stillOpen(reads) }))
       .filter(({ reads }) => reads.length > 0);
   }
 
-  /** Refuses all reads. Answers that the state machine still gives are ignored. */
+  /** Refuses all reads. Results that the state machine returns for them later are ignored. */
   refuseAll(refusal: NodeRefusal): void {
     for (const reads of this.#all()) for (const read of reads) this.#respond(read, refusal);
   }
@@ -248,7 +248,7 @@ export class ReadQueue {
     ];
   }
 
-  /** The reads without a response; the others are forgotten. */
+  /** Returns the reads that have no response yet, and subtracts the others from the queue's size. */
   #stillOpen(reads: readonly WaitingRead[]): WaitingRead[] {
     const open = reads.filter((read) => !read.hasResponse);
     this.#size -= totalRequestCount(reads) - totalRequestCount(open);
@@ -266,12 +266,12 @@ function totalRequestCount(reads: readonly WaitingRead[]): number {
   return reads.reduce((sum, { query }) => sum + requestCount(query), 0);
 }
 
-/** How many requests of clients a read stands for. */
+/** Returns the number of client requests that were combined into a query. */
 function requestCount(query: Query): number {
   return query.kind === "getMany" ? query.keys.length : 1;
 }
 
-/** Queries that may have to look at every counter; they run in a thread of their own. */
+/** Whether a kind of query may have to visit every counter. Such queries run in a separate thread. */
 const IS_SCAN: Readonly<Record<Query["kind"], boolean>> = {
   get: false,
   getMany: false,
@@ -303,15 +303,15 @@ function timedOut(readMs: number): NodeRefusal {
   };
 }
 
-/** Commit indexes of the leader that are remembered until they are applied; more would only add precision. */
+/** The maximum number of unapplied leader commit indexes to remember. More would only make the age more precise. */
 const AWAITED_MAX = 64;
 
-/** How old this node's state may be: the age of a stale read. */
+/** Tracks contact with other nodes to bound the age of this node's state, which stale reads report. */
 export class Contact {
   readonly #contactMs: Map<NodeId, number> = new Map();
-  /** Commit indexes that the leader reported and that are not applied here yet, oldest first. */
+  /** The commit indexes that the leader has reported and this node has not applied yet, oldest first. */
   #awaited: { readonly commit: number; readonly atMs: number }[] = [];
-  /** Everything that was committed at this moment is applied here. */
+  /** This node has applied everything that was committed at this timestamp. */
   #freshMs: number | undefined;
   #leaderCommit = 0;
 
@@ -324,7 +324,7 @@ export class Contact {
     this.#contactMs.set(peer, nowMs);
   }
 
-  /** The leader has committed up to `commit`; this node has applied up to `applied`. */
+  /** Records that the leader has committed up to `commit`, while this node has applied up to `applied`. */
   leaderCommitted(commit: number, nowMs: number, applied: number): void {
     this.#leaderCommit = Math.max(this.#leaderCommit, commit);
     if (commit <= applied) {
@@ -332,7 +332,7 @@ export class Contact {
       this.#awaited = [];
       return;
     }
-    // The oldest will be applied first, so the newest gives way.
+    // When the list is full, replace the newest element, because the oldest ones are needed first.
     if (this.#awaited.length === AWAITED_MAX) this.#awaited.pop();
     this.#awaited.push({ commit, atMs: nowMs });
   }
@@ -344,8 +344,8 @@ export class Contact {
   }
 
   /**
-   * Maximum age of this node's state, ms: it has everything that was committed that long ago. On the leader, the time
-   * since it last heard from a quorum. Undefined before the first contact.
+   * Returns the maximum age of this node's state in ms: the state includes everything that was committed that long ago.
+   * On the leader, this is the time since the last contact with a quorum. Undefined before the first contact.
    */
   ageMs(
     nowMs: number,

@@ -1,8 +1,8 @@
 /**
- * One member of the cluster as a synchronous reducer: Raft, the requests that wait for it, and when to take a snapshot.
- * Events in (`step`), effects out (`drain`). No clock, no I/O: the simulator runs this very class.
+ * One cluster member as a synchronous reducer: Raft, the requests that wait for it, and the snapshot schedule. `step`
+ * takes events and `drain` returns effects. The class uses no clock and no I/O, so the simulator runs it unchanged.
  *
- * Group commit: the writes that arrive while an entry is on its way to this node's disk share the next entry.
+ * Writes use group commit: all writes that arrive while one entry is being synced to disk share the next entry.
  */
 
 import { TIMED_VERSION } from "../../base/index.ts";
@@ -36,14 +36,17 @@ import { diverged, noLeader, overloaded, stopping } from "./refusals.ts";
 import { Versions } from "./versions.ts";
 import { WriteQueue } from "./write-queue.ts";
 
-/** How long a leader may rest, however rare its heartbeats are: counters end by themselves, and silent members are counted out. */
+/**
+ * The most ticks that an idle leader sleeps, even if heartbeats are rarer. It must still expire counters and notice
+ * silent members.
+ */
 const LEADER_IDLE_TICKS = 5;
 
-/** A node that has not applied more committed entries than this is behind, however recent they are. */
+/** A node counts as behind if it has more unapplied committed entries than this, however recent they are. */
 const LAG_ENTRIES_MAX = 1_000;
 
 export interface Lag {
-  /** Entries that the leader has committed and this node has not applied. */
+  /** The number of entries that the leader has committed and this node has not applied. */
   readonly entries: number;
   /** See {@link NodeReducer.ageMs}. */
   readonly ageMs: number | undefined;
@@ -54,7 +57,7 @@ export interface Lag {
 export interface ReducerOptions {
   readonly raft: RaftOptions;
   readonly settings: NodeSettings;
-  /** By this machine's time zone data. */
+  /** Names the period that contains a timestamp, using this machine's time zone data. */
   readonly periodAt: PeriodAt;
 }
 
@@ -69,18 +72,18 @@ export class NodeReducer {
   readonly #divergence: DivergenceCheck;
   readonly #versions: Versions;
   readonly #clusterChanges: ClusterChanges;
-  /** The write that carries the latest entry of commands; the next entry waits for it. */
+  /** The sequence number of the log write with the latest command entry. The next entry waits until it is durable. */
   #entrySeq = 0;
   readonly #applies: ApplyQueue;
   readonly #snapshots: SnapshotTrigger;
   readonly #logTime = new LogTime();
   readonly #clock = new ClusterClock();
-  /** When the next counter ends, as of the last apply; undefined if none does. */
+  /** The cluster time of the next expiry, as of the last apply; undefined if nothing will expire. */
   #nextExpiry: number | undefined;
   #proposedMs = 0;
   #leader: NodeId | undefined;
   #stopping = false;
-  /** Reads that failed are asked again at the next tick, not at once. */
+  /** False after a read index request has failed, so that it is retried at the next tick instead of immediately. */
   #mayRequestReadIndex = true;
   #trace: NodeTrace[] = [];
 
@@ -106,9 +109,9 @@ export class NodeReducer {
   }
 
   /**
-   * Takes in one event.
-   * @param nowMs this node's monotonic clock, in ms; never goes back.
-   * @throws {InvariantViolation} when an invariant is broken; the process has to exit.
+   * Processes one event.
+   * @param nowMs this node's monotonic clock, in ms. It must never decrease.
+   * @throws {InvariantViolation} if an invariant is broken. The process must then exit.
    */
   step(event: NodeEvent, nowMs: number): void {
     switch (event.kind) {
@@ -170,7 +173,10 @@ export class NodeReducer {
     }
   }
 
-  /** Everything to be done now. Events before one call share an entry, a write to the disk and a round of heartbeats. */
+  /**
+   * Returns the pending effects. All events since the last call share one entry, one disk write and one heartbeat
+   * round.
+   */
   drain(nowMs: number): Effects {
     this.#routeWaitingWrites();
     this.#requestReadIndex();
@@ -213,12 +219,12 @@ export class NodeReducer {
     return this.#self;
   }
 
-  /** Ticks that may be fed at once: too few for an election, or for a leader to lose its quorum. */
+  /** The most ticks that may be fed in one go. They are too few to start an election or to cost a leader its quorum. */
   get catchUpTicks(): number {
     return Math.ceil(this.electionTicks / 2);
   }
 
-  /** The next tick at which something has to be done, counted from now, if nothing but heartbeats arrives before. */
+  /** The number of ticks until the reducer next has work to do, provided that only heartbeats arrive meanwhile. */
   get nextTick(): number {
     if (!this.isIdle) return 1;
     return this.#raft.isLeader ? Math.min(LEADER_IDLE_TICKS, this.#raft.nextTick) : this.#raft.nextTick;
@@ -228,7 +234,7 @@ export class NodeReducer {
     return this.#raft.status();
   }
 
-  /** Undefined if the entry is not in the log. */
+  /** Returns the entry at an index, or undefined if it is not in the log. */
   entry(at: number): Entry | undefined {
     return this.#raft.entry(index(at));
   }
@@ -256,7 +262,7 @@ export class NodeReducer {
     return this.#raft.retention;
   }
 
-  /** The latest configuration that cannot be undone. */
+  /** The latest committed configuration, which cannot be rolled back. */
   get committedConfiguration(): Configuration {
     return this.#raft.committedConfiguration;
   }
@@ -266,12 +272,15 @@ export class NodeReducer {
     return versionOf(this.committedConfiguration);
   }
 
-  /** Members that keep the cluster from the newest version, as this node sees it; undefined if it has that. */
+  /**
+   * The members that block the upgrade to the newest cluster version, as far as this node knows. Undefined if the
+   * cluster already has that version.
+   */
   get upgradeAwaits(): readonly NodeId[] | undefined {
     return this.#versions.awaited(this.committedConfiguration);
   }
 
-  /** False if this node's state is wrong, or empty because it has only begun to join. */
+  /** False if this node's state has diverged, or is still empty because the node has just begun to join. */
   get mayTakeSnapshot(): boolean {
     return !this.#divergence.diverged && this.#raft.mayTakeSnapshot;
   }
@@ -280,12 +289,12 @@ export class NodeReducer {
     return this.#clusterChanges.plan(request);
   }
 
-  /** Set when replicas differ: what is known, in a sentence. */
+  /** A sentence that describes how the replicas differ; undefined if no difference is known. */
   get alarm(): string | undefined {
     return this.#divergence.alarm;
   }
 
-  /** How far this node's wall clock is ahead of the cluster's time, in whole ms; undefined if that is unknown. */
+  /** Returns how far this node's wall clock is ahead of the cluster time, in whole ms; undefined if that is unknown. */
   clockAheadMs(nowMs: number): number | undefined {
     const aheadMs = this.#clock.aheadOf(this.#self, allVoters(this.configuration), nowMs);
     return aheadMs === undefined ? undefined : Math.round(aheadMs);
@@ -300,22 +309,25 @@ export class NodeReducer {
     return this.#stopping;
   }
 
-  /** Bytes of the commands without a response. */
+  /** The total size in bytes of the commands that have no response yet. */
   get pendingBytes(): number {
     return this.#writes.bytes;
   }
 
-  /** Whether every request has its response. */
+  /** Whether no request is pending. */
   get isIdle(): boolean {
     return this.#writes.isEmpty && this.#reads.isEmpty && this.#clusterChanges.isEmpty;
   }
 
-  /** Whether this node can stop without disturbing clients: it is idle, and leads only if nobody else can. */
+  /**
+   * Whether this node can stop without disturbing clients: it is idle, and is not the leader unless it is the only
+   * voter.
+   */
   get isDrained(): boolean {
     return this.isIdle && (!this.#raft.isLeader || !this.#hasSuccessor);
   }
 
-  /** Maximum age of this node's state, ms; undefined before the first contact with a leader. */
+  /** Returns the maximum age of this node's state, in ms; undefined before the first contact with a leader. */
   ageMs(nowMs: number): number | undefined {
     return this.#contact.ageMs(nowMs, {
       leads: this.#raft.isLeader,
@@ -333,7 +345,7 @@ export class NodeReducer {
     return { entries, ageMs, isBehind: isStale || entries > LAG_ENTRIES_MAX };
   }
 
-  /** Ends every request: the process is about to exit. */
+  /** Responds to every pending request, because the process is about to exit. */
   abandon(): readonly Response[] {
     this.#writes.abandon();
     this.#clusterChanges.abandon();
@@ -349,7 +361,7 @@ export class NodeReducer {
       const committed = message.kind === "append" ? message.commit : message.leaderCommit;
       this.#contact.leaderCommitted(committed, nowMs, this.#raft.applied);
     }
-    // The state machine is slower than the log. The leader will send this again, as if it had been lost.
+    // Backpressure: drop new entries while the state machine lags. The leader resends them as if they had been lost.
     if (message.kind === "append" && message.entries.length > 0 && this.#isFull) return;
     if (message.kind === "timeoutNow" && !this.#clusterChanges.acceptsLeadership(this.#fitness(nowMs)))
       return;
@@ -362,7 +374,7 @@ export class NodeReducer {
     return unappliedBytes >= this.#settings.unappliedBytesMax && applied < committed;
   }
 
-  /** Whether committed entries have to be applied at once, and not with those of a whole tick. */
+  /** Whether committed entries must be applied immediately, instead of in one batch per tick. */
   get #isStateAwaited(): boolean {
     const piledUp = this.#raft.unappliedBytes >= this.#settings.applyBytesMax;
     return this.#raft.isLeader || !this.#writes.isEmpty || !this.#reads.isEmpty || piledUp;
@@ -373,7 +385,9 @@ export class NodeReducer {
     return { mustLeave, applyWaitMs: this.#applies.waitingMs(nowMs) };
   }
 
-  /** A wrong state must not spread, and a new one only to those that understand it. */
+  /**
+   * Cancels snapshot transfers if this node's state has diverged, or if the peer's version is too old for the snapshot.
+   */
   #sendableSnapshots(wanted: Ready["sendSnapshot"]): Ready["sendSnapshot"] {
     return wanted.filter(({ to }) => {
       const isStateValid = !this.#divergence.diverged && this.#versions.understands(to, this.configuration);
@@ -401,16 +415,18 @@ export class NodeReducer {
       return this.#reads.refuse(id, query, overloaded("reads"));
     const read = { id, query, nowMs, minIndex };
     if (event.consistency === "linearizable") return this.#reads.addLinearizable(read);
-    // Nobody is shown less than what this node has answered.
+    // Even a stale read must see every write that this node has acknowledged.
     this.#reads.addStale({ ...read, minIndex: Math.max(minIndex, this.#applies.answeredAhead) });
   }
 
-  /** Whether another node could lead. */
+  /** Whether there is another voter that could become leader. */
   get #hasSuccessor(): boolean {
     return this.configuration.voters.some((id) => id !== this.#self);
   }
 
-  /** Redirects waiting writes if another node leads; lets reads retry when the leader changes. */
+  /**
+   * Redirects or refuses waiting writes that this node cannot propose, and lets reads retry when the leader changes.
+   */
   #routeWaitingWrites(): void {
     const leader = this.#raft.leader;
     if (leader !== this.#leader) {
@@ -420,13 +436,13 @@ export class NodeReducer {
     if (!this.#writes.hasWaiting) return;
     if (leader === undefined) return this.#writes.refuseFailFast(noLeader(0));
     if (leader !== this.#self) return this.#redirect(leader);
-    // This leader stops, and has nobody to hand over to.
+    // This leader is stopping, and there is no successor to redirect the writes to.
     if (this.#stopping && !this.#hasSuccessor) this.#writes.respondToWaiting(stopping());
   }
 
   #redirect(leader: NodeId): void {
     const member = this.configuration.members.find(({ id }) => id === leader);
-    // Its entries will bring a configuration that names it.
+    // The leader is not in this node's configuration yet. Wait until its entries bring one that includes it.
     if (member === undefined) return;
     this.#writes.respondToWaiting({ kind: "redirect", leader, url: member.api });
   }
@@ -444,9 +460,10 @@ export class NodeReducer {
     if (!this.#writes.hasWaiting && !this.#isTimeDue(nowMs)) return false;
     if (this.#entrySeq > this.#raft.persistedSeq || this.#raft.transferring) return false;
     const time = this.#isUpgraded ? this.#timeNow(nowMs) : undefined;
-    // A majority of the voters tells its clocks within a moment of the first election.
+    // The cluster time is unknown until a majority of voters has reported its clocks, shortly after the first election.
     if (time === 0) return false;
-    // The cluster was upgraded, or the write would not be here. This leader learns it with its first commit.
+    // A write that needs the time is admitted only after the cluster was upgraded. A new leader learns of the upgrade
+    // with its first commit, so the write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
     const entry = this.#writes.propose({
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
@@ -461,7 +478,7 @@ export class NodeReducer {
     return true;
   }
 
-  /** Whether a counter has ended and no entry says so. */
+  /** Whether a counter is due to expire, so that an entry with the current time must be appended. */
   #isTimeDue(nowMs: number): boolean {
     if (this.#nextExpiry === undefined || !this.#isUpgraded) return false;
     return nowMs - this.#proposedMs >= this.#settings.timeEveryMs && this.#nextExpiry <= this.#timeNow(nowMs);
@@ -476,14 +493,16 @@ export class NodeReducer {
     return time === 0 ? undefined : time;
   }
 
-  /** A read index comes with the time, which says what "today" is. */
+  /**
+   * Adds the cluster time to a read index response. The follower needs it to find the current period, such as "today".
+   */
   #withTime(message: Message, nowMs: number): Message {
     if (message.kind !== "readIndexResponse" || !message.ok) return message;
     const time = this.#knownTime(nowMs);
     return time === undefined ? message : { ...message, time };
   }
 
-  /** Whether every member understands what the version after the first one adds. */
+  /** Whether the cluster version allows entries to carry the cluster time. */
   get #isUpgraded(): boolean {
     return this.clusterVersion >= TIMED_VERSION;
   }
@@ -508,7 +527,7 @@ export class NodeReducer {
     this.#nextExpiry = ends === 0 ? undefined : nextEnd;
     const indexes = this.#applies.applyDone(applied);
     if (this.#divergence.diverged) {
-      // The outcomes of a wrong state would be wrong. The write itself counts on the other nodes.
+      // A diverged state gives unreliable outcomes, so report them as unknown. The other nodes still apply the writes.
       for (const index of indexes) this.#writes.diverged(index);
     } else if (applied.outcomes.length > 0) {
       for (const [at, index] of indexes.entries()) this.#writes.gave(index, applied.outcomes[at] ?? []);
@@ -544,17 +563,17 @@ export class NodeReducer {
   }
 }
 
-/** All whose votes count now. */
+/** Returns the voters of both halves of a configuration that may be joint. */
 function allVoters({ voters, outgoing }: Configuration): readonly NodeId[] {
   return [...new Set([...voters, ...outgoing])];
 }
 
-/** Log time: how many ms of the leader's clock its next entry accounts for. */
+/** Measures log time: each entry records how many ms have passed on the leader's clock since its previous entry. */
 class LogTime {
-  /** The entries of this term account for the time up to this moment, ms. */
+  /** The timestamp, in ms, up to which the entries of `term` have accounted for elapsed time. */
   #stamped: { readonly term: Term; readonly atMs: number } | undefined;
 
-  /** Whole ms since this leader's previous entry, 0 for its first. The fraction carries over. */
+  /** Returns the whole ms since this leader's previous entry, or 0 for its first. The fraction carries over. */
   elapsed(term: Term, nowMs: number): number {
     const since = this.#stamped?.term === term ? this.#stamped.atMs : nowMs;
     const elapsed = Math.floor(nowMs - since);
@@ -566,16 +585,16 @@ class LogTime {
 type SnapshotSettings = Pick<NodeSettings, "snapshotEntries" | "snapshotBytes" | "snapshotBytesMax">;
 
 /**
- * When a snapshot of the state is due: by entries, and by the bytes that the log has grown by. After a large snapshot the
- * log may grow by more (Ongaro's thesis, §5.1.2), because each snapshot reads and writes the whole state.
+ * Decides when a snapshot is due, by the number of entries and bytes that the log has grown by. After a large snapshot
+ * the log may grow further (Ongaro's thesis, §5.1.2), because each snapshot reads and writes the whole state.
  */
 class SnapshotTrigger {
   readonly #settings: SnapshotSettings;
-  /** Index of the latest snapshot. */
+  /** The log index of the latest snapshot. */
   #index: number;
-  /** Bytes of the latest snapshot that this process has taken; 0 before the first. */
+  /** The size in bytes of the latest snapshot that this process has taken; 0 before the first. */
   #size = 0;
-  /** Bytes of the entries handed to the state machine since the latest snapshot began. */
+  /** The total size of the entries handed to the state machine since the latest snapshot began. */
   #bytes = 0;
   #underWay = false;
   #taken: SnapshotMeta | undefined;
@@ -589,12 +608,14 @@ class SnapshotTrigger {
     for (const entry of entries) this.#bytes += entryBytes(entry);
   }
 
-  /** The state was replaced by a snapshot at `index`. */
+  /** Records that a snapshot at `index` has replaced the state. */
   restored(index: number): void {
     this.#index = Math.max(this.#index, index);
   }
 
-  /** Whether to take one now. If so, it counts as under way until {@link taken}. */
+  /**
+   * Returns whether to take a snapshot now. If so, the snapshot counts as in progress until {@link taken} is called.
+   */
   maybeBegin(applied: number): boolean {
     if (this.#underWay) return false;
     const entries = applied - this.#index;
@@ -615,8 +636,8 @@ class SnapshotTrigger {
   }
 
   /**
-   * The snapshot up to which the log may be cut, once. It may hold more than this node knows to be applied, and then has
-   * to wait.
+   * Returns a new snapshot, only once, when the log may be compacted up to it. The snapshot can be ahead of the applied
+   * index that the reducer knows, and is then held back until that index catches up.
    */
   takeUsable(applied: number): SnapshotMeta | undefined {
     const snapshot = this.#taken;

@@ -1,4 +1,4 @@
-/** Refusals by this node. Each says in a sentence whether anything was applied, and what to do. */
+/** The refusals that a node sends. Each message says whether anything was applied, and what the client should do. */
 
 import type { NodeRefusal } from "../../service/index.ts";
 
@@ -38,7 +38,7 @@ export function diverged(alarm: string | undefined): NodeRefusal {
   };
 }
 
-/** A backup is a copy of the state. */
+/** The refusal of a backup when the disk has no room for a copy of the state. */
 export function noRoom({ message }: Error): NodeRefusal {
   return {
     kind: "failed",

@@ -1,8 +1,8 @@
 /**
- * Requests to transfer leadership, from their arrival to their response.
+ * Tracks leadership transfers from request to response.
  *
- * The core aborts a transfer after an election timeout, but it cannot take back a `timeoutNow`: the successor may campaign
- * whenever that arrives. So a transfer is reported as failed only if it ended before any `timeoutNow` was sent.
+ * Raft aborts a transfer after an election timeout, but it cannot take back a `timeoutNow`: the successor may campaign
+ * whenever that message arrives. A transfer is therefore reported as failed only if no `timeoutNow` was sent.
  */
 
 import { type Configuration, type Message, memberOf, type NodeId, type Term } from "../../raft/index.ts";
@@ -10,23 +10,23 @@ import type { MembershipRefusal, NodeRefusal, TransferResult } from "../../servi
 import type { RequestId, Response } from "./events.ts";
 import { noLeader, stopping } from "./refusals.ts";
 
-/** By default any leader hands over to any other voter. */
+/** Restricts a transfer. By default, whichever node is the leader hands over to any other voter. */
 export interface TransferTarget {
   readonly to?: NodeId | undefined;
-  /** The transfer counts as done if another node than this one leads. */
+  /** The leader that should step down. If another node already leads, the transfer counts as done. */
   readonly from?: NodeId | undefined;
 }
 
 interface PendingTransfer extends TransferTarget {
   readonly id: RequestId;
   readonly arrivedMs: number;
-  /** The term in which the core began the transfer; undefined while the request waits. */
+  /** The term in which Raft began the transfer; undefined while the request is waiting. */
   begunIn: Term | undefined;
-  /** Whether a `timeoutNow` has left this node since then. */
+  /** Whether this node has sent a `timeoutNow` since the transfer began. */
   isSent: boolean;
 }
 
-/** The current state of the core. */
+/** The part of Raft's current state that transfers depend on. */
 interface Leadership {
   readonly leader: NodeId | undefined;
   readonly term: Term;
@@ -38,7 +38,7 @@ interface TransferQueueOptions {
   readonly self: NodeId;
   readonly raft: Leadership;
   readonly isReachable: (id: NodeId) => boolean;
-  /** Starts a transfer in the core. @returns whether it is under way. */
+  /** Starts a transfer in Raft. @returns whether it is in progress. */
   readonly begin: (to: NodeId | undefined) => boolean;
 }
 
@@ -70,7 +70,7 @@ export class TransferQueue {
     this.#respond((transfer) => (transfer.begunIn === undefined ? this.#begin(transfer) : undefined));
   }
 
-  /** Takes note of the messages that the core sends now, and answers the transfers that have ended. */
+  /** Checks the outgoing Raft messages for a `timeoutNow`, and responds to the transfers that have finished. */
   sent(messages: readonly Message[]): void {
     this.#respond((transfer) => {
       if (transfer.begunIn === undefined) return undefined;
@@ -88,12 +88,12 @@ export class TransferQueue {
     });
   }
 
-  /** Ends all requests: the node stops. */
+  /** Responds to all requests, because the node is stopping. */
   abandon(): void {
     this.#respond(({ begunIn }) => (begunIn === undefined ? stopping() : unknown("the node stopped")));
   }
 
-  /** Answers each open request for which `judge` returns a result. */
+  /** Responds to each pending request for which `judge` returns a result. */
   #respond(judge: (transfer: PendingTransfer) => TransferResult | undefined): void {
     if (this.#open.length === 0) return;
     this.#open = this.#open.filter((transfer) => {
@@ -103,7 +103,7 @@ export class TransferQueue {
     });
   }
 
-  /** Begins a transfer if no other is under way. @returns its result if it has ended already. */
+  /** Begins a transfer unless another is in progress. @returns the result, if it is already known. */
   #begin(transfer: PendingTransfer): TransferResult | undefined {
     const { self, raft, begin } = this.#options;
     const { leader, term, configuration } = raft;
@@ -140,7 +140,7 @@ export class TransferQueue {
     return undefined;
   }
 
-  /** The result of a transfer that has begun; undefined while it may still succeed. */
+  /** Returns the result of a transfer that has begun, or undefined while it may still succeed. */
   #outcome({ to, begunIn, isSent }: PendingTransfer): TransferResult | undefined {
     const { self, raft } = this.#options;
     const { leader, term, transferring } = raft;
@@ -152,14 +152,14 @@ export class TransferQueue {
     return unknown(`${successor} was told to take over, but ${leader} won a later election`);
   }
 
-  /** Undefined while the leader's address is not known here: its entries will bring it. */
+  /** Builds a result that names the leader. Returns undefined until the log has brought the leader's address. */
   #ledBy(leader: NodeId, kind: "transferred" | "redirect"): TransferResult | undefined {
     const url = memberOf(this.#options.raft.configuration, leader)?.api;
     return url === undefined ? undefined : { kind, leader, url };
   }
 }
 
-/** A retry would end in the same way. */
+/** A refusal that retrying will not fix. */
 function invalid(detail: string): MembershipRefusal {
   return { kind: "failed", code: "INVALID_CHANGE", detail, retryAfterMs: undefined };
 }

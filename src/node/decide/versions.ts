@@ -1,10 +1,11 @@
 /**
- * The version of the cluster: what its log may contain. The leader raises it with a configuration, once every member is
- * linked to it and speaks the next version. A member that is down counts as old until it returns or is removed.
+ * Manages the cluster version, which determines what the log may contain. The leader raises it with a configuration
+ * entry once every member is linked to it and supports the next version. A member that is down blocks the upgrade until
+ * it returns or is removed.
  *
- * From then on the log goes only to members that speak it. Should one have been replaced by an older program in that very
- * moment, it hears of no leader and no candidate that has the new version in its log. If that stops a majority, the old
- * members elect a leader of their own, and its log replaces the new version, which was not committed.
+ * After that, the log is sent only to members that support the new version. If a member is downgraded at just that
+ * time, it gets no messages from any leader or candidate that has the new version in its log. If this affects a
+ * majority, the old members elect their own leader, whose log overwrites the uncommitted version change.
  */
 
 import { NEWEST_VERSION } from "../../base/index.ts";
@@ -16,7 +17,7 @@ import {
   versionOf,
 } from "../../raft/index.ts";
 
-/** What a member sends because of its log. It answers everybody. */
+/** The messages that a node sends on the basis of its log. Responses are not listed, and go to peers of any version. */
 const LOG_DEPENDENT_MESSAGES: ReadonlySet<MessageKind> = new Set([
   "append",
   "heartbeat",
@@ -27,7 +28,7 @@ const LOG_DEPENDENT_MESSAGES: ReadonlySet<MessageKind> = new Set([
 
 export class Versions {
   readonly #self: NodeId;
-  /** Of each link of this node that is up. */
+  /** The protocol version of each link that is up. */
   readonly #links: Map<NodeId, number> = new Map();
 
   constructor(self: NodeId) {
@@ -42,7 +43,7 @@ export class Versions {
     this.#links.delete(peer);
   }
 
-  /** The version to which the cluster can be raised now; undefined if there is none. */
+  /** Returns the version that the cluster can be raised to now, or undefined if there is none. */
   next(configuration: Configuration): number | undefined {
     if (versionOf(configuration) >= NEWEST_VERSION) return undefined;
     const spoken = configuration.members.map(({ id }) => this.#versionOfMember(id) ?? 0);
@@ -50,7 +51,10 @@ export class Versions {
     return common > versionOf(configuration) ? common : undefined;
   }
 
-  /** Members that keep the cluster from the newest version, as this node sees it; undefined if it has that. */
+  /**
+   * Returns the members that block the upgrade to the newest version, as far as this node knows. Returns undefined if
+   * the cluster already has that version.
+   */
   awaited(configuration: Configuration): readonly NodeId[] | undefined {
     if (versionOf(configuration) >= NEWEST_VERSION) return undefined;
     return configuration.members
@@ -58,7 +62,7 @@ export class Versions {
       .filter((id) => (this.#versionOfMember(id) ?? 0) < NEWEST_VERSION);
   }
 
-  /** Whether `to` can take what is in a log that began with this configuration or holds it. */
+  /** Whether the peer `to` can read a log or snapshot with this configuration's version. True if there is no link. */
   understands(to: NodeId, configuration: Configuration): boolean {
     const spoken = this.#links.get(to);
     return spoken === undefined || spoken >= versionOf(configuration);

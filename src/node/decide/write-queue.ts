@@ -1,9 +1,9 @@
 /**
- * Bundles of writes from their arrival to their response.
+ * Tracks bundles of writes from request to response. A bundle is in one of three states:
  *
- *   waiting    in no log: it has changed nothing, and can still be refused or redirected
- *   proposed   in an entry of this node's log that is not committed yet
- *   committed  the entry will be applied here, and its outcome is the response
+ * - waiting: it is in no log, so it has had no effect and can still be refused or redirected.
+ * - proposed: it is in an entry of this node's log that is not committed yet.
+ * - committed: its entry will be applied on this node, and the outcome becomes the response.
  *
  * Each bundle gets exactly one response.
  */
@@ -31,21 +31,20 @@ interface PendingWrite {
   hasResponse: boolean;
 }
 
-/** What holds for the next entry. */
 interface EntryParameters {
-  /** Log time since the entry before, ms. */
+  /** The log time since the previous entry, in ms. */
   readonly elapsedMs: number;
   readonly bytesMax: number;
-  /** The cluster's time; undefined while an older version would not understand the entry. */
+  /** The cluster time; undefined while the cluster version is too old for entries to carry it. */
   readonly time: number | undefined;
   readonly clusterVersion: number;
 }
 
-/** The bundles that share one entry, each with the places of its items. */
+/** The bundles that share one entry. The tickets of a bundle give the positions of its items in that entry. */
 interface Group {
   readonly proposal: ProposalId;
   readonly items: Bundle["items"];
-  /** The cluster's time in the entry; 0 if it has none. */
+  /** The cluster time in the entry; 0 if the entry has none. */
   readonly time: number;
   readonly writes: readonly { readonly write: PendingWrite; readonly tickets: readonly Ticket[] }[];
 }
@@ -67,9 +66,9 @@ interface ProposedEntry {
 export class WriteQueue {
   #waiting: PendingWrite[] = [];
   readonly #proposed: Map<ProposalId, Group> = new Map();
-  /** By the index of the entry. */
+  /** The committed groups that are waiting for their outcomes, by log index. */
   readonly #committed: Map<number, { readonly group: Group; readonly at: EntryId }> = new Map();
-  /** Ended by {@link abandon}. The core goes on for a moment and still reports their fate. */
+  /** Proposals dropped by {@link abandon}. Raft keeps running briefly and may still report their outcomes. */
   readonly #abandoned: Set<ProposalId> = new Set();
   #responses: Response[] = [];
   #bytes = 0;
@@ -80,7 +79,7 @@ export class WriteQueue {
     this.#periodAt = periodAt;
   }
 
-  /** Bytes of the commands without a response. */
+  /** The estimated memory, in bytes, of the commands that have no response yet. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -89,22 +88,22 @@ export class WriteQueue {
     return this.#waiting.length > 0;
   }
 
-  /** Whether a waiting write is for the counter of a period, which depends on the time of its entry. */
+  /** Whether a waiting write targets the counter of the current period, so that its entry needs the cluster time. */
   get needsTime(): boolean {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
   }
 
-  /** Whether every write has its response. */
+  /** Whether no write is pending. */
   get isEmpty(): boolean {
     return this.#waiting.length === 0 && this.#proposed.size === 0 && this.#committed.size === 0;
   }
 
-  /** Whether a write here waits for the outcome of the entry at `index`. */
+  /** Whether a write in this queue is waiting for the outcome of the entry at `index`. */
   awaits(index: number): boolean {
     return this.#committed.has(index);
   }
 
-  /** The items of the entry at `index`; undefined if no write here waits for it. */
+  /** Returns the items and time of the entry at `index`, or undefined if no write in this queue is waiting for it. */
   entryAt(index: number): Pick<Group, "items" | "time"> | undefined {
     return this.#committed.get(index)?.group;
   }
@@ -120,14 +119,14 @@ export class WriteQueue {
     this.#waiting.push({ id, bundle, arrivedMs: nowMs, hasResponse: false });
   }
 
-  /** Ends a bundle that was never added. */
+  /** Responds to a bundle without adding it to the queue. */
   refuse(id: RequestId, { commands }: Bundle, result: BundleResult): void {
     this.#responses.push({ kind: "write", id, commands, result });
   }
 
   /**
-   * Makes a group of the waiting bundles, in order: at least one, and as many as fit into an entry. If none waits, the entry holds
-   * only the time.
+   * Builds the next entry from the waiting bundles, in order: as many as fit, but at least one. If no bundle is
+   * waiting, the entry carries only the time.
    */
   propose({ elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
     const combiner = new Combiner();
@@ -154,7 +153,7 @@ export class WriteQueue {
     return all === undefined ? {} : { periods: new Map(all.map((per) => [per, this.#periodAt(per, time)])) };
   }
 
-  /** A proposal's fate is known. */
+  /** Handles the outcome that Raft reports for a proposal. */
   settle(outcome: ProposalOutcome): void {
     if (this.#abandoned.delete(outcome.id)) return;
     const group = defined(this.#proposed.get(outcome.id), "writes: each proposal ends exactly once");
@@ -167,12 +166,12 @@ export class WriteQueue {
         return this.#respondToGroup(group, unknown("the entry is hidden behind a snapshot"));
       case "rejected":
         if (outcome.reason === "overloaded") return this.#respondToGroup(group, overloaded("writes"));
-        // Nothing was applied, nor will be: these writes wait for a leader again, ahead of later ones.
+        // The entry will never be applied, so its writes wait for a leader again, ahead of later writes.
         this.#waiting = [...group.writes.map(({ write }) => write).filter(isOpen), ...this.#waiting];
     }
   }
 
-  /** The outcomes of the committed entry at `index`, from the state machine or predicted. */
+  /** Responds to the writes of the committed entry at `index`. The outcomes are applied or predicted ones. */
   gave(index: number, outcomes: readonly ItemOutcome[]): void {
     const found = this.#committed.get(index);
     if (found === undefined) return;
@@ -180,21 +179,24 @@ export class WriteQueue {
     const { at, group } = found;
     for (const { write, tickets } of group.writes) {
       const own = write.bundle.items.map((item, position) => {
-        const ticket = defined(tickets[position], "writes: each item has a place in its entry");
+        const ticket = defined(tickets[position], "writes: each item has a position in its entry");
         return partOf(outcomes, ticket, item.kind === "run" ? item.count : 1);
       });
       this.#respond(write, { kind: "applied", outcomes: own, index: at.index, term: at.term });
     }
   }
 
-  /** The entry at `index` was applied to a state that is known to be wrong. */
+  /** Reports an unknown outcome for the writes of the entry at `index`, because it was applied to a diverged state. */
   diverged(index: number): void {
     const found = this.#committed.get(index);
     this.#committed.delete(index);
     if (found !== undefined) this.#respondToGroup(found.group, unknown("the state of this node is wrong"));
   }
 
-  /** A snapshot replaced the state up to `index`. The entries that it covers are not applied here. */
+  /**
+   * Reports an unknown outcome for the writes up to `index`, because a restored snapshot covers their entries and this
+   * node will not apply them.
+   */
   restored(index: number): void {
     for (const [at, { group }] of this.#committed) {
       if (at > index) continue;
@@ -206,7 +208,7 @@ export class WriteQueue {
     }
   }
 
-  /** Ends the writes that are in no log and do not want to be held. */
+  /** Responds to the waiting fail-fast writes, which do not want to wait for a leader. */
   refuseFailFast(result: BundleResult): void {
     if (!this.#waiting.some(({ bundle }) => bundle.failFast === true)) return;
     const waiting = this.#waiting;
@@ -214,14 +216,14 @@ export class WriteQueue {
     for (const write of waiting) if (write.bundle.failFast === true) this.#respond(write, result);
   }
 
-  /** Ends the writes that are in no log. */
+  /** Responds to all writes that have not been proposed. */
   respondToWaiting(result: BundleResult): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const write of waiting) this.#respond(write, result);
   }
 
-  /** Ends the writes that have waited too long: as refused if they are in no log, else as unknown. */
+  /** Times out old writes. A write that is in no log is refused, and any other gets an unknown outcome. */
   expire(nowMs: number, limits: { readonly holdMs: number; readonly writeMs: number }): void {
     const late = (write: PendingWrite, ms: number): boolean => nowMs - write.arrivedMs >= ms;
     if (this.#waiting.some((write) => late(write, limits.holdMs))) {
@@ -240,7 +242,7 @@ export class WriteQueue {
     }
   }
 
-  /** Ends all writes: the node stops. */
+  /** Responds to all writes, because the node is stopping. */
   abandon(): void {
     this.respondToWaiting(stopping());
     for (const group of this.#proposed.values()) this.#respondToGroup(group, unknown("the node stopped"));
@@ -268,7 +270,7 @@ function isOpen(write: PendingWrite): boolean {
   return !write.hasResponse;
 }
 
-/** Approximate memory of a bundle, with what its callers take up while they wait. */
+/** Estimates the memory of a bundle in bytes, including what its waiting callers use. */
 function estimateMemory({ commands, bytes }: Bundle): number {
   return 200 * commands + bytes;
 }

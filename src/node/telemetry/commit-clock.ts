@@ -9,19 +9,19 @@ export class CommitClock {
     return this.#open.length;
   }
 
-  /** This leader has appended these entries. */
+  /** Records when this leader appended these entries. */
   proposed(entries: readonly Entry[], nowMs: number): void {
     for (const { index, kind } of entries) if (kind === "command") this.#open.push({ index, atMs: nowMs });
   }
 
-  /** @returns for each entry up to `index`, how long it took to be committed, ms. */
+  /** Returns the commit latency, in ms, of each pending entry up to `index`. */
   committed(index: number, nowMs: number): readonly number[] {
     const open = this.#open.findIndex((entry) => entry.index > index);
     const done = open === -1 ? this.#open.splice(0) : this.#open.splice(0, open);
     return done.map(({ atMs }) => nowMs - atMs);
   }
 
-  /** This node lost its leadership: another leader decides about its entries. */
+  /** Drops the pending entries after a loss of leadership, because another leader decides whether they commit. */
   forget(): void {
     this.#open = [];
   }

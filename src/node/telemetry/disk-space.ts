@@ -3,7 +3,6 @@
 import { statfs } from "node:fs/promises";
 import type { DiskSpace } from "../../service/index.ts";
 
-/** How often it is measured, ms. */
 const POLL_MS = 5_000;
 
 export class DiskSpaceWatch {
@@ -11,12 +10,12 @@ export class DiskSpaceWatch {
   #isPolling = false;
   #timer: NodeJS.Timeout | undefined;
 
-  /** Undefined until it has been measured, or if that fails. */
+  /** Undefined before the first poll, and if the last poll failed. */
   get space(): DiskSpace | undefined {
     return this.#space;
   }
 
-  /** Measures at once and every few seconds. Does not keep the process alive. */
+  /** Polls now and then every few seconds. The timer does not keep the process alive. */
   watch(directory: string): void {
     const poll = (): void => void this.#poll(directory);
     poll();
@@ -28,14 +27,14 @@ export class DiskSpaceWatch {
   }
 
   async #poll(directory: string): Promise<void> {
-    // A disk that hangs may never answer: further calls would only pile up.
+    // A stalled disk may never respond, and further calls would only pile up.
     if (this.#isPolling) return;
     this.#isPolling = true;
     try {
       const { bavail, blocks, bsize } = await statfs(directory);
       this.#space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
     } catch {
-      // Only information: a disk that fails shows at the next write.
+      // The free space is only informational. A failing disk is detected by the next write.
       this.#space = undefined;
     } finally {
       this.#isPolling = false;

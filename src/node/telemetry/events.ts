@@ -172,7 +172,7 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
   },
 };
 
-/** Returns the row for this event, or undefined if its kind is not reported. Pass the row no other event. */
+/** Returns the table row for this event, or undefined if it has none. Call the row's functions with the same event. */
 export function findReporting(event: TelemetryEvent): Reporting | undefined {
   return EVENTS[event.kind] as Reporting | undefined;
 }
@@ -217,12 +217,12 @@ function formatSeconds(ms: number, decimals: number): string {
   return `${(ms / 1_000).toFixed(decimals)} s`;
 }
 
-/** Bytes for people, in powers of ten. */
+/** Formats a size for display, in decimal units (1 kB is 1,000 bytes). */
 export function formatBytes(bytes: number): string {
   const units = ["bytes", "kB", "MB", "GB", "TB", "PB"];
   let value = bytes;
   let unit = 0;
-  // 999.5 kB would be rounded to 1,000 kB.
+  // Switch to the next unit at 999.5, which would otherwise be rounded up to 1,000.
   while (value >= 999.5 && unit < units.length - 1) {
     value /= 1_000;
     unit += 1;

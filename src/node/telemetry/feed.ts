@@ -1,9 +1,9 @@
-/** The events and pictures of a node for one watcher of `GET /v1/cluster/events`. */
+/** Sends a node's events and status snapshots to one subscriber of `GET /v1/cluster/events`. */
 
 import type { ClusterEvent, FollowOptions, StatusSnapshot, TelemetryUpdate } from "../../service/index.ts";
 import type { Viewer } from "./viewer.ts";
 
-/** Pictures because of a new role or leader come at least this far apart, ms. */
+/** A snapshot triggered by a new role or leader follows the previous snapshot by at least this many ms. */
 const SNAPSHOT_MS_MIN = 50;
 
 /** Both methods are called synchronously and must return quickly. */
@@ -30,7 +30,7 @@ export class TelemetryFeed {
   readonly #stop: () => void;
   #timer: NodeJS.Timeout | undefined;
   #snapshotSentMs = Number.NEGATIVE_INFINITY;
-  /** The last event that was sent. */
+  /** The sequence number of the last event that was sent. */
   #seq: number;
 
   constructor(
@@ -57,7 +57,7 @@ export class TelemetryFeed {
     this.#viewer?.close();
   }
 
-  /** After which event to continue. */
+  /** Returns the sequence number to continue after. Sends `resync` if events after `lastId` are no longer available. */
   #resume(lastId: string | undefined): number {
     if (lastId === undefined || lastId === "") return 0;
     const { run } = this.#telemetry;
@@ -86,7 +86,7 @@ export class TelemetryFeed {
     this.#listener({ kind: "picture", picture: this.#telemetry.statusSnapshot(this.#viewer) });
   }
 
-  /** A new role or leader is sent at once, but only once in a turn of the event loop. */
+  /** Schedules an early snapshot after a change of role or leader. Changes in quick succession share one snapshot. */
   #scheduleSnapshot(): void {
     if (this.#viewer === undefined) return;
     const waitMs = Math.max(0, this.#snapshotSentMs + SNAPSHOT_MS_MIN - performance.now());

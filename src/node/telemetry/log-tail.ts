@@ -3,7 +3,7 @@
 import type { Entry, LogWrite } from "../../raft/index.ts";
 import type { TailEntry } from "../../service/index.ts";
 
-/** Entries of the log that a picture shows. */
+/** The number of log entries in a status snapshot. */
 const ENTRIES_SHOWN = 40;
 
 export class LogTail {

@@ -1,20 +1,22 @@
 /**
- * How late the event loop is, as a histogram that only grows, so that several programs may read it. prom-client's own
- * gauges are reset at each scrape, measure every 10 ms, and end at p99.
+ * Measures the event loop delay with one timer, for both the metrics and the status snapshots.
+ *
+ * The histogram is cumulative, so that several scrapers can read it. The Prometheus library's own gauges would not do:
+ * they are reset on each scrape, sample only every 10 ms, and stop at p99.
  */
 
 import { Buckets, type Histogram } from "../../base/index.ts";
 
-/** How often the delay is measured, ms. Timers are no finer than 1 ms. */
+/** How often the delay is measured for the histogram, in ms. Timers have a resolution of 1 ms. */
 const PROBE_MS = 2;
 
-/** Measuring ends when nobody has read the histogram for this long, ms. */
+/** The histogram stops being filled when it has not been read for this many ms. */
 export const LOOP_WATCHED_MS = 600_000;
 
-/** A longer delay was probably a suspended machine. It counts as this long, ms. */
+/** A delay counts as at most this many ms. A longer one probably means that the machine was suspended. */
 const STALL_MS_MAX = 60_000;
 
-/** Upper bounds in seconds. */
+/** The upper bounds of the buckets, in seconds. */
 const BOUNDS = [
   0.001, 0.002, 0.003, 0.004, 0.006, 0.008, 0.01, 0.012, 0.015, 0.02, 0.025, 0.03, 0.04, 0.05, 0.075, 0.1,
   0.25, 0.5, 1, 2.5,
@@ -86,9 +88,10 @@ export class LoopDelay {
   }
 
   /**
-   * Counts a timer that fired late. The timers that should have fired during a long delay are counted too, each with
-   * the delay that was left. So a share of the values is a share of the time, as for requests at a steady rate.
-   * @param lateMs less than 0 counts as 0: a timer may fire early by a fraction.
+   * Records a timer that fired late. The timers that should have fired during a long delay are recorded too, each with
+   * the delay that remained. This corrects for coordinated omission: the histogram shows what requests arriving at a
+   * steady rate would see.
+   * @param lateMs a negative value counts as 0, since a timer can fire slightly early.
    */
   observe(lateMs: number): void {
     for (let left = Math.min(Math.max(0, lateMs), STALL_MS_MAX); ; left -= PROBE_MS) {

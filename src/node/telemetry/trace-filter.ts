@@ -1,17 +1,17 @@
 import type { Term } from "../../raft/index.ts";
 import type { TelemetryEvent } from "./events.ts";
 
-/** A node that goes on without a leader says so this often, ms. */
+/** A node that stays without a leader reports its pre-vote again at this interval, in ms. */
 const REPEAT_MS = 60_000;
 
 /**
- * Passes over the repeated pre-votes of a node that finds no leader. It asks several times a second; that would be some
- * ten thousand equal lines an hour, and push all earlier events off the list within a minute.
+ * Suppresses the repeated pre-votes of a node that finds no leader. Such a node tries several times a second, which
+ * would log about ten thousand identical lines an hour and push all earlier events out of the history within a minute.
  */
 export class TraceFilter {
   #last: { readonly term: Term; readonly atMs: number } | undefined;
 
-  /** False for a repeated attempt. @param nowMs of a monotonic clock. */
+  /** Returns false for a repeated pre-vote. @param nowMs the time on a monotonic clock. */
   accepts(event: TelemetryEvent, nowMs: number): boolean {
     if (event.kind === "leader" && event.leader !== undefined) this.#last = undefined;
     if (event.kind !== "role") return true;

@@ -4,15 +4,15 @@ import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import type { NodeId } from "../../raft/index.ts";
 import type { MessageCount, Percentiles } from "../../service/index.ts";
 
-/** Messages sent so far, by peer and kind. */
+/** The number of messages sent so far, by peer and kind. */
 type Sent = ReadonlyMap<NodeId, ReadonlyMap<string, number>>;
 
-/** Kinds of durations of which a picture has percentiles. */
+/** The kinds of duration for which a status snapshot has percentiles. */
 export type Measure = "commit" | "fsync" | "apply" | "loop";
 
-/** Microseconds: whole numbers, as these histograms count. */
+/** Durations are recorded in microseconds, because Node's histograms take only integers. */
 const UNITS_PER_MS = 1_000;
-/** Longer durations count as this long: a minute. */
+/** Longer durations are recorded as one minute. */
 const DURATION_US_MAX = 60_000 * UNITS_PER_MS;
 
 export class Viewer {
@@ -25,7 +25,7 @@ export class Viewer {
   readonly #onClose: (viewer: Viewer) => void;
   #reported: Map<NodeId, Map<string, number>>;
 
-  /** @param sent messages sent before, which do not count. */
+  /** @param sent the current message counts, which are the baseline for the first snapshot. */
   constructor(sent: Sent, onClose: (viewer: Viewer) => void) {
     this.#reported = copySent(sent);
     this.#onClose = onClose;
@@ -36,7 +36,7 @@ export class Viewer {
     this.#histograms[measure].record(Math.min(Math.max(units, 1), DURATION_US_MAX));
   }
 
-  /** Percentiles since the last call; undefined if nothing was recorded. */
+  /** Returns the percentiles since the last call, or undefined if nothing was recorded. */
   take(measure: Measure): Percentiles | undefined {
     const histogram = this.#histograms[measure];
     if (histogram.count === 0) return undefined;
@@ -50,7 +50,7 @@ export class Viewer {
     return percentiles;
   }
 
-  /** Messages since the last call. */
+  /** Returns the counts of the messages sent since the last call. */
   takeMessages(sent: Sent): readonly MessageCount[] {
     const counts: MessageCount[] = [];
     for (const [to, kinds] of sent) {
