@@ -132,7 +132,6 @@ function cannotAdd(url: string, why: string): CommandFailure {
   });
 }
 
-
 /** The part of the client that a change needs. */
 export interface ChangeCalls {
   members(options: CallOptions): Promise<{ readonly members: readonly MemberView[] }>;

@@ -236,7 +236,6 @@ const ADVICE: Readonly<Record<string, string>> = {
   TRANSFER_FAILED: `again in a moment, or to another voter; ${SEE_MEMBERS}`,
 };
 
-
 /**
  * A command cannot start because of its configuration or data directory. The message is one sentence, and the exit code
  * is 2.

@@ -225,7 +225,6 @@ function formatRecovery(recovery: Recovery, data: string): readonly string[] {
   ];
 }
 
-
 /** The only member of a new cluster, and its data directory. */
 export interface SoleMember {
   readonly data: string;

@@ -95,7 +95,6 @@ function helpText(about: Command | CommandGroup | undefined): string {
   return "options" in about ? commandHelp(about) : groupHelp(about);
 }
 
-
 /**
  * Internal variables. A launcher with `--chaos` sets the first two for the dashboard, and signals.ts sets RAFTALLY_HUP.
  */

@@ -52,7 +52,7 @@ interface JoinConfig {
   readonly as: JoinAs;
   /** Returns the current peer addresses to contact. */
   readonly seeds: () => Promise<readonly string[]>;
-  /** The seeds as they were given on the command line, for the log. */
+  /** The seeds as they were given on the command line. They are logged under this name. */
   readonly told: string;
 }
 
@@ -173,12 +173,12 @@ function joinOrBootstrap(id: string, values: ServeValues): Membership {
     );
   }
   const ownAddresses = peer.ok ? [listenPeer, peer.value] : [listenPeer];
-  const told = [...join.map(formatAddress), ...(discover === undefined ? [] : [`dns:${discover.name}`])];
+  const names = [...join.map(formatAddress), ...(discover === undefined ? [] : [`dns:${discover.name}`])];
   return {
     members: [own],
     join: {
       as: values.joinAs,
-      told: told.join(", "),
+      told: names.join(", "),
       seeds: discovery({ join, discover, own: ownAddresses }),
     },
   };

@@ -112,8 +112,8 @@ const ACCESS_POLL_MS = 5_000;
 
 /** Why a running node stops: on request, or because of a fatal error. */
 type StopReason =
-  | { readonly kind: "asked"; readonly why: string }
-  | { readonly kind: "broken"; readonly error: unknown };
+  | { readonly kind: "requested"; readonly why: string }
+  | { readonly kind: "failed"; readonly error: unknown };
 
 interface ServerParts {
   readonly log: Log;
@@ -186,7 +186,7 @@ class Server {
       sendReport({ kind: "listening" });
       void this.#warnIfOpen(service);
       const end = await this.#stopReason;
-      if (end.kind === "broken") return await this.#crash(end.error, api);
+      if (end.kind === "failed") return await this.#crash(end.error, api);
       return await this.#stopGracefully(end.why, node, api);
     } catch (error) {
       if (this.#failure !== undefined) return await this.#crash(this.#failure.error, api);
@@ -205,10 +205,10 @@ class Server {
    * Handles stop signals, the loss of the launcher, and uncaught errors. Returns a function that removes the handlers.
    */
   #watchProcess(): () => void {
-    const requestStop = (why: string): void => this.#stop({ kind: "asked", why });
+    const requestStop = (why: string): void => this.#stop({ kind: "requested", why });
     const broken = (error: unknown): void => this.#fail(error);
     // Ctrl-C in a terminal signals the whole process group. Under a launcher, wait for the launcher's SIGTERM instead.
-    const ignoreSignals = onStopSignal((signal) => {
+    const removeSignalListeners = onStopSignal((signal) => {
       if (signal !== "SIGTERM" && isSupervised()) return;
       // A second signal exits at once. Acknowledged writes are already on disk.
       if (this.#stopping.signal.aborted) this.#exitNow(signal);
@@ -219,7 +219,7 @@ class Server {
     process.on("uncaughtException", broken);
     process.on("unhandledRejection", broken);
     return () => {
-      ignoreSignals();
+      removeSignalListeners();
       process.off("disconnect", orphaned);
       process.off("uncaughtException", broken);
       process.off("unhandledRejection", broken);
@@ -384,7 +384,7 @@ class Server {
 
   #fail(error: unknown): void {
     this.#failure ??= { error };
-    this.#stop({ kind: "broken", error });
+    this.#stop({ kind: "failed", error });
   }
 
   #logNotice({ level, event, detail, term }: NodeNotice): void {
