@@ -198,7 +198,7 @@ function campaign(state: State, transfer: boolean): void {
  * refuse while the leader is alive (T11).
  */
 export function handleTimeoutNow(state: State, message: MessageOf<"timeoutNow">): void {
-  assert(message.term === state.term, "election: the term gate let another term through");
+  assert(message.term === state.term, "election: the message is of the current term");
   if (state.role.kind === "leader" || !mayCampaign(state)) return;
   campaign(state, true);
 }
@@ -235,7 +235,7 @@ function lastEntryId({ log }: State): { index: typeof log.last.index; term: Term
 }
 
 export function handleRequestVote(state: State, message: MessageOf<"requestVote">): void {
-  assert(message.term === state.term, "election: the term gate let another term through");
+  assert(message.term === state.term, "election: the message is of the current term");
   const mayVote =
     state.vote === message.from || // a repeated request,
     (state.vote === undefined && leaderOf(state) === undefined); // or no vote and no known leader (T06);
@@ -250,7 +250,7 @@ export function handleRequestVote(state: State, message: MessageOf<"requestVote"
 }
 
 export function handleVoteResponse(state: State, message: MessageOf<"voteResponse">): void {
-  assert(message.term === state.term, "election: the term gate let another term through");
+  assert(message.term === state.term, "election: the message is of the current term");
   if (state.role.kind !== "candidate") return;
   countVote(state, message.from, message.granted);
 }

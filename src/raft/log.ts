@@ -292,7 +292,7 @@ export class RaftLog {
 
   /** Replaces the whole log by a leader's snapshot (§7). */
   install(meta: SnapshotMeta): void {
-    assert(meta.index > this.#committed, "log: a snapshot is installed only if it is news");
+    assert(meta.index > this.#committed, "log: an installed snapshot is beyond the commit index");
     this.#base = meta;
     this.#entries = [];
     this.#bytes = 0;

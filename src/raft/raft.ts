@@ -565,7 +565,7 @@ function checkInvariants({ log, durability, role, term, vote, self, snapshot }: 
   assert(log.applying <= log.committed, "invariant: only committed entries are applied");
   assert(log.committed <= log.last.index, "invariant: committed entries exist");
   assert(log.last.term <= term, "invariant: no entry comes from a future term");
-  assert(durability.durable <= log.last.index, "invariant: what is durable is in the log");
+  assert(durability.durable <= log.last.index, "invariant: durable entries are in the log");
   assert(durability.durableTerm <= term, "invariant: terms reach the disk after memory");
   if (log.base.index > 0) {
     assert(snapshot !== undefined, "invariant: a compacted log has a snapshot (P11)");

@@ -194,7 +194,7 @@ describe("the configuration in force", () => {
     // The state machine is still being replaced.
     expect([log.applied, log.appliedConfiguration]).toEqual([0, second]);
     expect([log.bytes, log.unappliedBytes, log.committed, log.applying]).toEqual([0, 0, 3, 3]);
-    expect(() => log.install(meta)).toThrow("only if it is news");
+    expect(() => log.install(meta)).toThrow("beyond the commit index");
   });
 });
 

@@ -160,7 +160,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     const store = await opened.openStore({ onFailure: () => undefined });
     const meta = store.recovered.base;
     const nobody = { format: 1, clusterId: "c1", meta, bytes: 9, sha256: "0".repeat(64), digest: 0 } as const;
-    await expect(store.receiveSnapshot(nobody)).rejects.toThrow(/what is received names a configuration/);
+    await expect(store.receiveSnapshot(nobody)).rejects.toThrow(/a received snapshot has a configuration/);
     await store.close();
     const again = await (await member()).openStore({ onFailure: () => undefined });
     await expect(again.takeSnapshot()).rejects.toThrow(/must have a configuration/);
@@ -226,7 +226,9 @@ describe("a node that joins", { timeout: 180_000 }, () => {
   it("cannot be taken in by a cluster that does not name it", async () => {
     const found = await joining();
     await expect(found.joined("c1", OTHERS)).rejects.toThrow(/includes the joining node/);
-    await expect(found.joined("c1", membersWith("e".repeat(32)))).rejects.toThrow(/includes the joining node/);
+    await expect(found.joined("c1", membersWith("e".repeat(32)))).rejects.toThrow(
+      /includes the joining node/,
+    );
     expect(existsSync(join(data, "log"))).toBe(false);
     found.close();
   });

@@ -334,7 +334,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     const store = await open();
     const install = { ...store.recovered.base, index: index(50) };
     await expect(store.write({ seq: 1, append: [], install })).rejects.toThrow(
-      /only a snapshot that is here is installed/,
+      /only a local snapshot is installed/,
     );
   });
 });

@@ -69,7 +69,7 @@ describe("the index of outcomes", () => {
   it("refuses to remove what it does not hold", () => {
     const index = new OutcomeIndex();
     index.add("a", 1);
-    expect(() => index.remove("a", 2)).toThrow("what is removed is in the index");
+    expect(() => index.remove("a", 2)).toThrow("a removed outcome is in the index");
     expect(() => index.add("a", 0)).toThrow("serials begin at 1");
   });
 });

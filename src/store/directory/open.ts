@@ -193,7 +193,7 @@ class OpenStore implements NodeStore {
       const { install, compact } = write;
       // The log may drop only entries that a durable snapshot covers (P10, P11).
       if (install !== undefined) {
-        assert(snapshots.find(install) !== undefined, "store: only a snapshot that is here is installed");
+        assert(snapshots.find(install) !== undefined, "store: only a local snapshot is installed");
       }
       if (compact !== undefined) {
         const covered = snapshots.latest()?.manifest.meta.index ?? 0;

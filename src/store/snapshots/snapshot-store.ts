@@ -209,7 +209,7 @@ export class SnapshotStore {
   async receive(manifest: SnapshotManifest): Promise<IncomingSnapshot> {
     assert(manifest.clusterId === this.#clusterId, "snapshot: only this cluster's snapshots are received");
     const { configuration } = manifest.meta;
-    assert(!isNoConfiguration(configuration), "snapshot: what is received names a configuration");
+    assert(!isNoConfiguration(configuration), "snapshot: a received snapshot has a configuration");
     const name = partName(manifest);
     return this.#orFail("receive a snapshot", () =>
       this.#serial.run(async () => {

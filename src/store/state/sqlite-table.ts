@@ -576,7 +576,7 @@ export class OutcomeIndex {
   remove(key: string, serial: number): void {
     let slot = this.#homeSlot(this.#hash(key));
     while (this.#serials[slot] !== serial) {
-      assert(this.#serials[slot] !== 0, "outcomes: what is removed is in the index");
+      assert(this.#serials[slot] !== 0, "outcomes: a removed outcome is in the index");
       slot = this.#after(slot);
     }
     this.#free(slot);
