@@ -13,16 +13,16 @@ import {
 } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
-import { type ApiContext, type ApiHandler, Call, type Route, type RouteNeed } from "./call.ts";
+import { type ApiContext, type ApiHandler, Call, type Route, type RoutePermission } from "./call.ts";
 import { FORWARDED_BY } from "./forward.ts";
 import { ProblemError } from "./problem.ts";
 import { endStreamOf } from "./sse.ts";
 import { pathOf } from "./target.ts";
 
 /** How often it is looked whether those who read a stream may go on, ms. */
-const STREAMS_MS = 500;
+const STREAM_RECHECK_MS = 500;
 /** A node that starts has read its state by then, ms. */
-const STARTING_MS = 20_000;
+const STARTUP_WAIT_MS = 20_000;
 
 /** For the log: a request that changed the cluster, its tokens, or who may do what. */
 export interface OperatorRequest {
@@ -34,21 +34,21 @@ export interface OperatorRequest {
 }
 
 export class AccessGate {
-  readonly #desk: Authenticator;
+  readonly #authenticator: Authenticator;
   readonly #onOperated: ((request: OperatorRequest) => void) | undefined;
-  readonly #streams: Map<ServerResponse, Reader> = new Map();
+  readonly #streams: Map<ServerResponse, OpenStream> = new Map();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(authenticator: Authenticator, onOperated: ((request: OperatorRequest) => void) | undefined) {
-    this.#desk = authenticator;
+    this.#authenticator = authenticator;
     this.#onOperated = onOperated;
   }
 
   /** The route's handler for those who may use it. */
   guard(route: Route): ApiHandler {
     const need = route.permission;
-    const isTold = route.method !== "GET" && (need === "operate" || need === "operator");
-    const handler = isTold ? this.#telling(route.handler) : route.handler;
+    const isAudited = route.method !== "GET" && (need === "operate" || need === "operator");
+    const handler = isAudited ? this.#withAuditLog(route.handler) : route.handler;
     if (need === "nothing") return handler;
     return (context) => {
       const token = tokenOf(context);
@@ -64,22 +64,26 @@ export class AccessGate {
     { permission: need, stream }: Route,
     token: string | undefined,
   ): Identified | Promise<Identified> {
-    if (need === "operator" && token !== undefined) return this.#desk.find(token);
-    if (need !== "read") return this.#desk.identify(token, "latest");
+    if (need === "operator" && token !== undefined) return this.#authenticator.find(token);
+    if (need !== "read") return this.#authenticator.identify(token, "latest");
     const target = context.env?.incoming?.url ?? context.req.url;
     // Streams are looked at again while they are read.
-    if (stream) return this.#readerOf(context, target, token);
-    return this.#desk.identify(token, target.includes("consistency=stale") ? "latest" : "current");
+    if (stream) return this.#identifyWatcher(context, target, token);
+    return this.#authenticator.identify(token, target.includes("consistency=stale") ? "latest" : "current");
   }
 
   /** A browser never opens a stream again that was refused. So one that goes on waits for a node that is starting. */
-  async #readerOf(context: ApiContext, target: string, token: string | undefined): Promise<Identified> {
+  async #identifyWatcher(
+    context: ApiContext,
+    target: string,
+    token: string | undefined,
+  ): Promise<Identified> {
     const isResumed = target.includes("after=") || new Call(context).header("last-event-id") !== undefined;
-    const untilMs = performance.now() + (isResumed ? STARTING_MS : 0);
+    const untilMs = performance.now() + (isResumed ? STARTUP_WAIT_MS : 0);
     for (;;) {
-      const caller = await this.#desk.identify(token, "latest");
+      const caller = await this.#authenticator.identify(token, "latest");
       if (caller === "unknown" || !("kind" in caller) || performance.now() >= untilMs) return caller;
-      await sleep(STREAMS_MS);
+      await sleep(STREAM_RECHECK_MS);
     }
   }
 
@@ -100,19 +104,19 @@ export class AccessGate {
     }
     if ("kind" in caller) {
       // The others judge by the keys in the request, and say it in their own form.
-      if (need === "operate" || need === "operator") throw errorOf(caller);
-    } else judge(caller, need);
+      if (need === "operate" || need === "operator") throw toProblemError(caller);
+    } else checkRoutePermission(caller, need);
     if ("kind" in caller || caller.permissions !== EVERYTHING || caller.token !== undefined)
       context.set("caller", caller);
     const outgoing = context.env?.outgoing;
-    if (outgoing !== undefined && stream) this.#follow(outgoing, { context, token, caller });
+    if (outgoing !== undefined && stream) this.#trackStream(outgoing, { context, token, caller });
     return handler(context);
   }
 
-  #telling(handler: ApiHandler): ApiHandler {
+  #withAuditLog(handler: ApiHandler): ApiHandler {
     return async (context) => {
       const response = await handler(context);
-      this.#desk.renew();
+      this.#authenticator.renew();
       const { headers } = response;
       // The leader tells it, and not who has passed it on.
       if (response.status >= 300 || headers.has(FORWARDED_BY)) return response;
@@ -127,30 +131,30 @@ export class AccessGate {
 
   /** To be called for every refusal. */
   count(error: Error): void {
-    if (!(error instanceof ProblemError) || !ofAccess(error.code)) return;
-    this.#desk.refusals.count(error.code === "NOT_ALLOWED" ? "notAllowed" : "withoutToken");
+    if (!(error instanceof ProblemError) || !isAccessError(error.code)) return;
+    this.#authenticator.refusals.count(error.code === "NOT_ALLOWED" ? "notAllowed" : "withoutToken");
   }
 
   /** Streams outlive what their readers were allowed when they began. */
-  #follow(outgoing: ServerResponse, reader: Reader): void {
+  #trackStream(outgoing: ServerResponse, reader: OpenStream): void {
     // The client may have left while it was found out who it is.
     if (outgoing.destroyed) return;
     this.#streams.set(outgoing, reader);
     outgoing.once("close", () => this.#streams.delete(outgoing));
-    this.#timer ??= setInterval(() => void this.#review(), STREAMS_MS).unref();
+    this.#timer ??= setInterval(() => void this.#recheckStreams(), STREAM_RECHECK_MS).unref();
   }
 
-  async #review(): Promise<void> {
+  async #recheckStreams(): Promise<void> {
     if (this.#streams.size === 0) {
       clearInterval(this.#timer);
       this.#timer = undefined;
     }
     for (const [outgoing, { context, token, caller }] of this.#streams) {
-      const now = await this.#desk.identify(token, "latest");
+      const now = await this.#authenticator.identify(token, "latest");
       // The node cannot say.
       if (now !== "unknown" && "kind" in now) continue;
       // It began before the node had a state.
-      if ("kind" in caller && now !== "unknown" && mayAskNodes(now)) {
+      if ("kind" in caller && now !== "unknown" && mayReadStatus(now)) {
         context.set("caller", now);
         this.#streams.set(outgoing, { context, token, caller: now });
       } else if (now === "unknown" || "kind" in caller || !areEqual(now, caller)) {
@@ -162,13 +166,13 @@ export class AccessGate {
 }
 
 /** Of a stream. */
-interface Reader {
+interface OpenStream {
   readonly context: ApiContext;
   readonly token: string | undefined;
   readonly caller: Exclude<Identified, "unknown">;
 }
 
-function errorOf({ code, detail, retryAfterMs }: NodeRefusal): ProblemError {
+function toProblemError({ code, detail, retryAfterMs }: NodeRefusal): ProblemError {
   return new ProblemError(code, detail, { retryAfterMs });
 }
 
@@ -177,7 +181,7 @@ function areEqual(a: Caller, b: Caller): boolean {
 }
 
 /** Whether a refusal is for want of a token or a right. */
-export function ofAccess(code: ErrorCode): boolean {
+export function isAccessError(code: ErrorCode): boolean {
   return code === "NOT_ALLOWED" || code === "TOKEN_REQUIRED";
 }
 
@@ -195,11 +199,11 @@ export function tokenOf(context: ApiContext): string | undefined {
   return BEARER.exec(header)?.[1];
 }
 
-function mayAskNodes({ permissions: rights, token }: Caller): boolean {
-  return rights === EVERYTHING || token !== undefined;
+function mayReadStatus({ permissions, token }: Caller): boolean {
+  return permissions === EVERYTHING || token !== undefined;
 }
 
-function judge(caller: Caller, need: RouteNeed): void {
+function checkRoutePermission(caller: Caller, need: RoutePermission): void {
   if (need === "nothing") return;
   if (need === "operator") {
     if (caller.isOperator) return;
@@ -208,11 +212,11 @@ function judge(caller: Caller, need: RouteNeed): void {
     throw new ProblemError(caller.token === undefined ? "TOKEN_REQUIRED" : "NOT_ALLOWED", detail);
   }
   if (need === "known") {
-    if (mayAskNodes(caller)) return;
+    if (mayReadStatus(caller)) return;
     throw new ProblemError("TOKEN_REQUIRED", "what nodes tell of themselves is for those with a token");
   }
   const missing = unmet(caller.permissions, [{ permission: need, start: undefined }]);
-  if (missing !== undefined) throw refusalOf(caller, missing);
+  if (missing !== undefined) throw permissionError(caller, missing);
 }
 
 /**
@@ -220,14 +224,14 @@ function judge(caller: Caller, need: RouteNeed): void {
  * @param positions whether each need is that of one operation in a batch, and the refusal names its position.
  * @throws {ProblemError} NOT_ALLOWED, TOKEN_REQUIRED, or why the node cannot say.
  */
-export function permit({ caller }: Call, needs: () => readonly Need[], positions = false): void {
+export function requirePermissions({ caller }: Call, needs: () => readonly Need[], positions = false): void {
   if (caller === undefined) return;
-  if ("kind" in caller) throw errorOf(caller);
+  if ("kind" in caller) throw toProblemError(caller);
   if (caller.permissions === EVERYTHING) return;
   const all = needs();
   const missing = unmet(caller.permissions, all);
   if (missing === undefined) return;
-  throw refusalOf(caller, missing, positions ? { position: all.indexOf(missing) } : {});
+  throw permissionError(caller, missing, positions ? { position: all.indexOf(missing) } : {});
 }
 
 /**
@@ -235,7 +239,7 @@ export function permit({ caller }: Call, needs: () => readonly Need[], positions
  * refuse what its client retries.
  * @throws {ProblemError} TOKEN_REQUIRED.
  */
-export function refuseStrangers({ caller }: Call): void {
+export function requireSessionToken({ caller }: Call): void {
   if (caller === undefined || "kind" in caller || caller.token !== undefined) return;
   throw new ProblemError(
     "TOKEN_REQUIRED",
@@ -252,7 +256,11 @@ export function mayReadAll({ caller }: Call): boolean {
   return !("kind" in caller) && unmet(caller.permissions, [{ permission: "read", start: "" }]) === undefined;
 }
 
-function refusalOf(caller: Caller, missing: Need, where: { readonly position?: number } = {}): ProblemError {
+function permissionError(
+  caller: Caller,
+  missing: Need,
+  where: { readonly position?: number } = {},
+): ProblemError {
   const code = caller.token === undefined ? "TOKEN_REQUIRED" : "NOT_ALLOWED";
   return new ProblemError(code, refusalText(caller, missing), {
     prefixes: caller.permissions[missing.permission] ?? [],

@@ -14,7 +14,7 @@ import { Metrics } from "./metrics.ts";
 import type { PageOptions } from "./page.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
 import { RateLimiter } from "./rate-limit.ts";
-import { type AnsweredRequest, tellRequests } from "./request-log.ts";
+import { type AnsweredRequest, logRequests } from "./request-log.ts";
 import { mount, type RouteDeclaration, type RouteServices } from "./route.ts";
 import { ROUTES } from "./routes/all.ts";
 import { READ_ROUTES } from "./routes/reads.ts";
@@ -75,8 +75,8 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     getPath: (request, from) => pathOf(targetOf(request, from?.env)),
   });
   const forwards = options.writes === "forward";
-  const passOn = forwarding(service, options, !forwards);
-  const toLeader = forwards ? passOn : passOnForPages(passOn, redirectWithinScheme(passOn));
+  const forward = forwarding(service, options, !forwards);
+  const toLeader = forwards ? forward : passOnForPages(forward, redirectWithinScheme(forward));
   const onError = options.onError ?? ((): void => undefined);
   const metrics = options.metrics ?? new Metrics(service, options);
   const { rateLimit, limits = new OwnLimits(rateLimit) } = options;
@@ -85,7 +85,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const services: RouteServices = {
     service,
     toLeader,
-    forward: passOn,
+    forward,
     limits,
     authenticator,
     metrics,
@@ -120,9 +120,9 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   );
   api.onError((error, context) => {
     access.count(error);
-    return gate.leave(context, answerThrown(error, context, options));
+    return gate.leave(context, respondToError(error, context, options));
   });
-  if (options.onRequest !== undefined) tellRequests(api, options.onRequest);
+  if (options.onRequest !== undefined) logRequests(api, options.onRequest);
   return api;
 }
 
@@ -130,30 +130,30 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
 function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], gate: Gate): Response {
   const call = new Call(context);
   const path = pathOf(call.target);
-  const fitting = routes.filter((route) => matches(route.path, path));
-  if (fitting.length === 0) {
-    const advice = routes.some((route) => fitsWithSlashes(route, context.req.method, path))
+  const candidates = routes.filter((route) => matches(route.path, path));
+  if (candidates.length === 0) {
+    const advice = routes.some((route) => matchesWithSlashes(route, context.req.method, path))
       ? "a slash in a key is written %2F. If it was sent like that, a proxy on the way has decoded it, and has to pass paths on as they come"
       : "GET / lists the routes";
     const detail = `there is no ${path.slice(0, 200)}; ${advice}`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
   }
   if (isPreflight(call)) {
-    if (gate.knows(context)) return preflightResponse(allowed(fitting), call.requestId());
+    if (gate.knows(context)) return preflightResponse(allowed(candidates), call.requestId());
     throw new ProblemError(
       "FOREIGN_ORIGIN",
       "only pages that a member of the cluster has served may ask for this",
     );
   }
-  const asked = context.req.method === "HEAD" ? "GET" : context.req.method;
-  const matching = fitting.find(({ method }) => method === asked);
+  const requestMethod = context.req.method === "HEAD" ? "GET" : context.req.method;
+  const matching = candidates.find(({ method }) => method === requestMethod);
   if (matching !== undefined) {
     // The router refused the path because its parameter is empty. Routes below /v1 have their own error for that.
     if (path.startsWith("/v1/")) matching.param?.parse(call);
     const detail = `there is no ${path.slice(0, 200)}: a part of it is empty`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
   }
-  const allow = allowed(fitting);
+  const allow = allowed(candidates);
   const detail = `${context.req.method} does not fit ${path.slice(0, 200)}; allowed: ${allow}`;
   return problemResponse("METHOD_NOT_ALLOWED", { detail, allow }, call.requestId());
 }
@@ -180,14 +180,22 @@ function matches(route: string, path: string): boolean {
 }
 
 /** Whether `path` would match `route` if the key may contain slashes. */
-function fitsWithSlashes({ method, path: route }: RouteDeclaration, asked: string, path: string): boolean {
+function matchesWithSlashes(
+  { method, path: route }: RouteDeclaration,
+  requestMethod: string,
+  path: string,
+): boolean {
   const [before, after] = route.split(/:(?:key|tenant)/);
-  if (before === undefined || after === undefined || method !== (asked === "HEAD" ? "GET" : asked))
+  if (
+    before === undefined ||
+    after === undefined ||
+    method !== (requestMethod === "HEAD" ? "GET" : requestMethod)
+  )
     return false;
   return path.startsWith(before) && path.endsWith(after) && path.length > before.length + after.length;
 }
 
-function answerThrown(error: Error, context: ApiContext, options: ApiOptions): Response {
+function respondToError(error: Error, context: ApiContext, options: ApiOptions): Response {
   const requestId = new Call(context).requestId();
   if (error instanceof ProblemError) return problemResponse(error.code, error.particulars, requestId);
   if (error instanceof InvariantViolation) options.onFatal(error);

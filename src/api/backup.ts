@@ -2,7 +2,7 @@
 
 import type { BackupStream } from "../node/index.ts";
 import type { Backup, NodeService } from "../service/index.ts";
-import { memberOf } from "./json.ts";
+import { ownProperty } from "./json.ts";
 
 /** Writes a backup file. A parameter, so that tests need no store. */
 export type BackupWriter = (backup: Backup, createdBy: string) => BackupStream | Promise<BackupStream>;
@@ -20,11 +20,11 @@ export async function backupDueMs(service: Pick<NodeService, "read">): Promise<n
   const result = await service.read({ kind: "settings" }, "stale");
   if (result.kind === "failed" || result.answer.kind !== "settings") return undefined;
   const text = result.answer.settings.get(BACKUP_SETTING);
-  const due = text === undefined ? undefined : memberOf(JSON.parse(text), "due");
+  const due = text === undefined ? undefined : ownProperty(JSON.parse(text), "due");
   return typeof due === "number" ? due : undefined;
 }
 
-interface StreamDuties {
+interface StreamCallbacks {
   release(): void;
   readonly gone: AbortSignal;
   /** Hears that the file cannot be read. Returns whether that has broken the connection off. */
@@ -35,9 +35,9 @@ interface StreamDuties {
  * Streams the file at the pace of the client. The snapshot is released after the last chunk, when the client is gone, and
  * when reading fails, which breaks the connection.
  */
-export function streamOf(
+export function streamBackup(
   file: BackupStream,
-  { release, gone, fail }: StreamDuties,
+  { release, gone, fail }: StreamCallbacks,
 ): ReadableStream<Uint8Array> {
   const chunks = file[Symbol.asyncIterator]();
   let isOver = false;

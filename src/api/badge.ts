@@ -1,6 +1,6 @@
 /** Draws a badge as SVG. */
 
-export interface BadgeLook {
+export interface BadgeStyle {
   readonly label: string;
   /** As SVG has it. */
   readonly color: string;
@@ -18,14 +18,14 @@ const WIDTH_PX = 7;
 const MARGIN_PX = 6;
 
 /** A picture 20 px high: the label on the left, the number on the right. */
-export function drawing(value: string, { label, color }: BadgeLook): string {
-  const left = label === "" ? 0 : widthOf(label) + 2 * MARGIN_PX;
-  const right = widthOf(value) + 2 * MARGIN_PX;
+export function drawBadge(value: string, { label, color }: BadgeStyle): string {
+  const left = label === "" ? 0 : textWidth(label) + 2 * MARGIN_PX;
+  const right = textWidth(value) + 2 * MARGIN_PX;
   const width = left + right;
   const name = escapeXml(label === "" ? value : `${label}: ${value}`);
   const texts = [
-    ...(label === "" ? [] : [textAt(left / 2, label, widthOf(label))]),
-    textAt(left + right / 2, value, widthOf(value)),
+    ...(label === "" ? [] : [textAt(left / 2, label, textWidth(label))]),
+    textAt(left + right / 2, value, textWidth(value)),
   ];
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="20" role="img" aria-label="${name}">`,
@@ -45,7 +45,7 @@ function textAt(x: number, text: string, width: number): string {
   return `<text x="${x}" y="14" textLength="${width}" lengthAdjust="spacingAndGlyphs">${escapeXml(text)}</text>`;
 }
 
-function widthOf(text: string): number {
+function textWidth(text: string): number {
   const widths = Array.from(text, (char) => WIDTHS.find(([, known]) => known.test(char))?.[0] ?? WIDTH_PX);
   return Math.ceil(widths.reduce((sum, width) => sum + width, 0));
 }

@@ -11,9 +11,9 @@ import { originForm } from "./target.ts";
 import { whyNotUtf8 } from "./unreadable.ts";
 
 /** The server adds Node's request. Calls within the process (`app.request`) have none. */
-export type ApiEnv = { Bindings: Partial<HttpBindings>; Variables: { caller?: Known } };
+export type ApiEnv = { Bindings: Partial<HttpBindings>; Variables: { caller?: KnownCaller } };
 /** Who asks, or why the node cannot say what that one may do. */
-type Known = Exclude<Identified, "unknown">;
+type KnownCaller = Exclude<Identified, "unknown">;
 /** The application, to be served by `serveApi` or asked in process with `app.request`. */
 export type Api = Hono<ApiEnv>;
 export type ApiContext = Context<ApiEnv>;
@@ -41,7 +41,7 @@ export class Call {
   /** Path and query, still encoded. */
   readonly target: string;
   /** Undefined for those who may do everything. */
-  readonly caller: Known | undefined;
+  readonly caller: KnownCaller | undefined;
   readonly #request: Request;
   readonly #incoming: IncomingMessage | undefined;
   #body: Buffer | undefined;
@@ -68,7 +68,7 @@ export class Call {
    * Breaks the connection in the middle of an answer that cannot be completed, so that the client sees that it is too short.
    * False if there is no connection, within the process.
    */
-  breakOff(): boolean {
+  abortConnection(): boolean {
     this.#incoming?.socket.destroy();
     return this.#incoming !== undefined;
   }
@@ -116,7 +116,7 @@ export class Call {
   async body(bytesMax: number): Promise<Buffer> {
     const reading =
       this.#incoming === undefined
-        ? readBounded(this.#request, bytesMax)
+        ? readInProcess(this.#request, bytesMax)
         : readIncoming(this.#incoming, bytesMax);
     this.#body = await reading;
     return this.#body;
@@ -141,7 +141,7 @@ export const BODY_BYTES_MAX = 1_048_576;
  * The text of a JSON body; undefined if there is no body or it is empty.
  * @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON.
  */
-export async function jsonTextOf(call: Call): Promise<string | undefined> {
+export async function readJsonText(call: Call): Promise<string | undefined> {
   const length = call.header("content-length");
   if (length !== undefined && Number(length) > BODY_BYTES_MAX) throw tooLarge(BODY_BYTES_MAX);
   // If the length is known, a wrong type is refused before the body is read.
@@ -149,28 +149,28 @@ export async function jsonTextOf(call: Call): Promise<string | undefined> {
   const bytes = await call.body(BODY_BYTES_MAX);
   if (bytes.length === 0) return undefined;
   refuseOtherTypes(call);
-  return textOf(call, bytes);
+  return decodeBody(call, bytes);
 }
 
 /** The types of clients that name none, such as `curl -d`. */
 const UNTYPED: ReadonlySet<string> = new Set(["application/x-www-form-urlencoded", "text/plain"]);
 
 /**
- * Like {@link jsonTextOf}, but the body needs no Content-Type. Forms of foreign pages are refused by their origin (gate.ts).
+ * Like {@link readJsonText}, but the body needs no Content-Type. Forms of foreign pages are refused by their origin (gate.ts).
  * @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON.
  */
-export async function untypedJsonTextOf(call: Call): Promise<string | undefined> {
+export async function readUntypedJsonText(call: Call): Promise<string | undefined> {
   const type = call.header("content-type")?.split(";", 1)[0]?.trim().toLowerCase();
   const isUntyped = (type === undefined || UNTYPED.has(type)) && !call.isRepeated("content-type");
-  if (!isUntyped || call.header("content-encoding") !== undefined) return jsonTextOf(call);
-  return textOf(call, await call.body(BODY_BYTES_MAX));
+  if (!isUntyped || call.header("content-encoding") !== undefined) return readJsonText(call);
+  return decodeBody(call, await call.body(BODY_BYTES_MAX));
 }
 
 /** Windows programs put this before UTF-8 text. A parser may ignore it (RFC 8259, section 8.1). */
 const BYTE_ORDER_MARK = "\ufeff";
 
 /** Undefined if there is nothing in `bytes`. @throws {ProblemError} INVALID_JSON. */
-function textOf(call: Call, bytes: Buffer): string | undefined {
+function decodeBody(call: Call, bytes: Buffer): string | undefined {
   if (!isUtf8(bytes) || encodingOf(bytes) !== "utf-8") {
     throw new ProblemError("INVALID_JSON", `the body is not valid UTF-8: ${whyNotUtf8(bytes)}`);
   }
@@ -258,7 +258,7 @@ function readIncoming(incoming: IncomingMessage, bytesMax: number): Promise<Buff
 }
 
 /** Reads the body of a request within the process. */
-async function readBounded(request: Request, bytesMax: number): Promise<Buffer> {
+async function readInProcess(request: Request, bytesMax: number): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   if (request.body === null) return Buffer.alloc(0);
@@ -276,15 +276,15 @@ export type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 /**
  * What a caller needs before the request is parsed. `nothing`: the route is public. `known`: any token, or none while
  * access is open. `operator`: a token with the permission to operate, even while access is open. A permission: that
- * permission for at least one key; `permit` checks the keys of the request later.
+ * permission for at least one key; `requirePermissions` checks the keys of the request later.
  */
-export type RouteNeed = "nothing" | "known" | "operator" | Permission;
+export type RoutePermission = "nothing" | "known" | "operator" | Permission;
 
 export interface Route {
   readonly method: Method;
   /** Still encoded. A segment that begins with `:` matches any segment that is not empty. */
   readonly path: string;
-  readonly permission: RouteNeed;
+  readonly permission: RoutePermission;
   readonly handler: ApiHandler;
   /** Set for event streams. The caller's permission is checked again while the stream is open. */
   readonly stream?: true;

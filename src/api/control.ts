@@ -15,7 +15,7 @@ export const LOOPBACK: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", 
  * Whether the request comes from this machine and was meant for it. By the name alone it could come from anywhere, and
  * by the address alone a foreign page could have had its own name resolved to this machine.
  */
-export function isFromHere(context: ApiContext, call: Call): boolean {
+export function isLocalRequest(context: ApiContext, call: Call): boolean {
   const env: Partial<ApiContext["env"]> | undefined = context.env;
   const address = env?.incoming?.socket.remoteAddress;
   const here = address !== undefined && /^(?:::ffff:)?127\.|^::1$/.test(address);

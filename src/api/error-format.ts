@@ -1,6 +1,6 @@
 /** Rewrites problem documents into the error formats of other counter services. */
 
-import { ofAccess } from "./access.ts";
+import { isAccessError } from "./access.ts";
 import type { ApiContext, Call } from "./call.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
 
@@ -29,7 +29,7 @@ export function withErrorFormat(format: ErrorFormat, serve: Serve): Serve {
       response = await serve(context, call);
     } catch (error) {
       // Access errors stay problem documents, because most of them are raised before the handler runs.
-      if (!(error instanceof ProblemError) || ofAccess(error.code)) throw error;
+      if (!(error instanceof ProblemError) || isAccessError(error.code)) throw error;
       response = problemResponse(error.code, error.particulars, call.requestId());
     }
     // The leader's response to a forwarded request has already been rewritten.

@@ -18,15 +18,15 @@ export function parseExpiry(text: string): Expiry | undefined {
 }
 
 /** Longer texts are none. */
-const MOMENT_CHARACTERS_MAX = 64;
+const TIMESTAMP_CHARACTERS_MAX = 64;
 /** RFC 3339, section 5.6: the time zone is part of it. */
-const MOMENT =
+const TIMESTAMP =
   /^([0-9]{4})-([0-9]{2})-([0-9]{2})[T ][0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]{1,9})?(?:Z|[+-][0-9]{2}:[0-9]{2})$/;
 
 /** In ms since 1970; NaN if it is no moment, or an earlier one. */
 export function parseTimestamp(text: string): number {
-  const upper = text.length > MOMENT_CHARACTERS_MAX ? "" : text.toUpperCase();
-  const [, year, month, day] = MOMENT.exec(upper) ?? [];
+  const upper = text.length > TIMESTAMP_CHARACTERS_MAX ? "" : text.toUpperCase();
+  const [, year, month, day] = TIMESTAMP.exec(upper) ?? [];
   // Date.parse takes 30 February for 2 March.
   const isDay = new Date(Date.UTC(Number(year), Number(month) - 1, Number(day))).getUTCDate() === Number(day);
   const ms = isDay ? Date.parse(upper.replace(" ", "T")) : Number.NaN;

@@ -105,7 +105,7 @@ export function parseIdempotencyKey(text: string): string {
 }
 
 const SESSION_FORM = "Raftally-Session must be of the form: id=12, seq=3, first=3";
-const SESSION_MEMBERS = ["id", "seq", "first"] as const;
+const SESSION_FIELDS = ["id", "seq", "first"] as const;
 
 /**
  * The value of `Raftally-Session`: an RFC 8941 dictionary of three integers (at most 15 digits each, as there).
@@ -117,7 +117,7 @@ export function parseSession(text: string): IdempotencyToken {
     const match = /^[ \t]*([a-z]+)=([0-9]{1,15})[ \t]*$/.exec(part);
     if (match === null) throw new ProblemError("INVALID_HEADER", SESSION_FORM);
     const [, name = "", digits = ""] = match;
-    if (!SESSION_MEMBERS.some((member) => member === name) || found.has(name)) {
+    if (!SESSION_FIELDS.some((field) => field === name) || found.has(name)) {
       throw new ProblemError(
         "INVALID_HEADER",
         `${SESSION_FORM}; ${name.slice(0, 64)} is unknown or given twice`,

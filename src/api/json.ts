@@ -83,7 +83,7 @@ function duplicateName(text: string): string | undefined {
       const end = endOfString(text, at);
       const names = seen[depth - 1];
       if (names !== undefined && isFollowedByColon(text, end)) {
-        const name = nameOf(text, at, end);
+        const name = decodeName(text, at, end);
         if (names.has(name)) return name;
         names.add(name);
       }
@@ -107,7 +107,7 @@ function isFollowedByColon(text: string, end: number): boolean {
   return text.charCodeAt(at) === COLON;
 }
 
-function nameOf(text: string, start: number, end: number): string {
+function decodeName(text: string, start: number, end: number): string {
   const raw = text.slice(start + 1, end);
   return raw.includes("\\") ? String(JSON.parse(text.slice(start, end + 1))) : raw;
 }
@@ -135,7 +135,7 @@ function shorten(text: string): string {
 }
 
 /** What `value` holds under `name`, if it holds it itself. */
-export function memberOf(value: unknown, name: PropertyKey): unknown {
+export function ownProperty(value: unknown, name: PropertyKey): unknown {
   if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
   return (value as Readonly<Record<PropertyKey, unknown>>)[name];
 }

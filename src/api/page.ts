@@ -43,13 +43,15 @@ interface Dashboard {
 
 /** Reads the built dashboard into memory. Returns undefined if it has not been built. */
 export function loadDashboard({ directory }: PageOptions): Dashboard | undefined {
-  const html = readIfThere(join(directory, "index.html"));
+  const html = readIfExists(join(directory, "index.html"));
   const assets = readAssets(join(directory, "assets"));
-  return html === undefined || assets === undefined ? undefined : { index: assetOf(".html", html), assets };
+  return html === undefined || assets === undefined
+    ? undefined
+    : { index: createAsset(".html", html), assets };
 }
 
-export function give(call: Call, asset: Asset, headers: Readonly<Record<string, string>>): Response {
-  const encoding = encodingOf(call.header("accept-encoding"));
+export function assetResponse(call: Call, asset: Asset, headers: Readonly<Record<string, string>>): Response {
+  const encoding = chooseEncoding(call.header("accept-encoding"));
   const etag = `"${asset.etag}-${encoding}"`;
   const all: Record<string, string> = {
     ...headers,
@@ -57,7 +59,7 @@ export function give(call: Call, asset: Asset, headers: Readonly<Record<string, 
     "X-Content-Type-Options": "nosniff",
     "X-Request-Id": call.requestId(),
   };
-  if (named(call.header("if-none-match")).some((tag) => tag.replace(/^W\//, "") === etag)) {
+  if (splitList(call.header("if-none-match")).some((tag) => tag.replace(/^W\//, "") === etag)) {
     return new Response(null, { status: 304, headers: all });
   }
   const bytes = asset.bytes[encoding];
@@ -74,14 +76,14 @@ function readAssets(directory: string): ReadonlyMap<string, Asset> | undefined {
   return new Map(
     names.map((name) => {
       const path = join(directory, name);
-      const [br, gzip] = [readIfThere(path + SUFFIXES.br), readIfThere(path + SUFFIXES.gzip)];
-      return [name, assetOf(extname(name), readFileSync(path), { br, gzip })];
+      const [br, gzip] = [readIfExists(path + SUFFIXES.br), readIfExists(path + SUFFIXES.gzip)];
+      return [name, createAsset(extname(name), readFileSync(path), { br, gzip })];
     }),
   );
 }
 
 /** @param made what the build has compressed; the rest is compressed now, once. */
-function assetOf(
+function createAsset(
   extension: string,
   bytes: Buffer<ArrayBuffer>,
   made: {
@@ -100,7 +102,7 @@ function assetOf(
   };
 }
 
-function readIfThere(path: string): Buffer<ArrayBuffer> | undefined {
+function readIfExists(path: string): Buffer<ArrayBuffer> | undefined {
   try {
     return readFileSync(path);
   } catch (error) {
@@ -110,10 +112,10 @@ function readIfThere(path: string): Buffer<ArrayBuffer> | undefined {
 }
 
 /** What the page may do: run and style itself, and talk to the nodes. */
-export function policy(status: NodeStatus, control: PageControl | undefined): string {
+export function contentSecurityPolicy(status: NodeStatus, control: PageControl | undefined): string {
   const connect = [
     "'self'",
-    ...originsOf(status),
+    ...memberOrigins(status),
     ...(control === undefined ? [] : [new URL(control.url).origin]),
   ];
   return [
@@ -135,7 +137,7 @@ export function policy(status: NodeStatus, control: PageControl | undefined): st
  * A policy cannot name an IPv6 address: host-char is a letter, a digit or a hyphen (CSP3, section 2.3.1). The narrowest
  * source that lets one through is any host with this scheme and port, and so Chromium, Firefox and WebKit take it.
  */
-function originsOf({ apiUrl, configuration }: NodeStatus): readonly string[] {
+function memberOrigins({ apiUrl, configuration }: NodeStatus): readonly string[] {
   const urls = [apiUrl, ...configuration.members.map(({ api }) => api)].filter((url) => URL.canParse(url));
   return urls.map((url) => {
     const { protocol, hostname, port, origin } = new URL(url);
@@ -151,7 +153,7 @@ interface AcceptedType {
 
 /** What a list such as `text/html, *\/*;q=0.8` holds, in lower case. */
 function preferences(header: string | undefined): readonly AcceptedType[] {
-  return named(header).map((item) => {
+  return splitList(header).map((item) => {
     const [name = "", ...parameters] = item
       .toLowerCase()
       .split(";")
@@ -161,7 +163,7 @@ function preferences(header: string | undefined): readonly AcceptedType[] {
   });
 }
 
-function named(list: string | undefined): readonly string[] {
+function splitList(list: string | undefined): readonly string[] {
   return (list ?? "").split(",").flatMap((item) => (item.trim() === "" ? [] : [item.trim()]));
 }
 
@@ -170,7 +172,7 @@ export function acceptsHtml(accept: string | undefined): boolean {
   return preferences(accept).some(({ name, quality }) => name === "text/html" && quality > 0);
 }
 
-function encodingOf(acceptEncoding: string | undefined): Encoding {
+function chooseEncoding(acceptEncoding: string | undefined): Encoding {
   const wanted = preferences(acceptEncoding);
   const accepts = (encoding: string): boolean =>
     wanted.some(({ name, quality }) => name === encoding && quality > 0);

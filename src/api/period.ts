@@ -6,7 +6,7 @@ import { ProblemError } from "./problem.ts";
 
 export const ZONE_FORM = 'the name of a time zone, such as "Europe/Berlin" or "UTC"';
 
-export function zoneOf(text: string): string | undefined {
+export function parseZone(text: string): string | undefined {
   return isTimeZone(text) ? text : undefined;
 }
 
@@ -17,7 +17,7 @@ const LONGEST = { name: "0".repeat(PERIOD_BYTES_MAX - 1) };
  * @param key of the counter without its period, which makes it longer.
  * @throws {ProblemError} INVALID_KEY if it is too long then.
  */
-export function perFor(
+export function encodePeriod(
   key: string,
   { per, zone = "UTC" }: { readonly per: PeriodUnit; readonly zone?: string | undefined },
   particulars: { readonly position?: number } = {},

@@ -4,7 +4,7 @@ import { ERRORS, type ErrorCode } from "../base/index.ts";
 import { formatTimestamp } from "./answers.ts";
 
 /** The details of one error, beyond its row in the error table. */
-interface Particulars {
+interface ProblemDetails {
   /** A sentence about this request. */
   readonly detail: string;
   /** Wait this long before a retry. Also sent as `Retry-After`, in whole seconds. */
@@ -38,9 +38,9 @@ export interface LimitFields {
 export class ProblemError extends Error {
   override readonly name: string = "ProblemError";
   readonly code: ErrorCode;
-  readonly particulars: Particulars;
+  readonly particulars: ProblemDetails;
 
-  constructor(code: ErrorCode, detail: string, particulars: Omit<Particulars, "detail"> = {}) {
+  constructor(code: ErrorCode, detail: string, particulars: Omit<ProblemDetails, "detail"> = {}) {
     super(detail);
     this.code = code;
     this.particulars = { ...particulars, detail };
@@ -59,22 +59,22 @@ export const ERRORS_PATH = "/docs/errors";
  * answer must be the same byte for byte. Programs use `code`.
  */
 export function problemType(code: ErrorCode): string {
-  return `${ERRORS_PATH}#${anchorOf(code)}`;
+  return `${ERRORS_PATH}#${errorAnchor(code)}`;
 }
 
 /** LIMIT_REACHED is explained under #limit-reached. */
-export function anchorOf(code: ErrorCode): string {
+export function errorAnchor(code: ErrorCode): string {
   return code.toLowerCase().replaceAll("_", "-");
 }
 
 /** The problem document as JSON. `status` overrides that of the error table. */
 export function problemText(
   code: ErrorCode,
-  particulars: Particulars,
+  particulars: ProblemDetails,
   about: { readonly requestId: string; readonly status?: number },
 ): string {
   const info = ERRORS[code];
-  const limitEnds = particulars.limit?.expiry;
+  const limitExpiry = particulars.limit?.expiry;
   const text = JSON.stringify({
     type: problemType(code),
     title: info.title,
@@ -87,7 +87,7 @@ export function problemText(
     position: particulars.position,
     leader: particulars.leader,
     prefixes: particulars.prefixes,
-    expiresAt: limitEnds === undefined ? undefined : formatTimestamp(limitEnds.at),
+    expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),
   });
   if (particulars.limit === undefined) return text;
   // JSON.stringify takes no bigint.
@@ -95,7 +95,7 @@ export function problemText(
   return `${text.slice(0, -1)},"value":${value},"remaining":${remaining}}`;
 }
 
-export function problemResponse(code: ErrorCode, particulars: Particulars, requestId: string): Response {
+export function problemResponse(code: ErrorCode, particulars: ProblemDetails, requestId: string): Response {
   const headers: Record<string, string> = {
     "Content-Type": "application/problem+json",
     "Cache-Control": "no-store",
@@ -116,10 +116,10 @@ export function problemResponse(code: ErrorCode, particulars: Particulars, reque
  * Redirects have none, because clients should follow them at once. A refusal by a bound has one if the counter ends: the next
  * one begins at 0.
  */
-function retryAfterMs(code: ErrorCode, particulars: Particulars): number | undefined {
+function retryAfterMs(code: ErrorCode, particulars: ProblemDetails): number | undefined {
   if (particulars.limit !== undefined) {
-    const { expiry: ends } = particulars.limit;
-    return ends === undefined ? undefined : Math.max(0, ends.inMs);
+    const { expiry } = particulars.limit;
+    return expiry === undefined ? undefined : Math.max(0, expiry.inMs);
   }
   if (!ERRORS[code].retry || code === "NOT_LEADER") return undefined;
   return particulars.retryAfterMs ?? RETRY_AFTER_MS;

@@ -4,7 +4,7 @@ import { needsOfQuery } from "../access/index.ts";
 import { assert, type ErrorCode } from "../base/index.ts";
 import { KEY_BYTES_MAX } from "../counter/index.ts";
 import type { Consistency, NodeService, ReadResult } from "../service/index.ts";
-import { permit } from "./access.ts";
+import { requirePermissions } from "./access.ts";
 import type { Position } from "./answers.ts";
 import type { Call } from "./call.ts";
 import { ProblemError } from "./problem.ts";
@@ -59,7 +59,7 @@ export type StateQuery = Parameters<NodeService["read"]>[0];
 type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
 /** An answer with its place in the log and its age. */
-export interface Answered<Kind extends StateQuery["kind"]> extends Position {
+export interface StateRead<Kind extends StateQuery["kind"]> extends Position {
   readonly answer: Extract<QueryAnswer, { readonly kind: Kind }>;
   /** For a stale read: ms since this node last heard from a leader; "unknown" if it has not since it started. */
   readonly age: number | "unknown" | undefined;
@@ -69,22 +69,22 @@ export interface Answered<Kind extends StateQuery["kind"]> extends Position {
  * Asks this node.
  * @throws {ProblemError} what the node refuses with; QUERY_TOO_LARGE; NOT_ALLOWED.
  */
-export async function ask<Kind extends StateQuery["kind"]>(
+export async function readAsCaller<Kind extends StateQuery["kind"]>(
   call: Call,
   service: NodeService,
   query: StateQuery & { readonly kind: Kind },
   { consistency, minIndex }: Freshness,
-): Promise<Answered<Kind>> {
-  permit(call, () => needsOfQuery(query));
-  return await answerOf<Kind>(service, query, { consistency, minIndex });
+): Promise<StateRead<Kind>> {
+  requirePermissions(call, () => needsOfQuery(query));
+  return await readState<Kind>(service, query, { consistency, minIndex });
 }
 
-/** As {@link ask}, for what the caller does not get to see, or has been allowed already. */
-export async function answerOf<Kind extends StateQuery["kind"]>(
+/** As {@link readAsCaller}, for what the caller does not get to see, or has been allowed already. */
+export async function readState<Kind extends StateQuery["kind"]>(
   service: NodeService,
   query: StateQuery & { readonly kind: Kind },
   { consistency, minIndex }: Freshness,
-): Promise<Answered<Kind>> {
+): Promise<StateRead<Kind>> {
   const result = await service.read(query, consistency, minIndex);
   if (result.kind === "failed") {
     throw new ProblemError(result.code, result.detail, { retryAfterMs: result.retryAfterMs });
@@ -92,14 +92,14 @@ export async function answerOf<Kind extends StateQuery["kind"]>(
   const { index, term, ageMs } = result;
   const { kind }: { readonly kind: Kind } = query;
   const answer: QueryAnswer = result.answer;
-  if (isOf(answer, "tooMuch")) {
+  if (hasKind(answer, "tooMuch")) {
     throw new ProblemError(answer.busy === true ? "OVERLOADED" : "QUERY_TOO_LARGE", answer.detail);
   }
-  assert(isOf<Kind>(answer, kind), "read: an answer is of the kind of its question");
+  assert(hasKind<Kind>(answer, kind), "read: an answer is of the kind of its question");
   return { answer, index, term, age: consistency === "stale" ? (ageMs ?? "unknown") : undefined };
 }
 
-function isOf<Kind extends QueryAnswer["kind"]>(
+function hasKind<Kind extends QueryAnswer["kind"]>(
   answer: QueryAnswer,
   kind: Kind,
 ): answer is Extract<QueryAnswer, { readonly kind: Kind }> {
@@ -107,14 +107,14 @@ function isOf<Kind extends QueryAnswer["kind"]>(
 }
 
 /** Caches must revalidate answers. */
-export function readHeaders(call: Call, age: Answered<"get">["age"]): Record<string, string> {
+export function readHeaders(call: Call, age: StateRead<"get">["age"]): Record<string, string> {
   const headers: Record<string, string> = { "Cache-Control": "no-cache", "X-Request-Id": call.requestId() };
   if (age !== undefined) headers["Raftally-Age-Ms"] = age === "unknown" ? age : String(Math.round(age));
   return headers;
 }
 
 /** The response to a read, with a JSON body. */
-export function readResponse(call: Call, age: Answered<"get">["age"], body: string, status = 200): Response {
+export function readResponse(call: Call, age: StateRead<"get">["age"], body: string, status = 200): Response {
   const headers = readHeaders(call, age);
   headers["Content-Type"] = "application/json";
   return new Response(body, { status, headers });

@@ -16,9 +16,9 @@ export interface AnsweredRequest {
 const TARGET_MAX = 512;
 
 /** Tells `onRequest` of each request that `api` answers from now on. */
-export function tellRequests(api: Api, onRequest: (request: AnsweredRequest) => void): void {
+export function logRequests(api: Api, onRequest: (request: AnsweredRequest) => void): void {
   const { fetch } = api;
-  const told: Api["fetch"] = async (request, env, execution) => {
+  const logged: Api["fetch"] = async (request, env, execution) => {
     const beganMs = performance.now();
     const response = await fetch(request, env, execution);
     const { pathname, search } = new URL(request.url);
@@ -31,5 +31,5 @@ export function tellRequests(api: Api, onRequest: (request: AnsweredRequest) => 
     });
     return response;
   };
-  api.fetch = told;
+  api.fetch = logged;
 }

@@ -14,7 +14,7 @@ export class Slices {
   #waiting: (() => void)[] = [];
   #next = 0;
   /** Set while this turn of the event loop has a slice. */
-  #endsMs: number | undefined;
+  #deadlineMs: number | undefined;
 
   constructor(now: () => number = () => performance.now()) {
     this.#now = now;
@@ -22,10 +22,10 @@ export class Slices {
 
   /** Calls `handler` at once, or in a later turn of the event loop if this one has used up its slice. */
   run(handler: () => void): void {
-    if (this.#endsMs === undefined) {
-      this.#endsMs = this.#now() + SLICE_MS;
+    if (this.#deadlineMs === undefined) {
+      this.#deadlineMs = this.#now() + SLICE_MS;
       setImmediate(() => this.#continue());
-    } else if (this.#waiting.length > 0 || this.#now() >= this.#endsMs) {
+    } else if (this.#waiting.length > 0 || this.#now() >= this.#deadlineMs) {
       this.#waiting.push(handler);
       return;
     }
@@ -33,8 +33,8 @@ export class Slices {
   }
 
   #continue(): void {
-    const expiresMs = this.#now() + SLICE_MS;
-    while (this.#next < this.#waiting.length && this.#now() < expiresMs) {
+    const deadlineMs = this.#now() + SLICE_MS;
+    while (this.#next < this.#waiting.length && this.#now() < deadlineMs) {
       const handler = this.#waiting[this.#next++];
       handler?.();
     }
@@ -45,6 +45,6 @@ export class Slices {
     }
     this.#waiting = [];
     this.#next = 0;
-    this.#endsMs = undefined;
+    this.#deadlineMs = undefined;
   }
 }

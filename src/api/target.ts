@@ -33,7 +33,7 @@ export function queryOf(target: string): string {
  * The counter key in a path, the segment after `base`.
  * @throws {ProblemError} INVALID_KEY.
  */
-export function keyOf(path: string, base: string = COUNTERS_PATH): string {
+export function parseKey(path: string, base: string = COUNTERS_PATH): string {
   const end = path.indexOf("/", base.length);
   const segment = end === -1 ? path.slice(base.length) : path.slice(base.length, end);
   const key = decodeStrictly(segment);
@@ -66,7 +66,7 @@ export function decodeStrictly(text: string): string | { readonly problem: strin
  * @param known the names that this route takes.
  * @throws {ProblemError} INVALID_QUERY for an unknown name, a repeated name, or an encoding error.
  */
-export function parametersOf<Name extends string>(
+export function parseQuery<Name extends string>(
   query: string,
   known: readonly Name[],
 ): Readonly<Partial<Record<Name, string>>> {
@@ -87,7 +87,7 @@ export function parametersOf<Name extends string>(
 }
 
 /**
- * One parameter, still encoded. {@link parametersOf} must have accepted the query.
+ * One parameter, still encoded. {@link parseQuery} must have accepted the query.
  */
 export function rawParameter(query: string, name: string): string | undefined {
   for (const pair of query.split("&")) {
@@ -100,15 +100,15 @@ export function rawParameter(query: string, name: string): string | undefined {
 
 /** @throws {ProblemError} INVALID_QUERY if there is any parameter. */
 export function refuseParameters(target: string): void {
-  if (target.includes("?")) parametersOf(queryOf(target), []);
+  if (target.includes("?")) parseQuery(queryOf(target), []);
 }
 
 /** The beginning of a parameter, for error messages. */
-export function shown(text: string): string {
+export function quote(text: string): string {
   return JSON.stringify(text.slice(0, 64));
 }
 
 function unknownParameter(name: string, known: readonly string[]): ProblemError {
   const takes = known.length === 0 ? "this route takes none" : `known: ${known.join(", ")}`;
-  return new ProblemError("INVALID_QUERY", `unknown query parameter ${shown(name)}; ${takes}`);
+  return new ProblemError("INVALID_QUERY", `unknown query parameter ${quote(name)}; ${takes}`);
 }

@@ -35,8 +35,8 @@ export type WatchFilter =
   | { readonly kind: "key"; readonly key: string }
   | { readonly kind: "prefix"; readonly prefix: string };
 
-type ChangesAnswer = Extract<ReadResult, { readonly kind: "answer" }>;
-type Changes = Extract<ChangesAnswer["answer"], { readonly kind: "changes" }>;
+type ChangesResult = Extract<ReadResult, { readonly kind: "answer" }>;
+type Changes = Extract<ChangesResult["answer"], { readonly kind: "changes" }>;
 type WatchedChange = Changes["changes"][number];
 
 /** Where a watcher begins. */
@@ -54,15 +54,15 @@ interface Watcher {
   readonly name: string;
   readonly stream: SseStream;
   position: number;
-  told: number;
+  sentUpTo: number;
   /** Whether it is known that its revision exists. */
-  isKnown: boolean;
+  isVerified: boolean;
 }
 
 /** A revision that no state has: only its number is asked for. */
 const BEYOND = Number.MAX_SAFE_INTEGER;
 /** Questions in one flush. More than one only while some watchers are far behind others. */
-const QUESTIONS_MAX = 3;
+const READS_MAX = 3;
 
 export class WatchHub {
   readonly #service: NodeService;
@@ -78,13 +78,13 @@ export class WatchHub {
   /** From now on the reader of `stream` hears of changes. @returns to be called when it is gone. */
   add(stream: SseStream, { filter, after, isResumed }: WatchStart): () => void {
     const name = filter.kind === "key" ? `=${filter.key}` : `^${filter.prefix}`;
-    const watcher = { filter, name, stream, position: after, told: after, isKnown: !isResumed };
+    const watcher = { filter, name, stream, position: after, sentUpTo: after, isVerified: !isResumed };
     this.#watchers.add(watcher);
-    this.#timer ??= this.#later(this.limits.flushMs);
+    this.#timer ??= this.#schedule(this.limits.flushMs);
     return () => void this.#watchers.delete(watcher);
   }
 
-  #later(ms: number): NodeJS.Timeout {
+  #schedule(ms: number): NodeJS.Timeout {
     return setTimeout(() => void this.#turn(), ms).unref();
   }
 
@@ -95,7 +95,7 @@ export class WatchHub {
     } finally {
       const tookMs = performance.now() - beganMs;
       const again = this.#watchers.size > 0;
-      this.#timer = again ? this.#later(Math.max(1, this.limits.flushMs - tookMs)) : undefined;
+      this.#timer = again ? this.#schedule(Math.max(1, this.limits.flushMs - tookMs)) : undefined;
     }
   }
 
@@ -104,18 +104,18 @@ export class WatchHub {
     let waiting: Watcher[] = [];
     for (const watcher of this.#watchers) {
       if (watcher.position < revision) waiting.push(watcher);
-      else if (!watcher.isKnown) this.#verify(watcher, revision);
+      else if (!watcher.isVerified) this.#verify(watcher, revision);
     }
-    for (let asked = 0; asked < QUESTIONS_MAX && waiting.length > 0; asked++) {
+    for (let reads = 0; reads < READS_MAX && waiting.length > 0; reads++) {
       const lowest = waiting.reduce((low, { position }) => Math.min(low, position), BEYOND);
       const answer = await this.#changes(lowest, "stale");
       if (answer === undefined) return;
-      waiting = this.#tell(waiting, answer);
+      waiting = this.#notify(waiting, answer);
     }
   }
 
   /** What changed after a revision; undefined if the node cannot say now. */
-  async #changes(after: number, consistency: "stale" | "linearizable"): Promise<ChangesAnswer | undefined> {
+  async #changes(after: number, consistency: "stale" | "linearizable"): Promise<ChangesResult | undefined> {
     const limit = this.limits.changesMax;
     const result = await this.#service.read({ kind: "changes", after, limit }, consistency);
     if (result.kind === "answer") return result;
@@ -126,10 +126,10 @@ export class WatchHub {
   }
 
   /** Tells those whom the answer concerns, and gives back those for whom another has to be asked for. */
-  #tell(watchers: readonly Watcher[], result: ChangesAnswer): Watcher[] {
+  #notify(watchers: readonly Watcher[], result: ChangesResult): Watcher[] {
     const { answer } = result;
     if (answer.kind !== "changes") return [];
-    const texts = new Texts(answer);
+    const cache = new EventCache(answer);
     const left: Watcher[] = [];
     for (const watcher of watchers) {
       // It is ahead of this state, which will get there.
@@ -138,32 +138,32 @@ export class WatchHub {
         this.#resync(watcher, result, answer.revision, "the changes since then are not remembered any more");
       } else if (watcher.position >= answer.upTo && answer.upTo < answer.revision) left.push(watcher);
       else {
-        const text = texts.of(watcher);
+        const text = cache.of(watcher);
         watcher.position = answer.upTo;
-        watcher.isKnown = true;
+        watcher.isVerified = true;
         if (text === undefined) continue;
-        watcher.told = text.to;
+        watcher.sentUpTo = text.to;
         watcher.stream.send(text.bytes);
       }
     }
     return left;
   }
 
-  #resync(watcher: Watcher, { index, term }: ChangesAnswer, revision: number, reason: string): void {
+  #resync(watcher: Watcher, { index, term }: ChangesResult, revision: number, reason: string): void {
     const data = JSON.stringify({ revision, index, term, reason });
     watcher.position = revision;
-    watcher.told = revision;
-    watcher.isKnown = true;
+    watcher.sentUpTo = revision;
+    watcher.isVerified = true;
     watcher.stream.send(eventText({ event: "resync", id: String(revision), data }));
   }
 
   /** A revision that this node does not have: has the cluster? */
   #verify(watcher: Watcher, revision: number): void {
-    watcher.isKnown = true;
+    watcher.isVerified = true;
     if (watcher.position === revision) return;
     void this.#changes(BEYOND, "linearizable").then((result) => {
       // Nobody could say, for want of a leader perhaps: the next flush asks again.
-      if (result === undefined) watcher.isKnown = false;
+      if (result === undefined) watcher.isVerified = false;
       if (result?.answer.kind !== "changes" || watcher.stream.isOver) return;
       const latest = result.answer.revision;
       if (watcher.position <= latest) return;
@@ -172,28 +172,28 @@ export class WatchHub {
   }
 }
 
-interface Text {
+interface EncodedEvents {
   readonly bytes: Uint8Array;
   /** The last revision that it covers. */
   readonly to: number;
 }
 
 /** The texts of one answer, each made once. */
-class Texts {
+class EventCache {
   readonly #changes: readonly WatchedChange[];
   #byKey: Map<string, WatchedChange> | undefined;
-  readonly #made: Map<string, Text | undefined> = new Map();
+  readonly #made: Map<string, EncodedEvents | undefined> = new Map();
 
   constructor({ changes }: Changes) {
     this.#changes = changes;
   }
 
   /** What to tell a watcher; undefined if nothing concerns it. */
-  of({ filter, name, position, told }: Watcher): Text | undefined {
-    const id = `${position} ${told} ${name}`;
+  of({ filter, name, position, sentUpTo }: Watcher): EncodedEvents | undefined {
+    const id = `${position} ${sentUpTo} ${name}`;
     const made = this.#made.get(id);
     if (made !== undefined || this.#made.has(id)) return made;
-    const text = textOf(this.#matching(filter, position), told);
+    const text = encodeEvents(this.#matching(filter, position), sentUpTo);
     this.#made.set(id, text);
     return text;
   }
@@ -211,8 +211,8 @@ class Texts {
 }
 
 /** Events for changes in order of revision, the first of which goes on after `told`. */
-function textOf(changes: readonly WatchedChange[], told: number): Text | undefined {
-  let to = told;
+function encodeEvents(changes: readonly WatchedChange[], sentUpTo: number): EncodedEvents | undefined {
+  let to = sentUpTo;
   let text = "";
   for (const { key, value, revision, deleted, expired } of changes) {
     const fields = `{"key":${JSON.stringify(key)},"value":${value},"revision":${revision}`;

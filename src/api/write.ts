@@ -11,7 +11,7 @@ import {
   type Outcome,
 } from "../counter/index.ts";
 import type { NodeRefusal, NodeService, WriteResult } from "../service/index.ts";
-import { permit, refuseStrangers } from "./access.ts";
+import { requirePermissions, requireSessionToken } from "./access.ts";
 import { changedText, type DoneOutcome, type Position } from "./answers.ts";
 import type { Call } from "./call.ts";
 import type { LeaderRedirect, NodeAccess } from "./forward.ts";
@@ -19,7 +19,7 @@ import { prefersText } from "./headers.ts";
 import { problemResponse } from "./problem.ts";
 
 /** How to answer one kind of write. */
-export interface WriteAnswer {
+export interface WriteResponder {
   /** Whether an error names the position of the operation. */
   readonly positions: boolean;
   done(call: Call, outcome: DoneOutcome, at: Position): Response;
@@ -28,7 +28,7 @@ export interface WriteAnswer {
 interface Write {
   readonly call: Call;
   readonly command: Command;
-  readonly answer: WriteAnswer;
+  readonly responder: WriteResponder;
 }
 
 /** What a write needs of the node. */
@@ -37,25 +37,27 @@ export interface WriteAccess extends Pick<NodeAccess, "toLeader"> {
 }
 
 /** Applies the write, here or at the leader. */
-export function perform(
-  { call, command, answer }: Write,
+export function performWrite(
+  { call, command, responder }: Write,
   { service, toLeader }: WriteAccess,
 ): Promise<Response> {
   const { caller } = call;
-  const undecided = caller !== undefined && "kind" in caller ? caller : undefined;
-  if (undecided === undefined) permit(call, () => needsOfOperation(command.operation), answer.positions);
+  const accessUnknown = caller !== undefined && "kind" in caller ? caller : undefined;
+  if (accessUnknown === undefined)
+    requirePermissions(call, () => needsOfOperation(command.operation), responder.positions);
   if (command.idempotency?.kind === "session" || command.operation.kind === "openSession")
-    refuseStrangers(call);
+    requireSessionToken(call);
   return toLeader({
     call,
     // A node that cannot judge a write leaves it to the leader.
-    ask: () => (undecided === undefined ? service.write(command) : leaderOr(undecided, service)),
-    answer: (result) => answerWrite({ call, command, answer }, result),
+    ask: () =>
+      accessUnknown === undefined ? service.write(command) : redirectOrRefuse(accessUnknown, service),
+    answer: (result) => respondToWrite({ call, command, responder }, result),
     repeatable: command.idempotency !== undefined,
   });
 }
 
-async function leaderOr(
+async function redirectOrRefuse(
   refusal: NodeRefusal,
   service: WriteAccess["service"],
 ): Promise<LeaderRedirect | NodeRefusal> {
@@ -65,12 +67,12 @@ async function leaderOr(
   return isElsewhere ? { kind: "redirect", leader: leader.id, url: leader.url } : refusal;
 }
 
-export function commandOf(operation: Operation, once: IdempotencyToken | undefined): Command {
-  return once === undefined ? { operation } : { operation, idempotency: once };
+export function toCommand(operation: Operation, idempotency: IdempotencyToken | undefined): Command {
+  return idempotency === undefined ? { operation } : { operation, idempotency };
 }
 
 /** The headers of every successful write. */
-export function headersOf(call: Call, outcome: DoneOutcome): Record<string, string> {
+export function writeHeaders(call: Call, outcome: DoneOutcome): Record<string, string> {
   const headers: Record<string, string> = {
     "Content-Type": "application/json",
     "X-Request-Id": call.requestId(),
@@ -79,14 +81,14 @@ export function headersOf(call: Call, outcome: DoneOutcome): Record<string, stri
   return headers;
 }
 
-function answerWrite(
-  { call, command, answer }: Write,
+function respondToWrite(
+  { call, command, responder }: Write,
   result: Exclude<WriteResult, LeaderRedirect>,
 ): Response {
   switch (result.kind) {
     case "applied":
-      if (result.outcome.kind === "done") return answer.done(call, result.outcome, result);
-      return answerRefused(result.outcome, { call, command, answer });
+      if (result.outcome.kind === "done") return responder.done(call, result.outcome, result);
+      return respondToRefusal(result.outcome, { call, command, responder });
     case "failed":
       return problemResponse(result.code, result, call.requestId());
     default:
@@ -94,21 +96,22 @@ function answerWrite(
   }
 }
 
-const OF_THE_WHOLE = /^(?:IDEMPOTENCY|SESSION)_/;
+const WHOLE_REQUEST_ERROR = /^(?:IDEMPOTENCY|SESSION)_/;
 
 type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
 
-function answerRefused(outcome: RefusedOutcome, { call, command, answer }: Write): Response {
+function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }: Write): Response {
   const { code, detail, position, replayed, limit } = outcome;
   // Errors about the idempotency key or the session concern the whole batch.
-  const where = answer.positions && !OF_THE_WHOLE.test(code) ? { position } : {};
+  const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
   const change = changesOf(command.operation)[position];
-  const met = limit === undefined ? {} : { limit: { ...limit, remaining: remainingOf(change, limit.value) } };
+  const met =
+    limit === undefined ? {} : { limit: { ...limit, remaining: remainingAmount(change, limit.value) } };
   return problemResponse(code, { detail, replayed, ...where, ...met }, call.requestId());
 }
 
 /** How much of what it wanted to add would still have fitted. */
-function remainingOf(change: Change | undefined, value: bigint): bigint {
+function remainingAmount(change: Change | undefined, value: bigint): bigint {
   if (change?.kind !== "add" || change.by === 0n) return 0n;
   const { by, min = value, max = value } = change;
   const room = by > 0n ? max - value : value - min;
@@ -122,13 +125,13 @@ export function onlyResult({ results }: DoneOutcome): DoneOutcome["results"][num
 /** The headers of a write to one counter. A counter that does not exist has no revision, and therefore no ETag. */
 export function counterHeaders(call: Call, outcome: DoneOutcome): Record<string, string> {
   const { revision } = onlyResult(outcome);
-  const headers = headersOf(call, outcome);
+  const headers = writeHeaders(call, outcome);
   if (revision > 0) headers["ETag"] = `"${revision}"`;
   return headers;
 }
 
 /** Responds with the changed counter, as JSON or as the bare number. */
-export const CHANGE_ANSWER: WriteAnswer = {
+export const CHANGE_RESPONDER: WriteResponder = {
   positions: false,
   done(call, outcome, at) {
     const changed = onlyResult(outcome);

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../src/access/index.ts";
-import type { RouteNeed } from "../../src/api/call.ts";
+import type { RoutePermission } from "../../src/api/call.ts";
 import { createApi } from "../../src/api/index.ts";
 import { type Operation, packOperation } from "../../src/counter/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
@@ -27,7 +27,7 @@ async function closedBench(anyone: object = {}): Promise<Made> {
 }
 
 /** Who may use a route, by the table. */
-function usersOf(need: RouteNeed): readonly (Permission | undefined)[] {
+function usersOf(need: RoutePermission): readonly (Permission | undefined)[] {
   if (need === "nothing") return [undefined, ...PERMISSIONS];
   if (need === "known") return PERMISSIONS;
   if (need === "operator") return ["operate"];

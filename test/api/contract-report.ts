@@ -5,7 +5,7 @@
  */
 
 import { readFileSync } from "node:fs";
-import { answersOf } from "../../src/api/reference/docs-view.ts";
+import { listResponses } from "../../src/api/reference/docs-view.ts";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import { ANY_HEADERS } from "../../src/api/reference/response-headers.ts";
 import { ROUTES } from "../../src/api/routes/all.ts";
@@ -15,7 +15,7 @@ export function describedAnswers(): readonly string[] {
   const document = openApiDocument("", ROUTES);
   return Object.entries(document.paths).flatMap(([path, item]) =>
     Object.entries(item).flatMap(([method, operation]) =>
-      answersOf(document, operation).flatMap(([status, { content = {}, headers }]) => {
+      listResponses(document, operation).flatMap(([status, { content = {}, headers }]) => {
         const name = `${method.toUpperCase()} ${path} ${status}`;
         const own = Object.keys(headers).filter((header) => !ANY_HEADERS.includes(header));
         return [

@@ -10,7 +10,7 @@ import { onTestFinished } from "vitest";
 import { targetOf } from "../../src/api/call.ts";
 import type { Api } from "../../src/api/index.ts";
 import { NumberToken, parseJson } from "../../src/api/json.ts";
-import { nameOf } from "../../src/api/reference/docs-view.ts";
+import { referenceName } from "../../src/api/reference/docs-view.ts";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import type {
   MediaTypeObject,
@@ -156,7 +156,7 @@ function problemsOf(answer: GivenAnswer): readonly string[] {
   const path = pathTemplate(operation.path);
   const given = DOCUMENT.paths[path]?.[operation.method.toLowerCase()]?.responses[String(status)];
   const isShared = given !== undefined && "$ref" in given;
-  const response = isShared ? DOCUMENT.components.responses[nameOf(given)] : given;
+  const response = isShared ? DOCUMENT.components.responses[referenceName(given)] : given;
   const name = `${operation.method} ${path} ${status}`;
   if (response === undefined) return [`the document has no answer ${name}`];
   see(name);
@@ -164,7 +164,7 @@ function problemsOf(answer: GivenAnswer): readonly string[] {
   if (type !== undefined) see(`${name} ${type}`);
   for (const header of answer.headers.keys()) see(`${name} with ${header}`);
   const where = isShared
-    ? ["components", "responses", nameOf(given)]
+    ? ["components", "responses", referenceName(given)]
     : ["paths", path, operation.method.toLowerCase(), "responses", String(status)];
   return [...headerProblems(answer, response), ...bodyProblems(answer, response, where)];
 }
@@ -255,7 +255,7 @@ export function eventViolations(
   if (stream === undefined) return NONE;
   const form = stream["x-events"]?.[event];
   if (form === undefined) return [`${path} has no event ${event} in the document`];
-  const problems = schemaProblems(data, ["components", "schemas", nameOf(form)]);
+  const problems = schemaProblems(data, ["components", "schemas", referenceName(form)]);
   return problems.map((problem) => `${path}, event ${event}: ${problem}\n  ${data.slice(0, 500)}`);
 }
 

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { answersOf, nameOf } from "../../src/api/reference/docs-view.ts";
+import { listResponses, referenceName } from "../../src/api/reference/docs-view.ts";
 import type { MediaTypeObject, OperationObject } from "../../src/api/reference/openapi-document.ts";
 import type { RouteOperation } from "../../src/api/reference/operation.ts";
 import { HEADERS } from "../../src/api/reference/response-headers.ts";
@@ -62,9 +62,9 @@ const MEDIA = PLACES.flatMap(({ name, steps, operation }) => {
   for (const [type, media] of Object.entries(operation.requestBody?.content ?? {})) {
     found.push([`${name} takes ${type}`, [...steps, "requestBody", "content", type], media]);
   }
-  for (const [status, { content = {} }] of answersOf(DOCUMENT, operation)) {
+  for (const [status, { content = {} }] of listResponses(DOCUMENT, operation)) {
     const given = operation.responses[status];
-    const shared = given !== undefined && "$ref" in given ? nameOf(given) : undefined;
+    const shared = given !== undefined && "$ref" in given ? referenceName(given) : undefined;
     const there =
       shared === undefined ? [...steps, "responses", status] : ["components", "responses", shared];
     for (const [type, media] of Object.entries(content)) {
@@ -135,7 +135,7 @@ function pathWithExamples({ path, parameters }: RouteOperation): string {
 describe("the document", () => {
   it("gives each error response an example that has its status", () => {
     const examples = PLACES.flatMap(({ name, operation }) =>
-      answersOf(DOCUMENT, operation).flatMap(([status, { content }]) =>
+      listResponses(DOCUMENT, operation).flatMap(([status, { content }]) =>
         Object.values(content?.["application/json"]?.examples ?? {}).map((example) => ({
           name,
           status,
@@ -199,7 +199,7 @@ describe("the document", () => {
   it("says what each parameter and each answer is", () => {
     for (const { name, operation } of PLACES) {
       for (const parameter of operation.parameters) expect(parameter.description).toMatch(/\.$/);
-      for (const { description } of answersOf(DOCUMENT, operation).map(([, answer]) => answer))
+      for (const { description } of listResponses(DOCUMENT, operation).map(([, answer]) => answer))
         expect(description).not.toBe("");
       expect([name, operation.summary]).toEqual([name, expect.stringMatching(/^[A-Z].*[^.]$/)]);
     }

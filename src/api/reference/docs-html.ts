@@ -19,7 +19,7 @@ export function escapeHtml(text: string): string {
 }
 
 /** What the links of all pages lead to. */
-const PLACES: readonly (readonly [string, string])[] = [
+const NAVIGATION: readonly (readonly [string, string])[] = [
   ["/docs", "API"],
   [ERRORS_PATH, "Errors"],
   ...GUIDES.map(({ name, title }) => [`/docs/${name}`, title] as const),
@@ -39,7 +39,7 @@ export function renderPage(path: string, markdown: string): string {
   const [, title = "", text = ""] = /^# (.*)\n([\s\S]*)$/.exec(markdown) ?? [];
   const contents: ContentsEntry[] = [];
   const main = createRenderer(contents).parse(text, { async: false });
-  const places = PLACES.map(([href, text]) => {
+  const navigation = NAVIGATION.map(([href, text]) => {
     const current = href === path ? ' aria-current="page"' : "";
     return `<li><a href="${href}"${current}>${text}</a></li>`;
   });
@@ -57,7 +57,7 @@ export function renderPage(path: string, markdown: string): string {
 <body>
 <a class="skip" href="#main">To the text</a>
 <header>
-<nav aria-label="Pages"><ul>${places.join("")}</ul></nav>
+<nav aria-label="Pages"><ul>${navigation.join("")}</ul></nav>
 </header>
 <nav class="contents" aria-label="On this page"><ul>
 ${links.join("\n")}

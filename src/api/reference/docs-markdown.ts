@@ -1,22 +1,22 @@
 /** The API reference and the error reference as Markdown, with `{#id}` after the headings that other pages link to. */
 
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
-import { anchorOf, problemType } from "../problem.ts";
+import { errorAnchor, problemType } from "../problem.ts";
 import { EXPLANATIONS } from "./docs-errors.ts";
 import {
-  answersOf,
   curlLine,
   type ExampleText,
-  entriesOf,
-  fieldsOf,
-  nameOf,
+  formatExamples,
+  listErrorCodes,
+  listFields,
+  listResponses,
+  listRoutes,
   openingOf,
   type RouteEntry,
-  refusalsOf,
-  samplesOf,
+  referenceName,
+  schemaDescription,
   schemaLink,
   typeText,
-  wordsOf,
 } from "./docs-view.ts";
 import type { JsonSchema, OpenApiDocument, ParameterObject } from "./openapi-document.ts";
 import { ANY_HEADERS } from "./response-headers.ts";
@@ -29,7 +29,7 @@ export function apiMarkdown(document: OpenApiDocument, base: string): string {
   const { tags, components } = document;
   const parts = [openingOf(document)];
   for (const { name, description } of tags) {
-    const entries = entriesOf(document, name);
+    const entries = listRoutes(document, name);
     if (entries.length === 0) continue;
     parts.push(
       `## ${name} {#chapter-${name.toLowerCase().replaceAll(" ", "-")}}`,
@@ -41,7 +41,7 @@ export function apiMarkdown(document: OpenApiDocument, base: string): string {
   parts.push([...sharedParameters(document).values()].map(parameterLine).join("\n"));
   parts.push(`Every response may have the headers ${codeList(ANY_HEADERS)}.`);
   parts.push("## Schemas {#forms}", "A question mark marks optional fields.");
-  for (const [name, schema] of Object.entries(components.schemas)) parts.push(...formParts(name, schema));
+  for (const [name, schema] of Object.entries(components.schemas)) parts.push(...schemaParts(name, schema));
   return `${parts.filter((part) => part !== "").join("\n\n")}\n`;
 }
 
@@ -66,14 +66,14 @@ function operationParts(
   const media = operation.requestBody?.content["application/json"];
   if (media?.schema?.$ref !== undefined) {
     const optional = operation.requestBody?.required === true ? "" : ", optional";
-    parts.push(`Body${optional}: ${schemaLink(nameOf({ $ref: media.schema.$ref }))}, such as`);
-    parts.push(...samplesOf(document, media).map(jsonBlock));
+    parts.push(`Body${optional}: ${schemaLink(referenceName({ $ref: media.schema.$ref }))}, such as`);
+    parts.push(...formatExamples(document, media).map(jsonBlock));
   }
-  for (const [status, { description, headers, content = {} }] of answersOf(document, operation)) {
+  for (const [status, { description, headers, content = {} }] of listResponses(document, operation)) {
     const answers = Object.entries(content).filter(([type]) => type !== "application/problem+json");
     if (answers.length === 0 && Object.keys(content).length > 0) continue;
     const types = answers.map(([type, { schema }]) =>
-      schema?.$ref === undefined ? `\`${type}\`` : `${schemaLink(nameOf({ $ref: schema.$ref }))}`,
+      schema?.$ref === undefined ? `\`${type}\`` : `${schemaLink(referenceName({ $ref: schema.$ref }))}`,
     );
     const first = description.split("\n\n", 1)[0] ?? "";
     const ownHeaders = Object.keys(headers).filter((name) => !ANY_HEADERS.includes(name));
@@ -85,14 +85,16 @@ function operationParts(
       const events = Object.entries(answer["x-events"] ?? {});
       if (events.length > 0) {
         parts.push(
-          events.map(([event, form]) => `- \`event: ${event}\`: ${schemaLink(nameOf(form))}`).join("\n"),
+          events
+            .map(([event, form]) => `- \`event: ${event}\`: ${schemaLink(referenceName(form))}`)
+            .join("\n"),
         );
       }
-      const samples = samplesOf(document, answer);
+      const samples = formatExamples(document, answer);
       parts.push(...samples.map(type === "application/json" ? jsonBlock : textBlock));
     }
   }
-  const refusals = refusalsOf(document, operation).map(
+  const refusals = listErrorCodes(document, operation).map(
     ({ status, code }) => `${status} [\`${code}\`](${problemType(code as ErrorCode)})`,
   );
   parts.push(`Refused with: ${refusals.join(", ")}.`);
@@ -113,8 +115,8 @@ function sharedParameters({ paths }: OpenApiDocument): ReadonlyMap<string, Param
   return shared;
 }
 
-function parameterLine({ name, in: place, required, schema, description }: ParameterObject): string {
-  return `- \`${name}\` (${place}${required ? ", required" : ""}; ${typeText(schema)}): ${description}`;
+function parameterLine({ name, in: location, required, schema, description }: ParameterObject): string {
+  return `- \`${name}\` (${location}${required ? ", required" : ""}; ${typeText(schema)}): ${description}`;
 }
 
 function codeList(names: readonly string[]): string {
@@ -129,9 +131,9 @@ function textBlock({ text }: ExampleText): string {
   return `\`\`\`text\n${text}\n\`\`\``;
 }
 
-function formParts(name: string, schema: JsonSchema): readonly string[] {
-  const fields = fieldsOf(schema).map((field) => {
-    const words = wordsOf(field.schema);
+function schemaParts(name: string, schema: JsonSchema): readonly string[] {
+  const fields = listFields(schema).map((field) => {
+    const words = schemaDescription(field.schema);
     const about = words === "" ? "" : `: ${words}`;
     return `- \`${field.name}${field.required ? "" : "?"}\` (${typeText(field.schema)})${about}`;
   });
@@ -155,7 +157,7 @@ export function retryText({ retry, outcome }: ErrorInfo): string {
 /** The page /docs/errors. The `type` of every problem document links to one of its headings. */
 export function errorsMarkdown({ info, components }: OpenApiDocument): string {
   const sections = (Object.entries(ERRORS) as [ErrorCode, ErrorInfo][]).flatMap(([code, error]) => [
-    `## \`${code}\` {#${anchorOf(code)}}`,
+    `## \`${code}\` {#${errorAnchor(code)}}`,
     `**${error.title}**`,
     EXPLANATIONS[code].when,
     [

@@ -18,7 +18,7 @@ export interface RouteEntry {
 }
 
 /** Every operation of a chapter, in the document's order. */
-export function entriesOf(document: OpenApiDocument, tag: string): readonly RouteEntry[] {
+export function listRoutes(document: OpenApiDocument, tag: string): readonly RouteEntry[] {
   return Object.entries(document.paths).flatMap(([path, item]) =>
     Object.entries(item)
       .filter(([, operation]) => operation.tags.includes(tag))
@@ -37,7 +37,7 @@ const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] =
 export function openingOf(document: OpenApiDocument): string {
   const tables = READERS.map(([reader, tags]) => {
     const rows = tags
-      .flatMap((tag) => entriesOf(document, tag))
+      .flatMap((tag) => listRoutes(document, tag))
       .map(
         (entry) =>
           `| [\`${entry.method} ${entry.path}\`](#${entry.operation.operationId}) | ${summaryOf(entry)} |`,
@@ -60,7 +60,7 @@ interface Field {
 }
 
 /** The fields of an object's schema; for a choice between several, those of each in turn. */
-export function fieldsOf(schema: JsonSchema): readonly Field[] {
+export function listFields(schema: JsonSchema): readonly Field[] {
   return Object.entries(schema.properties ?? {}).map(([name, field]) => ({
     name,
     required: schema.required?.includes(name) === true,
@@ -69,7 +69,7 @@ export function fieldsOf(schema: JsonSchema): readonly Field[] {
 }
 
 /** The last part of `#/components/schemas/Counter`. */
-export function nameOf({ $ref }: Reference): string {
+export function referenceName({ $ref }: Reference): string {
   return $ref.slice($ref.lastIndexOf("/") + 1);
 }
 
@@ -79,7 +79,7 @@ export function schemaLink(name: string): string {
 
 /** A schema's type in words. */
 export function typeText(schema: JsonSchema): string {
-  if (schema.$ref !== undefined) return schemaLink(nameOf({ $ref: schema.$ref }));
+  if (schema.$ref !== undefined) return schemaLink(referenceName({ $ref: schema.$ref }));
   if (schema.const !== undefined) return JSON.stringify(schema.const);
   if (schema.enum !== undefined) return schema.enum.map((value) => JSON.stringify(value)).join(" or ");
   const choice = schema.oneOf ?? schema.anyOf;
@@ -88,15 +88,15 @@ export function typeText(schema: JsonSchema): string {
     return schema.items === undefined ? "list" : `list of ${typeText(schema.items)}`;
   }
   if (schema.type === "object" && schema.properties !== undefined) {
-    const fields = fieldsOf(schema).map(
+    const fields = listFields(schema).map(
       ({ name, required, schema: field }) => `${name}${required ? "" : "?"}: ${typeText(field)}`,
     );
     return `{ ${fields.join(", ")} }`;
   }
-  return [schema.type ?? "any", ...limitsOf(schema)].join(", ");
+  return [schema.type ?? "any", ...describeLimits(schema)].join(", ");
 }
 
-function limitsOf({ format, minimum, maximum, default: initial }: JsonSchema): readonly string[] {
+function describeLimits({ format, minimum, maximum, default: initial }: JsonSchema): readonly string[] {
   const safe = maximum !== undefined && maximum < Number.MAX_SAFE_INTEGER;
   const range =
     minimum !== undefined && safe
@@ -112,7 +112,7 @@ function limitsOf({ format, minimum, maximum, default: initial }: JsonSchema): r
 }
 
 /** What a schema's own description says, or that of the schema it refers to. */
-export function wordsOf(schema: JsonSchema): string {
+export function schemaDescription(schema: JsonSchema): string {
   return schema.description ?? schema.items?.description ?? "";
 }
 
@@ -121,7 +121,7 @@ export interface ExampleText {
 }
 
 /** The examples of a body or an answer as text: JSON in lines, text as it is. */
-export function samplesOf(document: OpenApiDocument, media: MediaTypeObject): readonly ExampleText[] {
+export function formatExamples(document: OpenApiDocument, media: MediaTypeObject): readonly ExampleText[] {
   return Object.values(media.examples ?? {}).map((given) => {
     const { value } = "$ref" in given ? exampleAt(document, given) : given;
     return { text: typeof value === "string" ? value.trimEnd() : jsonLines(value) };
@@ -129,7 +129,7 @@ export function samplesOf(document: OpenApiDocument, media: MediaTypeObject): re
 }
 
 function exampleAt(document: OpenApiDocument, reference: Reference): ExampleObject {
-  return document.components.examples[nameOf(reference)] ?? { value: undefined };
+  return document.components.examples[referenceName(reference)] ?? { value: undefined };
 }
 
 const WIDTH = 100;
@@ -141,22 +141,22 @@ function jsonLines(value: unknown): string {
 }
 
 /** The answers of an operation by status, also those that it shares with others. */
-export function answersOf(
+export function listResponses(
   { components }: OpenApiDocument,
   { responses }: OperationObject,
 ): readonly (readonly [status: string, ResponseObject])[] {
   return Object.entries(responses).map(([status, given]) => {
-    const found = "$ref" in given ? components.responses[nameOf(given)] : given;
+    const found = "$ref" in given ? components.responses[referenceName(given)] : given;
     return [status, defined(found, "document: an answer that is referred to is there")] as const;
   });
 }
 
 /** The codes with which an operation may refuse, by status. */
-export function refusalsOf(
+export function listErrorCodes(
   document: OpenApiDocument,
   operation: OperationObject,
 ): readonly { status: string; code: string }[] {
-  return answersOf(document, operation).flatMap(([status, { content }]) =>
+  return listResponses(document, operation).flatMap(([status, { content }]) =>
     Object.keys(content?.["application/problem+json"]?.examples ?? {}).map((code) => ({ status, code })),
   );
 }

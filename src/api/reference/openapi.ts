@@ -156,7 +156,7 @@ function describeParameter({ schema, required, ...rest }: Parameter): ParameterO
 }
 
 /** Errors from outside the handler of a route. They are problem documents on every route. */
-const AROUND: readonly ErrorCode[] = [
+const OUTER_ERRORS: readonly ErrorCode[] = [
   "TOKEN_REQUIRED",
   "NOT_ALLOWED",
   "METHOD_NOT_ALLOWED",
@@ -174,13 +174,14 @@ function responsesOf({
 }: RouteOperation): Readonly<Record<string, ResponseObject>> {
   const isWrite = method !== "GET";
   const responses: Record<string, ResponseObject> = {};
-  for (const [status, answer] of Object.entries(answers)) responses[status] = describeAnswer(answer);
-  const asProblems = errorFormat === undefined ? refusals : refusals.filter((code) => AROUND.includes(code));
+  for (const [status, answer] of Object.entries(answers)) responses[status] = describeResponse(answer);
+  const asProblems =
+    errorFormat === undefined ? refusals : refusals.filter((code) => OUTER_ERRORS.includes(code));
   for (const [status, codes] of byStatus(asProblems)) {
     responses[status] = merged(responses[status], describeRefusals(codes, isWrite));
   }
   if (errorFormat === undefined) return responses;
-  const inForm = refusals.filter((code) => !AROUND.includes(code));
+  const inForm = refusals.filter((code) => !OUTER_ERRORS.includes(code));
   for (const [status, codes] of byStatus(inForm, errorFormat)) {
     responses[status] = merged(responses[status], describeErrors(codes, errorFormat, isWrite));
   }
@@ -197,7 +198,11 @@ function merged(one: ResponseObject | undefined, other: ResponseObject): Respons
   };
 }
 
-function describeAnswer({ description, headers: names = [], content }: ResponseDescription): ResponseObject {
+function describeResponse({
+  description,
+  headers: names = [],
+  content,
+}: ResponseDescription): ResponseObject {
   const headers = headerRefs([...names, ...ANY_HEADERS]);
   if (content === undefined) return { description, headers };
   const described = Object.entries(content).map(([type, form]) => [type, describeContent(form)] as const);
@@ -209,7 +214,7 @@ function describeContent({ schema, examples, events = {} }: Content): MediaTypeO
   return {
     ...(schema === undefined
       ? {}
-      : { schema: typeof schema === "string" ? refTo("schemas", schema) : schemaOf(schema) }),
+      : { schema: typeof schema === "string" ? refTo("schemas", schema) : toJsonSchema(schema) }),
     ...(examples === undefined ? {} : { examples: examplesOf(examples) }),
     ...(named.length === 0 ? {} : { "x-events": Object.fromEntries(named) }),
   };
@@ -331,7 +336,7 @@ function schemas(operations: readonly RouteOperation[]): Readonly<Record<string,
   return Object.fromEntries(Object.entries(converted).map(([name, schema]) => [name, bare(schema)]));
 }
 
-function schemaOf(schema: z.ZodType): JsonSchema {
+function toJsonSchema(schema: z.ZodType): JsonSchema {
   return bare(z.toJSONSchema(schema, CONVERSION));
 }
 
@@ -363,7 +368,7 @@ function shareResponses(paths: Readonly<Record<string, Readonly<Record<string, W
   }
   const names = new Map<string, string>();
   const shared: Record<string, ResponseObject> = {};
-  const place = (status: string, response: ResponseObject): ResponseObject | Reference => {
+  const share = (status: string, response: ResponseObject): ResponseObject | Reference => {
     const text = JSON.stringify(response);
     if ((times.get(text) ?? 0) < 2) return response;
     const name = names.get(text) ?? freeName(`Answer${status}`, shared);
@@ -374,7 +379,7 @@ function shareResponses(paths: Readonly<Record<string, Readonly<Record<string, W
   const changed = mapValues(paths, (item) =>
     mapValues(item, (operation) => ({
       ...operation,
-      responses: mapValues(operation.responses, (response, status) => place(status, response)),
+      responses: mapValues(operation.responses, (response, status) => share(status, response)),
     })),
   );
   return { paths: changed, responses: shared };

@@ -1,7 +1,7 @@
 /** Derives the full description of a route, with all its parameters and errors, from its declaration. */
 
 import type { ErrorCode } from "../../base/index.ts";
-import type { RouteNeed } from "../call.ts";
+import type { RoutePermission } from "../call.ts";
 import type { BodyDescription, Parameter, RouteDeclaration } from "../route.ts";
 
 export interface RouteOperation extends Omit<RouteDeclaration, "body" | "errors"> {
@@ -11,7 +11,7 @@ export interface RouteOperation extends Omit<RouteDeclaration, "body" | "errors"
   readonly errors: readonly ErrorCode[];
 }
 
-const RIGHT_TEXTS: Readonly<Record<RouteNeed, string>> = {
+const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   nothing: "",
   known: "Once access is required, this needs any token.",
   operator: "Needs a token with the right to `operate`, also while access is not required.",
@@ -36,7 +36,7 @@ const CHANGE_ERRORS: readonly ErrorCode[] = [
 export function describeRoute(route: RouteDeclaration): RouteOperation {
   return {
     ...route,
-    description: `${route.description} ${RIGHT_TEXTS[route.permission]}`.trimEnd(),
+    description: `${route.description} ${PERMISSION_TEXTS[route.permission]}`.trimEnd(),
     parameters: listParameters(route),
     body: route.body?.description,
     errors: listErrors(route),

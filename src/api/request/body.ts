@@ -2,8 +2,8 @@
 
 import type { z } from "zod";
 import type { ErrorCode } from "../../base/index.ts";
-import { BODY_BYTES_MAX, jsonTextOf, untypedJsonTextOf } from "../call.ts";
-import { describeJson, memberOf, parseJson } from "../json.ts";
+import { BODY_BYTES_MAX, readJsonText, readUntypedJsonText } from "../call.ts";
+import { describeJson, ownProperty, parseJson } from "../json.ts";
 import { ProblemError } from "../problem.ts";
 import type { BodyDescription, BodyInput } from "../route.ts";
 
@@ -28,7 +28,7 @@ export function jsonBody<T>(options: BodyOptions<T> & { readonly schema: z.ZodTy
 /** A JSON body with its own parser, for routes that have a fast path or check something before the schema. */
 export function customBody<T>(options: BodyOptions<T>, parse: (text: string) => T): BodyInput<T> {
   const { name, schema, examples, untyped } = options;
-  const read = untyped ? untypedJsonTextOf : jsonTextOf;
+  const read = untyped ? readUntypedJsonText : readJsonText;
   const parseText = (text: string | undefined): T => {
     if (text !== undefined) return parse(text);
     if ("missing" in options) throw new ProblemError("INVALID_BODY", options.missing);
@@ -46,7 +46,7 @@ export function noJsonBody(action: string): BodyInput<void> {
   return {
     errors: JSON_ERRORS,
     async parse(call) {
-      if (!call.announcesBody() || (await jsonTextOf(call)) === undefined) return;
+      if (!call.announcesBody() || (await readJsonText(call)) === undefined) return;
       throw new ProblemError("INVALID_BODY", `${action} takes no body`);
     },
   };
@@ -108,7 +108,7 @@ export function problemsByField(schema: z.ZodType, input: unknown): ReadonlyMap<
 /** The message of a union or of a custom issue continues a sentence that begins with the field's path. */
 function formatIssue(issue: Issue, input: unknown): string {
   const path = formatPath(issue.path);
-  const value = issue.path.reduce<unknown>(memberOf, input);
+  const value = issue.path.reduce<unknown>(ownProperty, input);
   switch (issue.code) {
     case "unrecognized_keys": {
       const names = issue.keys.slice(0, 3).map((name) => JSON.stringify(name.slice(0, 64)));

@@ -14,27 +14,27 @@ interface PagePosition {
 }
 
 /** The first character of a cursor is its order. With another order the next page would have gaps and repetitions. */
-const FORMS: Readonly<Record<ListOrder, string>> = { key: "1", value: "2", "-value": "3" };
+const ORDER_TAGS: Readonly<Record<ListOrder, string>> = { key: "1", value: "2", "-value": "3" };
 
 const VALUE = /^(-?(?:0|[1-9][0-9]{0,18})) /;
 
 /** The cursor of the page that begins after `last`. */
-export function cursorOf({ key, value }: PagePosition, order: ListOrder): string {
+export function encodeCursor({ key, value }: PagePosition, order: ListOrder): string {
   const text = order === "key" ? key : `${value} ${key}`;
-  return Buffer.from(FORMS[order] + text, "utf8").toString("base64url");
+  return Buffer.from(ORDER_TAGS[order] + text, "utf8").toString("base64url");
 }
 
-/** Decodes a cursor; undefined unless {@link cursorOf} made it for this order. */
-export function placeOf(cursor: string, order: ListOrder): PagePosition | undefined {
+/** Decodes a cursor; undefined unless {@link encodeCursor} made it for this order. */
+export function decodeCursor(cursor: string, order: ListOrder): PagePosition | undefined {
   const text = Buffer.from(cursor, "base64url").toString("utf8");
-  if (!text.startsWith(FORMS[order])) return undefined;
-  const rest = text.slice(FORMS[order].length);
-  const place = order === "key" ? { key: rest, value: 0n } : valuePlace(rest);
-  if (place === undefined || keyProblem(place.key) !== undefined) return undefined;
-  return cursorOf(place, order) === cursor ? place : undefined;
+  if (!text.startsWith(ORDER_TAGS[order])) return undefined;
+  const rest = text.slice(ORDER_TAGS[order].length);
+  const position = order === "key" ? { key: rest, value: 0n } : parseValuePosition(rest);
+  if (position === undefined || keyProblem(position.key) !== undefined) return undefined;
+  return encodeCursor(position, order) === cursor ? position : undefined;
 }
 
-function valuePlace(text: string): PagePosition | undefined {
+function parseValuePosition(text: string): PagePosition | undefined {
   const [all = "", digits] = VALUE.exec(text) ?? [];
   if (digits === undefined) return undefined;
   const value = BigInt(digits);

@@ -22,7 +22,7 @@ interface Names {
  * @param raw as it stands in the query, still encoded.
  * @throws {ProblemError} INVALID_QUERY, INVALID_KEY.
  */
-export function namesOf(raw: string | undefined): Names {
+export function parseExpression(raw: string | undefined): Names {
   if (raw === undefined || raw === "") {
     throw new ProblemError("INVALID_QUERY", `expression ${EXPRESSION_MISSING}`);
   }
@@ -44,12 +44,12 @@ export function namesOf(raw: string | undefined): Names {
     }
     const { isLiteral, prefix } = compileGlob(text);
     if (!isLiteral) globs.add(text);
-    else keys.add(keyIn(prefix));
+    else keys.add(checkKey(prefix));
   }
   return { keys: [...keys], globs: [...globs] };
 }
 
-function keyIn(name: string): string {
+function checkKey(name: string): string {
   const problem = keyProblem(name);
   if (problem === undefined) return name;
   throw new ProblemError(

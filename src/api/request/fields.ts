@@ -37,7 +37,10 @@ export function exactInteger(value: unknown): bigint | undefined {
 export const int64 = integer(INT64_MIN, INT64_MAX).meta({ type: "integer", format: "int64" });
 
 /** Text under a rule of the counters; `code` is what its refusal is called. */
-export function ruled(problemOf: (text: string) => string | undefined, code: string): z.ZodType<string> {
+export function checkedString(
+  problemOf: (text: string) => string | undefined,
+  code: string,
+): z.ZodType<string> {
   return z.string().superRefine((text, context) => {
     const message = problemOf(text);
     if (message !== undefined) context.addIssue({ code: "custom", message, params: { code } });
@@ -59,8 +62,12 @@ export function oneOf<const Word extends string>(words: readonly Word[]): z.ZodT
     .meta({ type: "string", enum: [...words] });
 }
 
-export const counterKey = ruled(keyProblem, "INVALID_KEY").meta({ description: "1 to 512 bytes of UTF-8" });
-export const onceId = ruled(idProblem, "INVALID_BODY").meta({ description: "1 to 512 bytes of UTF-8" });
+export const counterKey = checkedString(keyProblem, "INVALID_KEY").meta({
+  description: "1 to 512 bytes of UTF-8",
+});
+export const onceId = checkedString(idProblem, "INVALID_BODY").meta({
+  description: "1 to 512 bytes of UTF-8",
+});
 
 /** When something ends. @param word what may be said instead. */
 export function expiry<const Word extends string = never>(
@@ -69,11 +76,11 @@ export function expiry<const Word extends string = never>(
 ): z.ZodType<Expiry | Word> {
   const wanted = word === undefined ? EXPIRY_FORM : `${EXPIRY_FORM}, or ${JSON.stringify(word)}`;
   const read = (text: string): Expiry | Word | undefined => (text === word ? word : parseExpiry(text));
-  return written(read, wanted).meta({ description: `${what}: ${wanted}` });
+  return parsedString(read, wanted).meta({ description: `${what}: ${wanted}` });
 }
 
 /** Text that `read` understands. @param wanted what it should have been, as the end of a sentence. */
-export function written<T>(read: (text: string) => T | undefined, wanted: string): z.ZodType<T> {
+export function parsedString<T>(read: (text: string) => T | undefined, wanted: string): z.ZodType<T> {
   return z.string().transform((text, context): T => {
     const found = read(text);
     if (found !== undefined) return found;

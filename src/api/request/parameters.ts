@@ -5,7 +5,7 @@ import type { ErrorCode } from "../../base/index.ts";
 import type { ExpectedRevision, IdempotencyToken } from "../../counter/index.ts";
 import { expectedRevision, parseIdempotencyToken, refuseConditions, refuseRetries } from "../headers.ts";
 import type { Input, Parameter, PathInput } from "../route.ts";
-import { keyOf, pathOf } from "../target.ts";
+import { parseKey, pathOf } from "../target.ts";
 
 const KEY_PARAMETER: Parameter = {
   name: "key",
@@ -22,7 +22,7 @@ const KEY_PARAMETER: Parameter = {
 export const KEY: PathInput<string> = {
   parameters: [KEY_PARAMETER],
   errors: ["INVALID_KEY"],
-  parse: (call) => keyOf(pathOf(call.target)),
+  parse: (call) => parseKey(pathOf(call.target)),
 };
 
 const IDEMPOTENCY_KEY: Parameter = {

@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { ProblemError } from "../problem.ts";
 import type { Input, Parameter } from "../route.ts";
-import { parametersOf, queryOf, shown } from "../target.ts";
+import { parseQuery, queryOf, quote } from "../target.ts";
 
 /**
  * The query of a route. The `meta` of each field gives its `description` and `example` for the reference. An error message
@@ -21,7 +21,7 @@ export function query<Shape extends Record<string, z.ZodType>>(
     },
     errors: ["INVALID_QUERY"],
     parse(call) {
-      const result = schema.safeParse(parametersOf(queryOf(call.target), names));
+      const result = schema.safeParse(parseQuery(queryOf(call.target), names));
       if (result.success) return result.data;
       const [issue] = result.error.issues;
       throw new ProblemError("INVALID_QUERY", `${String(issue?.path[0])} ${issue?.message}`);
@@ -47,7 +47,7 @@ export const ANY_QUERY: Input<undefined> = { parse: () => undefined };
 
 /** A parameter that is one of `words`. @param expected how the error message lists them. */
 export function choice<const Word extends string>(words: readonly Word[], expected = words.join(" or ")) {
-  return z.enum(words, { error: ({ input }) => `must be ${expected}; got ${shown(String(input))}` });
+  return z.enum(words, { error: ({ input }) => `must be ${expected}; got ${quote(String(input))}` });
 }
 
 /** A parameter that is a whole number in decimal digits. @param message replaces the error message. */
@@ -58,7 +58,7 @@ export function wholeNumber(min: number, max: number, message?: string) {
     .transform((text, context) => {
       const number = /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN;
       if (number >= min && number <= max) return number;
-      context.addIssue(message ?? `must be a whole number from ${min} to ${max}; got ${shown(text)}`);
+      context.addIssue(message ?? `must be a whole number from ${min} to ${max}; got ${quote(text)}`);
       return z.NEVER;
     })
     .pipe(range);

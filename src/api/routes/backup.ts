@@ -3,14 +3,14 @@
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";
 import { formatTimestamp } from "../answers.ts";
-import { BACKUP_SETTING, streamOf } from "../backup.ts";
+import { BACKUP_SETTING, streamBackup } from "../backup.ts";
 import type { Call } from "../call.ts";
 import { problemResponse } from "../problem.ts";
 import { jsonBody } from "../request/body.ts";
 import { expiry } from "../request/fields.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
 import { route } from "../route.ts";
-import { headersOf, perform, type WriteAnswer } from "../write.ts";
+import { performWrite, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent } from "./content.ts";
 
 const takeBackup = route({
@@ -53,9 +53,9 @@ const takeBackup = route({
       const file = await writeBackup(result, service.version);
       const fail = (error: unknown): boolean => {
         onError(error, call.requestId());
-        return call.breakOff();
+        return call.abortConnection();
       };
-      const stream = streamOf(file, { release: result.release, gone: call.gone, fail });
+      const stream = streamBackup(file, { release: result.release, gone: call.gone, fail });
       return new Response(stream, { headers: fileHeaders(call, file) });
     } catch (error) {
       result.release();
@@ -108,9 +108,9 @@ const expectBackup = route({
   handle({ call, body: { next } }, node) {
     const due = "at" in next ? next.at : Date.now() + next.afterMs;
     const operation = { kind: "setting", name: BACKUP_SETTING, value: JSON.stringify({ due }) } as const;
-    const done: WriteAnswer["done"] = (from, outcome) =>
-      new Response(JSON.stringify({ due: formatTimestamp(due) }), { headers: headersOf(from, outcome) });
-    return perform({ call, command: { operation }, answer: { positions: false, done } }, node);
+    const done: WriteResponder["done"] = (from, outcome) =>
+      new Response(JSON.stringify({ due: formatTimestamp(due) }), { headers: writeHeaders(from, outcome) });
+    return performWrite({ call, command: { operation }, responder: { positions: false, done } }, node);
   },
 });
 

@@ -2,16 +2,16 @@
 
 import { z } from "zod";
 import { keyProblem } from "../../counter/index.ts";
-import { permit } from "../access.ts";
-import { type BadgeLook, drawing } from "../badge.ts";
+import { requirePermissions } from "../access.ts";
+import { type BadgeStyle, drawBadge } from "../badge.ts";
 import type { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
-import { answerOf, LINEARIZABLE, READ_ERRORS } from "../read.ts";
+import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { route } from "../route.ts";
 import { decodeStrictly, pathOf } from "../target.ts";
-import { commandOf, onlyResult, perform, type WriteAnswer } from "../write.ts";
+import { onlyResult, performWrite, toCommand, type WriteResponder } from "../write.ts";
 
 const HIT_PATH = "/hit/";
 const ENDING = ".svg";
@@ -39,7 +39,7 @@ export const hitBadge = route({
     "For pages without JavaScript: loading the picture adds 1. HEAD and a browser's prefetch do not count. This is the only " +
     "GET that changes anything.",
   help: false,
-  param: { ...KEY, parse: (call) => keyIn(pathOf(call.target)) },
+  param: { ...KEY, parse: (call) => parseBadgeKey(pathOf(call.target)) },
   query: query({
     label: z
       .string()
@@ -84,22 +84,22 @@ export const hitBadge = route({
   needs: "--badges",
   enabled: (node) => node.badges,
   async handle({ call, param: key, query: { label, color }, headers: idempotency }, node) {
-    const look = { label, color: COLORS[color] ?? `#${color}` };
+    const style = { label, color: COLORS[color] ?? `#${color}` };
     if (call.method === "HEAD" || isPrefetch(call)) {
       // Whoever may count here sees the value with each count.
-      permit(call, () => [{ permission: "count", start: key }]);
-      const { answer } = await answerOf(node.service, { kind: "get", key }, LINEARIZABLE);
-      return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, look);
+      requirePermissions(call, () => [{ permission: "count", start: key }]);
+      const { answer } = await readState(node.service, { kind: "get", key }, LINEARIZABLE);
+      return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, style);
     }
-    const done: WriteAnswer["done"] = (_, outcome) =>
-      badge(call, { value: onlyResult(outcome).value, replayed: outcome.replayed }, look);
-    const command = commandOf({ kind: "add", key, by: 1n }, idempotency);
-    return perform({ call, command, answer: { positions: false, done } }, node);
+    const done: WriteResponder["done"] = (_, outcome) =>
+      badge(call, { value: onlyResult(outcome).value, replayed: outcome.replayed }, style);
+    const command = toCommand({ kind: "add", key, by: 1n }, idempotency);
+    return performWrite({ call, command, responder: { positions: false, done } }, node);
   },
 });
 
 /** @throws {ProblemError} ROUTE_NOT_FOUND if it is not an SVG, INVALID_KEY. */
-function keyIn(path: string): string {
+function parseBadgeKey(path: string): string {
   const file = path.slice(HIT_PATH.length);
   if (!file.endsWith(ENDING)) {
     throw new ProblemError(
@@ -122,12 +122,12 @@ function isPrefetch(call: Call): boolean {
 }
 
 /** The number to show, and whether an earlier attempt had counted already. */
-interface Shown {
+interface BadgeValue {
   readonly value: bigint;
   readonly replayed: boolean;
 }
 
-function badge(call: Call, { value, replayed }: Shown, look: BadgeLook): Response {
+function badge(call: Call, { value, replayed }: BadgeValue, style: BadgeStyle): Response {
   const headers: Record<string, string> = {
     "Content-Type": "image/svg+xml; charset=utf-8",
     // A cached badge would not count. Old image proxies look at Expires and Pragma.
@@ -139,5 +139,5 @@ function badge(call: Call, { value, replayed }: Shown, look: BadgeLook): Respons
     "X-Request-Id": call.requestId(),
   };
   if (replayed) headers["Idempotency-Replayed"] = "true";
-  return new Response(drawing(value.toString(), look), { headers });
+  return new Response(drawBadge(value.toString(), style), { headers });
 }

@@ -3,19 +3,19 @@
 import { z } from "zod";
 import { type Add, BATCH_MAX, type Batch, type Change, type ExpectedRevision } from "../../counter/index.ts";
 import { batchText } from "../answers.ts";
-import { describeJson, memberOf, parseJson } from "../json.ts";
+import { describeJson, ownProperty, parseJson } from "../json.ts";
 import { ProblemError } from "../problem.ts";
 import { check, customBody } from "../request/body.ts";
 import { counterKey, exactInteger } from "../request/fields.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { route } from "../route.ts";
-import { commandOf, headersOf, perform, type WriteAnswer } from "../write.ts";
+import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";
-import { incrementOptions, refuseWhatLacks, toAdd } from "./increment.ts";
-import { conditionOf, expiryBody, holdBody, setBody, toEnd, toSet } from "./writes.ts";
+import { checkCombination, incrementOptions, toAdd } from "./increment.ts";
+import { expiryBody, holdBody, revisionCondition, setBody, toSet, toSetExpiry } from "./writes.ts";
 
 /** What `If-Match` and `If-None-Match` say of one counter, in a batch. */
-const expected: z.ZodType<ExpectedRevision> = z
+const revisionSchema: z.ZodType<ExpectedRevision> = z
   .unknown()
   .transform((value, context): ExpectedRevision => {
     if (value === "any") return value;
@@ -30,14 +30,14 @@ const expected: z.ZodType<ExpectedRevision> = z
     description: 'A revision; 0: the counter must not exist; "any": it must exist',
   });
 
-const ifRevision = expected.optional();
+const ifRevision = revisionSchema.optional();
 
 const operationSchema = z.discriminatedUnion(
   "op",
   [
     z
       .strictObject({ op: z.literal("increment").optional(), key: counterKey, ...incrementOptions.shape })
-      .superRefine(refuseWhatLacks),
+      .superRefine(checkCombination),
     z.strictObject({ op: z.literal("set"), key: counterKey, ...setBody.shape, ifRevision }),
     z.strictObject({ op: z.enum(["confirm", "release"]), key: counterKey, ...holdBody.shape }),
     z.strictObject({ op: z.literal("expire"), key: counterKey, ...expiryBody.shape, ifRevision }),
@@ -62,7 +62,7 @@ export function parseBatch(text: string): Batch {
 
 /** Refuses a batch of the wrong size before its operations are checked. */
 function refuseSize(input: unknown): void {
-  const operations = memberOf(input, "operations");
+  const operations = ownProperty(input, "operations");
   if (!Array.isArray(operations) || (operations.length > 0 && operations.length <= BATCH_MAX)) return;
   const detail = `a batch takes 1 to ${BATCH_MAX} operations; got ${operations.length}`;
   throw new ProblemError("INVALID_BATCH", detail);
@@ -71,7 +71,7 @@ function refuseSize(input: unknown): void {
 function toChange(operation: z.output<typeof operationSchema>, position: number): Change {
   switch (operation.op) {
     case "set":
-      return { ...toSet(operation.key, operation), ...conditionOf(operation) };
+      return { ...toSet(operation.key, operation), ...revisionCondition(operation) };
     case "confirm":
     case "release":
       return {
@@ -81,9 +81,9 @@ function toChange(operation: z.output<typeof operationSchema>, position: number)
         confirms: operation.op === "confirm",
       };
     case "expire":
-      return { ...toEnd(operation.key, operation.expires), ...conditionOf(operation) };
+      return { ...toSetExpiry(operation.key, operation.expires), ...revisionCondition(operation) };
     case "delete":
-      return { kind: "delete", key: operation.key, ...conditionOf(operation) };
+      return { kind: "delete", key: operation.key, ...revisionCondition(operation) };
     default:
       return toAdd(operation.key, operation, { position });
   }
@@ -115,14 +115,14 @@ export function parseCommonBatch(text: string): Batch | undefined {
     const [, key = "", by = "1", next] = found;
     if (key === "." || key === "..") return undefined;
     // No key of this form holds a backslash.
-    const said = by === "1" ? key : `${key}\\${by}`;
-    let place = known.get(said);
-    if (place === undefined) {
-      place = changes.length;
-      known.set(said, place);
+    const signature = by === "1" ? key : `${key}\\${by}`;
+    let index = known.get(signature);
+    if (index === undefined) {
+      index = changes.length;
+      known.set(signature, index);
       changes.push({ kind: "add", key, by: by === "1" ? 1n : BigInt(by) });
     }
-    order[size++] = place;
+    order[size++] = index;
     if (next === "]") break;
   }
   TAIL.lastIndex = OPERATION.lastIndex;
@@ -131,13 +131,13 @@ export function parseCommonBatch(text: string): Batch | undefined {
   return { kind: "batch", changes, order: order.slice(0, size) };
 }
 
-const BATCH_ANSWER: WriteAnswer = {
+const BATCH_RESPONDER: WriteResponder = {
   positions: true,
   done(call, outcome, at) {
     // All answers of an entry are made before the first is sent. Bytes take less memory than the thousands of pieces that a
     // concatenated string consists of.
     const body = Buffer.from(batchText(outcome, at));
-    return new Response(body, { status: 200, headers: headersOf(call, outcome) });
+    return new Response(body, { status: 200, headers: writeHeaders(call, outcome) });
   },
 };
 
@@ -196,5 +196,5 @@ export const writeBatch = route({
     target: "/v1/batch",
   },
   handle: ({ call, headers: idempotency, body }, node) =>
-    perform({ call, command: commandOf(body, idempotency), answer: BATCH_ANSWER }, node),
+    performWrite({ call, command: toCommand(body, idempotency), responder: BATCH_RESPONDER }, node),
 });

@@ -15,7 +15,7 @@ import {
   type TransferResult,
 } from "../../service/index.ts";
 import { mayReadAll } from "../access.ts";
-import { baseUrlOf, NODE_ID_FORM, peerAddressOf } from "../address.ts";
+import { NODE_ID_FORM, parseBaseUrl, parsePeerAddress } from "../address.ts";
 import { changeText, membersText, planText, statusText, transferText } from "../answers.ts";
 import type { Call } from "../call.ts";
 import type { LeaderRedirect, NodeAccess } from "../forward.ts";
@@ -23,7 +23,7 @@ import { refuseConditions } from "../headers.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import { readResponse } from "../read.ts";
 import { jsonBody, noJsonBody } from "../request/body.ts";
-import { written } from "../request/fields.ts";
+import { parsedString } from "../request/fields.ts";
 import { choice, query } from "../request/query.ts";
 import { type Input, type PathInput, type RouteDeclaration, route } from "../route.ts";
 import { decodeStrictly, pathOf } from "../target.ts";
@@ -34,14 +34,17 @@ const ONE = "/v1/cluster/members/:id";
 
 const INCARNATION_FORM = /^[0-9a-f]{32}$/;
 
-const nodeName = written((text) => (isNodeId(text) ? text : undefined), NODE_ID_FORM);
-const incarnation = written(
+const nodeName = parsedString((text) => (isNodeId(text) ? text : undefined), NODE_ID_FORM);
+const incarnation = parsedString(
   (text) => (INCARNATION_FORM.test(text) ? text : undefined),
   "the 32 hex digits that GET /v1/cluster of the new node shows",
 );
-const peerAddress = written(peerAddressOf, "host:port with a port from 1 to 65535, such as 10.0.0.4:4100");
-const apiUrl = written(
-  baseUrlOf,
+const peerAddress = parsedString(
+  parsePeerAddress,
+  "host:port with a port from 1 to 65535, such as 10.0.0.4:4100",
+);
+const apiUrl = parsedString(
+  parseBaseUrl,
   "a URL such as http://10.0.0.4:4000, without query, fragment or credentials",
 );
 
@@ -409,13 +412,13 @@ const transferLeadership = route({
 });
 
 /** The request, or a function that makes it from the current fields of the member. */
-type Wanted = MembershipRequest | ((known: (id: NodeId) => Member) => MembershipRequest);
+type MembershipChange = MembershipRequest | ((known: (id: NodeId) => Member) => MembershipRequest);
 
 /** Changes the membership, or with `?dryRun=true` says what the change would mean. */
 function changeMembership(
   { call, query: { dryRun } }: { readonly call: Call; readonly query: { readonly dryRun: "true" | "false" } },
   { service, toLeader }: NodeAccess,
-  wanted: Wanted,
+  wanted: MembershipChange,
 ): Promise<Response> {
   const request = async (): Promise<MembershipRequest> => {
     if (typeof wanted !== "function") return wanted;
@@ -423,7 +426,7 @@ function changeMembership(
     return wanted((id) => knownMember(members, id));
   };
   const elsewhere = async (): Promise<Exclude<PlanResult, { kind: "planned" }> | undefined> =>
-    typeof wanted === "function" ? notHere(await service.status()) : undefined;
+    typeof wanted === "function" ? redirectToLeader(await service.status()) : undefined;
   if (dryRun === "true") {
     return toLeader<Exclude<PlanResult, LeaderRedirect>>({
       call,
@@ -436,13 +439,16 @@ function changeMembership(
   return toLeader<Exclude<MembershipResult, LeaderRedirect>>({
     call,
     ask: async () => (await elsewhere()) ?? service.changeMembership(await request()),
-    answer: (result) => answerChange(call, result),
+    answer: (result) => respondToChange(call, result),
     repeatable: false,
   });
 }
 
 /** Only the leader knows the current fields of every member. Undefined if this node leads. */
-function notHere({ id, leader: known }: NodeStatus): Exclude<PlanResult, { kind: "planned" }> | undefined {
+function redirectToLeader({
+  id,
+  leader: known,
+}: NodeStatus): Exclude<PlanResult, { kind: "planned" }> | undefined {
   if (known === undefined) {
     const detail = "no leader is known, and only a leader can change the membership; try again in a moment";
     return { kind: "failed", code: "NO_LEADER", detail, retryAfterMs: 500 };
@@ -459,7 +465,7 @@ function knownMember(members: readonly MemberStatus[], id: NodeId): Member {
   return { id, incarnation: found.incarnation, peer: found.peer, api: found.api };
 }
 
-function answerChange(call: Call, result: Exclude<MembershipResult, LeaderRedirect>): Response {
+function respondToChange(call: Call, result: Exclude<MembershipResult, LeaderRedirect>): Response {
   switch (result.kind) {
     case "changed":
       return uncached(call, changeText(result));

@@ -16,15 +16,23 @@ import type { ErrorFormat } from "../error-format.ts";
 import { namesJson, parseIdempotencyToken, refuseConditions } from "../headers.ts";
 import { describeJson, parseJson } from "../json.ts";
 import { ProblemError } from "../problem.ts";
-import { ask, FRESHNESS, type Freshness, PAGE_MAX, READ_ERRORS, readHeaders, readResponse } from "../read.ts";
+import {
+  FRESHNESS,
+  type Freshness,
+  PAGE_MAX,
+  READ_ERRORS,
+  readAsCaller,
+  readHeaders,
+  readResponse,
+} from "../read.ts";
 import { check, customBody, jsonBody, problemsByField } from "../request/body.ts";
-import { cursorOf } from "../request/cursor.ts";
-import { counterKey, exactInteger, int64, ruled } from "../request/fields.ts";
+import { encodeCursor } from "../request/cursor.ts";
+import { checkedString, counterKey, exactInteger, int64 } from "../request/fields.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { type Input, type RouteServices, route } from "../route.ts";
-import { keyOf, pathOf, refuseParameters } from "../target.ts";
-import { commandOf, headersOf, onlyResult, perform, type WriteAnswer } from "../write.ts";
+import { parseKey, pathOf, refuseParameters } from "../target.ts";
+import { onlyResult, performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
 const TAG = "Forms of other services";
@@ -142,7 +150,7 @@ const readData = route({
   summary: "Read a counter as `data`",
   description: "0 for a counter that was never written.",
   help: false,
-  param: { ...KEY, parse: (call) => keyOf(pathOf(call.target), "/api/v1/increment/") },
+  param: { ...KEY, parse: (call) => parseKey(pathOf(call.target), "/api/v1/increment/") },
   query: query(FRESHNESS),
   errorFormat: BY_FIELD,
   responses: {
@@ -172,7 +180,12 @@ async function readValue(
     text(value: bigint): string;
   },
 ): Promise<Response> {
-  const { answer, age } = await ask(call, read.service, { kind: "get", key: read.key }, read.freshness);
+  const { answer, age } = await readAsCaller(
+    call,
+    read.service,
+    { kind: "get", key: read.key },
+    read.freshness,
+  );
   return readResponse(call, age, read.text(answer.row?.value ?? 0n));
 }
 
@@ -195,7 +208,7 @@ const itemId: z.ZodType<string> = z
   })
   .meta({ oneOf: [{ type: "string" }, { type: "integer" }], description: "1 to 512 bytes of UTF-8" });
 
-const tenantName = ruled((text) => {
+const tenantName = checkedString((text) => {
   if (text === "") return "must not be empty";
   const problem = keyProblem(itemsKey(text));
   return problem === undefined ? undefined : `cannot be counted as ${itemsKey("…")}: a key ${problem}`;
@@ -263,8 +276,8 @@ const countItems = route({
     const done = ({ results }: DoneOutcome, at: Position): string => {
       const counts = new Map(items.map(({ tenant }, at) => [tenant, results[at]?.value ?? 0n]));
       const counted = results.filter(({ changed }) => changed).length;
-      const place = `"index":${at.index},"term":${at.term}`;
-      return `{"received":${items.length},"counted":${counted},"counts":${objectText(counts)},${place}}`;
+      const position = `"index":${at.index},"term":${at.term}`;
+      return `{"received":${items.length},"counted":${counted},"counts":${objectText(counts)},${position}}`;
     };
     if (changes.length > 0) return write(call, changes, { node, done });
     // Nothing to count is nothing to write, and no node needs a leader for it.
@@ -295,7 +308,7 @@ const readItemCount = route({
     ],
     errors: ["INVALID_KEY"],
     parse(call) {
-      const key = itemsKey(keyOf(pathOf(call.target), "/items/"));
+      const key = itemsKey(parseKey(pathOf(call.target), "/items/"));
       const problem = keyProblem(key);
       if (problem === undefined) return key;
       throw new ProblemError("INVALID_KEY", `the key items:… of this tenant ${problem}`);
@@ -393,7 +406,7 @@ const queryLabels = route({
     }
     // What cannot be a key is no label that exists.
     const keys = [...names].filter((name) => keyProblem(name) === undefined);
-    const { answer, age } = await ask(
+    const { answer, age } = await readAsCaller(
       call,
       service,
       { kind: "select", keys, globs: [], limit: PAGE_MAX },
@@ -467,7 +480,7 @@ const readMetrics = route({
 });
 
 async function allLabels(call: Call, service: NodeService, freshness: Freshness): Promise<Response> {
-  const { answer, age } = await ask(
+  const { answer, age } = await readAsCaller(
     call,
     service,
     { kind: "list", prefix: "", after: undefined, limit: PAGE_MAX },
@@ -478,7 +491,7 @@ async function allLabels(call: Call, service: NodeService, freshness: Freshness)
   headers["Vary"] = "Accept";
   const last = answer.rows.at(-1);
   if (answer.more && last !== undefined) {
-    headers["Link"] = `</v1/counters?cursor=${cursorOf(last, "key")}>; rel="next"`;
+    headers["Link"] = `</v1/counters?cursor=${encodeCursor(last, "key")}>; rel="next"`;
   }
   return new Response(objectText(new Map(answer.rows.map(({ key, value }) => [key, value]))), { headers });
 }
@@ -492,12 +505,13 @@ function write(
   const [only] = changes;
   const isOne = changes.length === 1 && only !== undefined;
   const operation = isOne ? only : ({ kind: "batch", changes } as const);
-  const answer: WriteAnswer = {
+  const responder: WriteResponder = {
     positions: !isOne,
-    done: (from, outcome, at) => new Response(how.done(outcome, at), { headers: headersOf(from, outcome) }),
+    done: (from, outcome, at) =>
+      new Response(how.done(outcome, at), { headers: writeHeaders(from, outcome) }),
   };
-  return perform(
-    { call, command: commandOf(operation, parseIdempotencyToken(call, true)), answer },
+  return performWrite(
+    { call, command: toCommand(operation, parseIdempotencyToken(call, true)), responder },
     { service: how.node.service, toLeader: how.node.forward },
   );
 }

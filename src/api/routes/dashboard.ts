@@ -1,8 +1,8 @@
 /** The routes of the dashboard, and the plain-text help that shares `GET /` with it. */
 
-import { isFromHere } from "../control.ts";
+import { isLocalRequest } from "../control.ts";
 import { helpText } from "../help.ts";
-import { acceptsHtml, give, loadDashboard, policy } from "../page.ts";
+import { acceptsHtml, assetResponse, contentSecurityPolicy, loadDashboard } from "../page.ts";
 import { ProblemError } from "../problem.ts";
 import { ANY_QUERY } from "../request/query.ts";
 import { perNode, route } from "../route.ts";
@@ -46,10 +46,10 @@ const home = route({
         "text/plain; charset=utf-8",
       );
     }
-    const control = isFromHere(context, call) ? node.page?.control : undefined;
-    return give(call, index, {
+    const control = isLocalRequest(context, call) ? node.page?.control : undefined;
+    return assetResponse(call, index, {
       "Cache-Control": "no-cache",
-      "Content-Security-Policy": policy(await node.service.status(), control),
+      "Content-Security-Policy": contentSecurityPolicy(await node.service.status(), control),
       "Referrer-Policy": "no-referrer",
       "Cross-Origin-Opener-Policy": "same-origin",
       Vary: "Accept, Accept-Encoding",
@@ -101,7 +101,7 @@ const readAsset = route({
       const detail = "there is no such file; a page that was loaded before an update has to be loaded again";
       throw new ProblemError("ROUTE_NOT_FOUND", detail);
     }
-    return give(call, asset, {
+    return assetResponse(call, asset, {
       "Cache-Control": "public, max-age=31536000, immutable",
       Vary: "Accept-Encoding",
     });
@@ -127,7 +127,7 @@ const readControl = route({
   curl: { target: "/v1/control" },
   handle({ context, call }, { page }) {
     // The token of the control server is only for pages on this machine.
-    const local = isFromHere(context, call) ? page?.control : undefined;
+    const local = isLocalRequest(context, call) ? page?.control : undefined;
     return uncached(call, JSON.stringify({ beyondLoopback: page?.beyondLoopback ?? false, local }));
   },
 });

@@ -14,7 +14,7 @@ import { EVENTS_TEXT } from "./content.ts";
 /** Concurrent streams of a node. */
 const STREAMS_MAX = 256;
 /** Limits for the interval of pictures, ms. */
-const PICTURES_MS = { min: 50, max: 5_000 };
+const SNAPSHOT_INTERVAL_MS = { min: 50, max: 5_000 };
 
 export const watchCluster = route({
   method: "GET",
@@ -30,9 +30,9 @@ export const watchCluster = route({
   help: "elections, links and faults of this node as they happen; ?pictures=250",
   query: query({
     pictures: wholeNumber(
-      PICTURES_MS.min,
-      PICTURES_MS.max,
-      `must be a whole number of ms, from ${PICTURES_MS.min} to ${PICTURES_MS.max}`,
+      SNAPSHOT_INTERVAL_MS.min,
+      SNAPSHOT_INTERVAL_MS.max,
+      `must be a whole number of ms, from ${SNAPSHOT_INTERVAL_MS.min} to ${SNAPSHOT_INTERVAL_MS.max}`,
     )
       .optional()
       .meta({
@@ -87,8 +87,8 @@ export const watchCluster = route({
     if (stream.isOver) return stream.response;
     const lastId = lastEventId ?? after;
     // Checked for each message, because a starting node identifies the caller only after the stream has begun.
-    const send = (news: TelemetryUpdate): void =>
-      void stream.send(textOf(news, mayReadAll(new Call(context))));
+    const send = (update: TelemetryUpdate): void =>
+      void stream.send(formatUpdate(update, mayReadAll(new Call(context))));
     stop = service.telemetry.follow({ lastId, snapshotsMs }, send);
     // Cut off by its first events.
     if (stream.isOver) stop();
@@ -96,14 +96,14 @@ export const watchCluster = route({
   },
 });
 
-function textOf(news: TelemetryUpdate, withDigests: boolean): string {
-  switch (news.kind) {
+function formatUpdate(update: TelemetryUpdate, withDigests: boolean): string {
+  switch (update.kind) {
     case "event":
-      return eventText({ event: "event", id: news.id, data: JSON.stringify(news.event) });
+      return eventText({ event: "event", id: update.id, data: JSON.stringify(update.event) });
     case "resync":
-      return eventText({ event: "resync", id: news.id, data: JSON.stringify({ reason: news.reason }) });
+      return eventText({ event: "resync", id: update.id, data: JSON.stringify({ reason: update.reason }) });
     case "picture": {
-      const { picture } = news;
+      const { picture } = update;
       const hidden = withDigests ? {} : { status: { ...picture.status, digest: undefined }, digests: [] };
       return eventText({ event: "picture", data: JSON.stringify({ ...picture, ...hidden }) });
     }

@@ -3,12 +3,12 @@
 import { z } from "zod";
 import { type Add, PERIOD_UNITS } from "../../counter/index.ts";
 import { parseJson } from "../json.ts";
-import { perFor, ZONE_FORM, zoneOf } from "../period.ts";
+import { encodePeriod, parseZone, ZONE_FORM } from "../period.ts";
 import { check, customBody } from "../request/body.ts";
-import { expiry, int64, onceId, oneOf, written } from "../request/fields.ts";
+import { expiry, int64, onceId, oneOf, parsedString } from "../request/fields.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { route } from "../route.ts";
-import { CHANGE_ANSWER, commandOf, perform } from "../write.ts";
+import { CHANGE_RESPONDER, performWrite, toCommand } from "../write.ts";
 import { counterDone, POSITION, ROW } from "./content.ts";
 
 /** The options of an increment, alone or in a batch. */
@@ -22,7 +22,7 @@ export const incrementOptions = z.strictObject({
   hold: expiry<never>(undefined, "When the member goes, and what it added is taken back").optional(),
   renew: z.boolean().optional(),
   per: oneOf(PERIOD_UNITS).optional(),
-  zone: written(zoneOf, ZONE_FORM)
+  zone: parsedString(parseZone, ZONE_FORM)
     .meta({ description: `Whose days and hours count: ${ZONE_FORM}` })
     .optional(),
 });
@@ -30,7 +30,7 @@ export const incrementOptions = z.strictObject({
 export type IncrementBody = z.output<typeof incrementOptions>;
 
 /** Refuses options that contradict each other, or that need an option which is missing. */
-export function refuseWhatLacks(body: IncrementBody, context: z.RefinementCtx): void {
+export function checkCombination(body: IncrementBody, context: z.RefinementCtx): void {
   if (body.onLimit === "saturate" && body.min === undefined && body.max === undefined) {
     const message = "saturate needs a bound: give min, max or both";
     context.addIssue({ code: "custom", path: ["onLimit"], message });
@@ -48,7 +48,7 @@ export function refuseWhatLacks(body: IncrementBody, context: z.RefinementCtx): 
   context.addIssue({ code: "custom", path: ["min"], message: `must not be above max; got ${body.min}` });
 }
 
-export const incrementBody = incrementOptions.superRefine(refuseWhatLacks);
+export const incrementBody = incrementOptions.superRefine(checkCombination);
 
 /** Absent fields stay absent, because the command is stored and compared as the client sent it. */
 export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
@@ -62,12 +62,12 @@ export function toAdd(key: string, body: IncrementBody, particulars?: { readonly
     // "reject" is the default: with or without it, the request is the same.
     ...(body.onLimit === "saturate" ? { saturate: true as const } : {}),
     ...(body.once === undefined ? {} : { once: body.once }),
-    ...endFor(body),
-    ...(per === undefined ? {} : { per: perFor(key, { ...body, per }, particulars) }),
+    ...toExpiryOption(body),
+    ...(per === undefined ? {} : { per: encodePeriod(key, { ...body, per }, particulars) }),
   };
 }
 
-function endFor({ expires, hold, renew }: IncrementBody): Pick<Add, "expiry"> {
+function toExpiryOption({ expires, hold, renew }: IncrementBody): Pick<Add, "expiry"> {
   const time = hold ?? expires;
   if (time === undefined) return {};
   const renews = renew === true ? { renews: true as const } : {};
@@ -148,6 +148,6 @@ export const incrementCounter = route({
   },
   handle({ call, param: key, headers: idempotency, body }, node) {
     const add: Add = typeof body === "bigint" ? { kind: "add", key, by: body } : toAdd(key, body);
-    return perform({ call, command: commandOf(add, idempotency), answer: CHANGE_ANSWER }, node);
+    return performWrite({ call, command: toCommand(add, idempotency), responder: CHANGE_RESPONDER }, node);
   },
 });

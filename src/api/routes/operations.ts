@@ -19,7 +19,7 @@ import { ProblemError } from "../problem.ts";
 import { jsonBody } from "../request/body.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { route } from "../route.ts";
-import { commandOf, headersOf, perform, type WriteAnswer } from "../write.ts";
+import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
 export const carryOutOperation = route({
@@ -54,30 +54,30 @@ export const carryOutOperation = route({
   errors: ["INVALID_KEY", "REVISION_MISMATCH", "UPGRADE_PENDING"],
   curl: { options: `--json '{"operation":"kguRkwCmdmlzaXRzAQ=="}'`, target: "/v1/operations" },
   handle({ call, headers: idempotency, body }, node) {
-    const command = commandOf(operationOf(body.operation), idempotency);
-    const done: WriteAnswer["done"] = (_, outcome, { index, term }) => {
+    const command = toCommand(decodeOperation(body.operation), idempotency);
+    const done: WriteResponder["done"] = (_, outcome, { index, term }) => {
       const bytes = Buffer.from(encodeOutcome(outcome, command.operation)).toString("base64");
       return new Response(JSON.stringify({ outcome: bytes, index, term }), {
-        headers: headersOf(call, outcome),
+        headers: writeHeaders(call, outcome),
       });
     };
-    return perform({ call, command, answer: { positions: false, done } }, node);
+    return performWrite({ call, command, responder: { positions: false, done } }, node);
   },
 });
 
 /** @throws {ProblemError} INVALID_BODY, INVALID_KEY. */
-function operationOf(text: string): Operation {
+function decodeOperation(text: string): Operation {
   try {
     const operation = unpackOperation(Buffer.from(text, "base64"));
-    if (operation.kind !== "list") throw notOfRedis();
-    for (const key of keysOf(operation)) {
+    if (operation.kind !== "list") throw notRedisError();
+    for (const key of listKeys(operation)) {
       const problem = keyProblem(key);
       if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
     }
     // Before the changes are listed: a megabyte of batches can expand to 750,000 of them.
     const problem = commandProblem({ operation });
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
-    if (!changesOf(operation).every(isOfRedis)) throw notOfRedis();
+    if (!changesOf(operation).every(isRedisChange)) throw notRedisError();
     return operation;
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
@@ -85,21 +85,21 @@ function operationOf(text: string): Operation {
   }
 }
 
-function notOfRedis(): ProblemError {
+function notRedisError(): ProblemError {
   return new ProblemError("INVALID_BODY", "operation must be a list of what Redis clients can do");
 }
 
 /** Everything else has routes of its own, which check it. */
-function isOfRedis(change: Change): boolean {
+function isRedisChange(change: Change): boolean {
   return change.kind === "add"
     ? change.once === undefined && change.per === undefined
     : ["set", "delete", "expire"].includes(change.kind);
 }
 
-function keysOf({ operations, watched = [] }: Operation & { readonly kind: "list" }): readonly string[] {
-  return [...operations.flatMap(keysOfListed), ...watched.map(({ key }) => key)];
+function listKeys({ operations, watched = [] }: Operation & { readonly kind: "list" }): readonly string[] {
+  return [...operations.flatMap(operationKeys), ...watched.map(({ key }) => key)];
 }
 
-function keysOfListed(operation: ListedOperation): readonly string[] {
+function operationKeys(operation: ListedOperation): readonly string[] {
   return operation.kind === "batch" ? operation.changes.map(({ key }) => key) : [operation.key];
 }

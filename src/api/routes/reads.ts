@@ -7,24 +7,24 @@ import { isTimeZone } from "../../service/index.ts";
 import { counterText, pageText, selectionText, sumText } from "../answers.ts";
 import type { Call } from "../call.ts";
 import { noneMatch, prefersText } from "../headers.ts";
-import { perFor, ZONE_FORM } from "../period.ts";
+import { encodePeriod, ZONE_FORM } from "../period.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import {
-  type Answered,
-  ask,
   FRESHNESS,
   PAGE_MAX,
   PREFIX,
   READ_ERRORS,
+  readAsCaller,
   readHeaders,
   readResponse,
+  type StateRead,
 } from "../read.ts";
-import { cursorOf, placeOf } from "../request/cursor.ts";
-import { EXPRESSION_MISSING, namesOf } from "../request/expression.ts";
+import { decodeCursor, encodeCursor } from "../request/cursor.ts";
+import { EXPRESSION_MISSING, parseExpression } from "../request/expression.ts";
 import { header, KEY } from "../request/parameters.ts";
 import { choice, limitedText, query, wholeNumber } from "../request/query.ts";
 import { route } from "../route.ts";
-import { queryOf, rawParameter, shown } from "../target.ts";
+import { queryOf, quote, rawParameter } from "../target.ts";
 import { BARE_NUMBER, jsonContent, POSITION, ROW } from "./content.ts";
 
 const PAGE_DEFAULT = 100;
@@ -79,8 +79,8 @@ const readCounter = route({
   async handle({ call, param: key, query: given, headers: ifNoneMatch }, { service }) {
     const { per, zone } = given;
     if (zone !== undefined) checkZone(zone, per !== undefined);
-    const period = per === undefined ? {} : { per: perFor(key, { per, zone }) };
-    const read = await ask(call, service, { kind: "get", key, ...period }, given);
+    const period = per === undefined ? {} : { per: encodePeriod(key, { per, zone }) };
+    const read = await readAsCaller(call, service, { kind: "get", key, ...period }, given);
     const { row, key: found = key } = read.answer;
     if (row === undefined) {
       const detail = `${JSON.stringify(found)} has never been written, was deleted, or has ended`;
@@ -102,7 +102,7 @@ const readCounter = route({
 function checkZone(zone: string, hasPeriod: boolean): void {
   if (!hasPeriod) throw new ProblemError("INVALID_QUERY", "zone needs per, the period that it is for");
   if (!isTimeZone(zone))
-    throw new ProblemError("INVALID_QUERY", `zone must be ${ZONE_FORM}; got ${shown(zone)}`);
+    throw new ProblemError("INVALID_QUERY", `zone must be ${ZONE_FORM}; got ${quote(zone)}`);
 }
 
 const listCounters = route({
@@ -148,7 +148,7 @@ const listCounters = route({
   curl: { target: "/v1/counters?prefix=items:" },
   async handle({ call, query: given }, { service }) {
     const { prefix = "", match, order, limit } = given;
-    const after = given.cursor === undefined ? undefined : placeOf(given.cursor, order);
+    const after = given.cursor === undefined ? undefined : decodeCursor(given.cursor, order);
     if (given.cursor !== undefined && after?.key.startsWith(prefix) !== true) {
       const detail = "cursor must be the `next` of a page that was listed with the same prefix and order";
       throw new ProblemError("INVALID_QUERY", detail);
@@ -156,11 +156,11 @@ const listCounters = route({
     // The index of keys answers this query. All others scan every counter.
     const plain = match === undefined && order === "key";
     const read = plain
-      ? await ask(call, service, { kind: "list", prefix, after: after?.key, limit }, given)
-      : await ask(call, service, { kind: "scan", prefix, match, order, after, limit }, given);
+      ? await readAsCaller(call, service, { kind: "list", prefix, after: after?.key, limit }, given)
+      : await readAsCaller(call, service, { kind: "scan", prefix, match, order, after, limit }, given);
     const { rows, more } = read.answer;
     const last = rows.at(-1);
-    const next = more && last !== undefined ? cursorOf(last, order) : undefined;
+    const next = more && last !== undefined ? encodeCursor(last, order) : undefined;
     const text = pageText({ rows, next, ageMs: ageMsOf(read) }, read);
     return readResponse(call, read.age, rows.length === 0 ? withHint(call, text) : text);
   },
@@ -180,12 +180,10 @@ const sumCounters = route({
   help: "?prefix=&depth=",
   query: query({
     prefix: PREFIX,
-    depth: wholeNumber(0, DEPTH_MAX)
-      .default(0)
-      .meta({
-        example: 1,
-        description: "How many segments below the prefix make a group. 0 means no groups.",
-      }),
+    depth: wholeNumber(0, DEPTH_MAX).default(0).meta({
+      example: 1,
+      description: "How many segments below the prefix make a group. 0 means no groups.",
+    }),
     ...FRESHNESS,
   }),
   responses: {
@@ -211,7 +209,7 @@ const sumCounters = route({
   curl: { target: "/v1/sum?prefix=items:&depth=1" },
   async handle({ call, query: given }, { service }) {
     const { prefix = "", depth } = given;
-    const read = await ask(call, service, { kind: "sum", prefix, depth, limit: GROUPS_MAX }, given);
+    const read = await readAsCaller(call, service, { kind: "sum", prefix, depth, limit: GROUPS_MAX }, given);
     const text = sumText(read.answer, read, ageMsOf(read));
     return readResponse(call, read.age, read.answer.total.counters === 0 ? withHint(call, text) : text);
   },
@@ -247,8 +245,8 @@ const queryCounters = route({
   errors: [...READ_ERRORS, "INVALID_KEY", "QUERY_TOO_LARGE"],
   curl: { target: "/v1/query?expression=visits,items:*" },
   async handle({ call, query: given }, { service }) {
-    const { keys, globs } = namesOf(rawParameter(queryOf(call.target), "expression"));
-    const read = await ask(call, service, { kind: "select", keys, globs, limit: PAGE_MAX }, given);
+    const { keys, globs } = parseExpression(rawParameter(queryOf(call.target), "expression"));
+    const read = await readAsCaller(call, service, { kind: "select", keys, globs, limit: PAGE_MAX }, given);
     const text = selectionText(read.answer, read, ageMsOf(read));
     return readResponse(call, read.age, read.answer.rows.length === 0 ? withHint(call, text) : text);
   },
@@ -262,7 +260,7 @@ function withHint(call: Call, body: string): string {
 }
 
 /** The body has no field for an unknown age. */
-function ageMsOf({ age }: Pick<Answered<"get">, "age">): number | undefined {
+function ageMsOf({ age }: Pick<StateRead<"get">, "age">): number | undefined {
   return age === "unknown" ? undefined : age;
 }
 

@@ -5,7 +5,7 @@ import { sessionText } from "../answers.ts";
 import { noJsonBody } from "../request/body.ts";
 import { IDEMPOTENT_BY_KEY } from "../request/parameters.ts";
 import { route } from "../route.ts";
-import { commandOf, headersOf, perform, type WriteAnswer } from "../write.ts";
+import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
 export const openSession = route({
@@ -30,11 +30,11 @@ export const openSession = route({
   },
   curl: { options: "-X POST", target: "/v1/sessions" },
   handle({ call, headers: idempotency }, node) {
-    const done: WriteAnswer["done"] = (_, outcome, at) => {
+    const done: WriteResponder["done"] = (_, outcome, at) => {
       const session = defined(outcome.session, "session: an opened session has an id");
-      return new Response(sessionText(session, at), { status: 201, headers: headersOf(call, outcome) });
+      return new Response(sessionText(session, at), { status: 201, headers: writeHeaders(call, outcome) });
     };
-    const command = commandOf({ kind: "openSession" }, idempotency);
-    return perform({ call, command, answer: { positions: false, done } }, node);
+    const command = toCommand({ kind: "openSession" }, idempotency);
+    return performWrite({ call, command, responder: { positions: false, done } }, node);
   },
 });

@@ -18,13 +18,13 @@ import type { NodeService } from "../../service/index.ts";
 import { formatTimestamp } from "../answers.ts";
 import type { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
-import { answerOf, LINEARIZABLE, READ_ERRORS } from "../read.ts";
+import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
 import { jsonBody, noBody } from "../request/body.ts";
-import { expiry, ruled } from "../request/fields.ts";
+import { checkedString, expiry } from "../request/fields.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
 import { route } from "../route.ts";
 import { decodeStrictly, pathOf } from "../target.ts";
-import { headersOf, perform, type WriteAnswer } from "../write.ts";
+import { performWrite, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
@@ -50,8 +50,8 @@ const permissions = z
       Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)),
   );
 
-async function listOf(service: NodeService): Promise<AccessList> {
-  const { answer } = await answerOf(service, { kind: "settings" }, LINEARIZABLE);
+async function readAccessList(service: NodeService): Promise<AccessList> {
+  const { answer } = await readState(service, { kind: "settings" }, LINEARIZABLE);
   return accessOf(answer.settings);
 }
 
@@ -88,7 +88,10 @@ const listTokens = route({
   errors: READ_ERRORS,
   curl: { options: '-H "Authorization: Bearer $OPERATOR"', target: "/v1/tokens" },
   async handle({ call }, { service, authenticator }) {
-    const [{ anyone, tokens }, used] = await Promise.all([listOf(service), authenticator.usedAtNode()]);
+    const [{ anyone, tokens }, used] = await Promise.all([
+      readAccessList(service),
+      authenticator.usedAtNode(),
+    ]);
     const body = {
       tokens: [...tokens.values()].map(({ name, may, createdMs, expiresMs }) => ({
         name,
@@ -125,7 +128,7 @@ const createToken = route({
   body: jsonBody({
     name: "TokenBody",
     schema: z.strictObject({
-      name: ruled(tokenNameProblem, "INVALID_BODY").meta({
+      name: checkedString(tokenNameProblem, "INVALID_BODY").meta({
         description: "1 to 64 of a-z, 0-9, dot, _ and -",
       }),
       may: permissions,
@@ -150,22 +153,27 @@ const createToken = route({
     refuseLimitedOperate(may, "may");
     const token = newToken();
     const createdMs = Date.now();
-    const end =
+    const expiresAtMs =
       expires === undefined ? undefined : "at" in expires ? expires.at : createdMs + expires.afterMs;
-    const ends = end === undefined ? {} : { expiresMs: end };
-    const value = encodeToken({ name, hash: hashOfToken(token), may, createdMs, ...ends });
+    const lifetime = expiresAtMs === undefined ? {} : { expiresMs: expiresAtMs };
+    const value = encodeToken({ name, hash: hashOfToken(token), may, createdMs, ...lifetime });
     const operation = { kind: "setting", name: TOKEN_SETTING + name, value, ifAbsent: true } as const;
-    const done: WriteAnswer["done"] = (_, outcome) => {
+    const done: WriteResponder["done"] = (_, outcome) => {
       const headers = {
-        ...headersOf(call, outcome),
+        ...writeHeaders(call, outcome),
         "Cache-Control": "no-store",
         Location: TOKENS_PATH + name,
       };
-      const body = { name, token, may, ...(end === undefined ? {} : { expiresAt: formatTimestamp(end) }) };
+      const body = {
+        name,
+        token,
+        may,
+        ...(expiresAtMs === undefined ? {} : { expiresAt: formatTimestamp(expiresAtMs) }),
+      };
       return new Response(JSON.stringify(body), { status: 201, headers });
     };
-    const response = await perform(
-      { call, command: { operation }, answer: { positions: false, done } },
+    const response = await performWrite(
+      { call, command: { operation }, responder: { positions: false, done } },
       node,
     );
     // What the state calls a revision is a name here.
@@ -214,13 +222,13 @@ const revokeToken = route({
     if (typeof name === "object" || problem !== undefined) {
       throw new ProblemError("TOKEN_NOT_FOUND", `the name of a token ${problem}`);
     }
-    const { tokens } = await listOf(node.service);
+    const { tokens } = await readAccessList(node.service);
     if (![...tokens.values()].some((token) => token.name === name)) {
       throw new ProblemError("TOKEN_NOT_FOUND", `there is no token named ${name}`);
     }
     const operation = { kind: "setting", name: TOKEN_SETTING + name, value: undefined } as const;
     const done = (from: Call): Response => uncached(from, JSON.stringify({ revoked: name }));
-    return perform({ call, command: { operation }, answer: { positions: false, done } }, node);
+    return performWrite({ call, command: { operation }, responder: { positions: false, done } }, node);
   },
 });
 
@@ -266,7 +274,7 @@ const setAccess = route({
     const value = anyone === "everything" ? undefined : encodePermissions(anyone);
     const operation = { kind: "setting", name: ACCESS_SETTING, value } as const;
     const done = (from: Call): Response => uncached(from, JSON.stringify({ anyone }));
-    return perform({ call, command: { operation }, answer: { positions: false, done } }, node);
+    return performWrite({ call, command: { operation }, responder: { positions: false, done } }, node);
   },
 });
 

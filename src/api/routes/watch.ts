@@ -3,14 +3,14 @@
 import { z } from "zod";
 import { keyProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
-import { permit } from "../access.ts";
+import { requirePermissions } from "../access.ts";
 import { ProblemError } from "../problem.ts";
-import { type Answered, answerOf, FRESHNESS, type Freshness, PREFIX, READ_ERRORS } from "../read.ts";
+import { FRESHNESS, type Freshness, PREFIX, READ_ERRORS, readState, type StateRead } from "../read.ts";
 import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { perNode, route } from "../route.ts";
 import { eventText, SseStream } from "../sse.ts";
-import { shown } from "../target.ts";
+import { quote } from "../target.ts";
 import { WATCH_LIMITS, type WatchFilter, WatchHub } from "../watch.ts";
 import { EVENTS_TEXT } from "./content.ts";
 
@@ -47,15 +47,12 @@ export const watchCounters = route({
         "Watch only counters whose keys begin with this. Without key and prefix, watch all. A plus sign is `%2B`.",
     }),
     // This stays text here, because it is only parsed if there is no Last-Event-ID.
-    after: z
-      .string()
-      .optional()
-      .meta({
-        type: "integer",
-        minimum: 0,
-        example: 12,
-        description: "Resume after this revision, like `Last-Event-ID`.",
-      }),
+    after: z.string().optional().meta({
+      type: "integer",
+      minimum: 0,
+      example: 12,
+      description: "Resume after this revision, like `Last-Event-ID`.",
+    }),
     consistency: FRESHNESS.consistency,
   }),
   headers: header({
@@ -87,9 +84,11 @@ export const watchCounters = route({
   async handle({ context, call, query: given, headers: lastEventId }, node) {
     const { service, limits } = node;
     const hub = watchHub(node);
-    const filter = filterOf(given);
-    permit(call, () => [{ permission: "read", start: filter.kind === "key" ? filter.key : filter.prefix }]);
-    const after = afterOf(lastEventId, given.after);
+    const filter = parseFilter(given);
+    requirePermissions(call, () => [
+      { permission: "read", start: filter.kind === "key" ? filter.key : filter.prefix },
+    ]);
+    const after = parseResumeRevision(lastEventId, given.after);
     const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
     if (!(await limits.enter("watch", watchersMax))) {
       const detail = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
@@ -100,7 +99,7 @@ export const watchCounters = route({
       forget();
       limits.leave("watch");
     };
-    const begin = after === undefined ? opening(service, filter, given) : undefined;
+    const begin = after === undefined ? openEvent(service, filter, given) : undefined;
     const first = await begin?.catch((error: unknown) => {
       leave();
       throw error;
@@ -116,12 +115,12 @@ export const watchCounters = route({
 });
 
 /** The first event: where the watcher begins, and what the counter is there if it is one. */
-async function opening(
+async function openEvent(
   service: NodeService,
   filter: WatchFilter,
-  reading: Freshness,
+  freshness: Freshness,
 ): Promise<{ readonly revision: number; readonly text: string }> {
-  const { read, row } = await revisionOf(service, filter, reading);
+  const { read, row } = await readStart(service, filter, freshness);
   const { revision } = read.answer;
   const counter = filter.kind === "key" ? `,"value":${row?.value ?? 0n},"exists":${row !== undefined}` : "";
   const data = `{"revision":${revision},"index":${read.index},"term":${read.term}${counter}}`;
@@ -132,22 +131,25 @@ async function opening(
 const ATTEMPTS_MAX = 5;
 
 interface WatchedCounter {
-  readonly read: Answered<"changes">;
-  readonly row: Answered<"get">["answer"]["row"];
+  readonly read: StateRead<"changes">;
+  readonly row: StateRead<"get">["answer"]["row"];
 }
 
-async function revisionOf(
+async function readStart(
   service: NodeService,
   filter: WatchFilter,
-  reading: Freshness,
+  freshness: Freshness,
 ): Promise<WatchedCounter> {
   // After a revision that no state has: only where the state is, is asked for.
   const latest = { kind: "changes", after: Number.MAX_SAFE_INTEGER, limit: 1 } as const;
-  if (filter.kind === "prefix") return { read: await answerOf(service, latest, reading), row: undefined };
+  if (filter.kind === "prefix") return { read: await readState(service, latest, freshness), row: undefined };
   const get = { kind: "get", key: filter.key } as const;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     // Asked for together they are answered together, by one state, but for a change of leader in between.
-    const both = await Promise.all([answerOf(service, latest, reading), answerOf(service, get, reading)]);
+    const both = await Promise.all([
+      readState(service, latest, freshness),
+      readState(service, get, freshness),
+    ]);
     const [read, { index, answer }] = both;
     if (index === read.index) return { read, row: answer.row };
   }
@@ -155,7 +157,7 @@ async function revisionOf(
 }
 
 /** @throws {ProblemError} INVALID_QUERY, INVALID_KEY. */
-function filterOf({
+function parseFilter({
   key,
   prefix,
 }: {
@@ -170,11 +172,11 @@ function filterOf({
 }
 
 /** The header wins: a browser that connects again sends it to the URL with which it began. */
-function afterOf(lastEventId: string | undefined, after: string | undefined): number | undefined {
+function parseResumeRevision(lastEventId: string | undefined, after: string | undefined): number | undefined {
   const id = lastEventId?.trim() ?? "";
   if (/^[0-9]{1,15}$/.test(id)) return Number(id);
   if (id !== "")
-    throw new ProblemError("INVALID_HEADER", `Last-Event-ID must be the id of an event; got ${shown(id)}`);
+    throw new ProblemError("INVALID_HEADER", `Last-Event-ID must be the id of an event; got ${quote(id)}`);
   const { data, error } = REVISION.safeParse(after);
   if (error !== undefined) throw new ProblemError("INVALID_QUERY", `after ${error.issues[0]?.message}`);
   return data;

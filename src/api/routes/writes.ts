@@ -15,17 +15,17 @@ import { expiry, int64, integer, onceId } from "../request/fields.ts";
 import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { type ParsedRequest, type RouteServices, route } from "../route.ts";
 import {
-  CHANGE_ANSWER,
-  commandOf,
+  CHANGE_RESPONDER,
   counterHeaders,
-  headersOf,
   onlyResult,
-  perform,
-  type WriteAnswer,
+  performWrite,
+  toCommand,
+  type WriteResponder,
+  writeHeaders,
 } from "../write.ts";
 import { counterDone, jsonContent, POSITION, ROW } from "./content.ts";
 
-export function conditionOf(operation: { readonly ifRevision?: ExpectedRevision | undefined }): {
+export function revisionCondition(operation: { readonly ifRevision?: ExpectedRevision | undefined }): {
   readonly ifRevision?: ExpectedRevision;
 } {
   return operation.ifRevision === undefined ? {} : { ifRevision: operation.ifRevision };
@@ -64,14 +64,14 @@ const setCounter = route({
   errors: ["REVISION_MISMATCH", "UPGRADE_PENDING"],
   curl: { options: `-X PUT --json '{"value":5}'`, target: "/v1/counters/visits" },
   handle({ call, param: key, headers, body }, node) {
-    const command = commandOf({ ...toSet(key, body), ...conditionOf(headers) }, headers.idempotency);
-    return perform({ call, command, answer: CHANGE_ANSWER }, node);
+    const command = toCommand({ ...toSet(key, body), ...revisionCondition(headers) }, headers.idempotency);
+    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
   },
 });
 
 export const expiryBody = z.strictObject({ expires: expiry("never") });
 
-export function toEnd(key: string, expires: Expiry | "never"): SetExpiry {
+export function toSetExpiry(key: string, expires: Expiry | "never"): SetExpiry {
   return { kind: "expire", key, expiry: expires === "never" ? undefined : expires };
 }
 
@@ -108,8 +108,11 @@ const expireCounter = route({
   errors: ["COUNTER_NOT_FOUND", "REVISION_MISMATCH", "UPGRADE_PENDING"],
   curl: { options: `-X PUT --json '{"expires":"1h"}'`, target: "/v1/counters/visits/expiry" },
   handle({ call, param: key, headers, body }, node) {
-    const command = commandOf({ ...toEnd(key, body.expires), ...conditionOf(headers) }, headers.idempotency);
-    return perform({ call, command, answer: CHANGE_ANSWER }, node);
+    const command = toCommand(
+      { ...toSetExpiry(key, body.expires), ...revisionCondition(headers) },
+      headers.idempotency,
+    );
+    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
   },
 });
 
@@ -130,8 +133,8 @@ function resolveHold(
   node: RouteServices,
   confirms: boolean,
 ): Promise<Response> {
-  const command = commandOf({ kind: "resolveHold", key, id: body.once, confirms }, idempotency);
-  return perform({ call, command, answer: CHANGE_ANSWER }, node);
+  const command = toCommand({ kind: "resolveHold", key, id: body.once, confirms }, idempotency);
+  return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
 }
 
 const confirmHold = route({
@@ -206,11 +209,11 @@ const deleteCounter = route({
   errors: ["REVISION_MISMATCH"],
   curl: { options: "-X DELETE", target: "/v1/counters/visits" },
   handle({ call, param: key, headers }, node) {
-    const command = commandOf({ kind: "delete", key, ...conditionOf(headers) }, headers.idempotency);
+    const command = toCommand({ kind: "delete", key, ...revisionCondition(headers) }, headers.idempotency);
     // The response has no ETag, because the counter is gone.
-    const done: WriteAnswer["done"] = (_, outcome, at) =>
-      new Response(changedText(onlyResult(outcome), at), { headers: headersOf(call, outcome) });
-    return perform({ call, command, answer: { positions: false, done } }, node);
+    const done: WriteResponder["done"] = (_, outcome, at) =>
+      new Response(changedText(onlyResult(outcome), at), { headers: writeHeaders(call, outcome) });
+    return performWrite({ call, command, responder: { positions: false, done } }, node);
   },
 });
 
@@ -253,9 +256,12 @@ const allocateNumbers = route({
   curl: { options: `--json '{"count":100}'`, target: "/v1/counters/orders/allocate" },
   handle({ call, param: key, headers: idempotency, body: { count, max } }, node) {
     const add: Add = { kind: "add", key, by: count, ...(max === undefined ? {} : { max }) };
-    const done: WriteAnswer["done"] = (_, outcome, at) =>
+    const done: WriteResponder["done"] = (_, outcome, at) =>
       new Response(allocatedText(onlyResult(outcome), count, at), { headers: counterHeaders(call, outcome) });
-    return perform({ call, command: commandOf(add, idempotency), answer: { positions: false, done } }, node);
+    return performWrite(
+      { call, command: toCommand(add, idempotency), responder: { positions: false, done } },
+      node,
+    );
   },
 });
 

@@ -12,9 +12,16 @@ import {
   prefersText,
 } from "../../../src/api/headers.ts";
 import { ProblemError } from "../../../src/api/problem.ts";
-import { cursorOf, type ListOrder, placeOf } from "../../../src/api/request/cursor.ts";
-import { namesOf } from "../../../src/api/request/expression.ts";
-import { decodeStrictly, keyOf, originForm, parametersOf, pathOf, queryOf } from "../../../src/api/target.ts";
+import { decodeCursor, encodeCursor, type ListOrder } from "../../../src/api/request/cursor.ts";
+import { parseExpression } from "../../../src/api/request/expression.ts";
+import {
+  decodeStrictly,
+  originForm,
+  parseKey,
+  parseQuery,
+  pathOf,
+  queryOf,
+} from "../../../src/api/target.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { idempotencyKeyProblem, keyProblem } from "../../../src/counter/index.ts";
 import { formatAddress, parseAddress } from "../../../src/transport/address.ts";
@@ -83,14 +90,14 @@ const LANGUAGES: readonly Language[] = [
       const path = pathOf(originForm(text));
       demand(path.startsWith("/"), "target: a path that begins nowhere");
       if (!path.startsWith("/v1/counters/")) return undefined;
-      demand(keyProblem(keyOf(path)) === undefined, "target: a key that may not be is accepted");
+      demand(keyProblem(parseKey(path)) === undefined, "target: a key that may not be is accepted");
       return "key";
     },
   },
   {
     real: ["?prefix=h&limit=10&consistency=stale", "?cursor=MWhpdHM", "?prefix=%C3%A9+x"],
     read: (text) => {
-      const found = parametersOf(queryOf(text), ["prefix", "limit", "cursor", "consistency"]);
+      const found = parseQuery(queryOf(text), ["prefix", "limit", "cursor", "consistency"]);
       demand(Object.keys(found).length <= 4, "query: a parameter that no route takes");
       return "query";
     },
@@ -111,16 +118,16 @@ const LANGUAGES: readonly Language[] = [
     real: [
       "MWhpdHM",
       "McOp",
-      cursorOf({ key: "a".repeat(512), value: 0n }, "key"),
-      cursorOf({ key: "hits", value: -9_223_372_036_854_775_808n }, "value"),
-      cursorOf({ key: "a b", value: 17n }, "-value"),
+      encodeCursor({ key: "a".repeat(512), value: 0n }, "key"),
+      encodeCursor({ key: "hits", value: -9_223_372_036_854_775_808n }, "value"),
+      encodeCursor({ key: "a b", value: 17n }, "-value"),
     ],
     read: (text) => {
       const orders: readonly ListOrder[] = ["key", "value", "-value"];
       const fitting = orders.filter((order) => {
-        const place = placeOf(text, order);
+        const place = decodeCursor(text, order);
         demand(
-          place === undefined || cursorOf(place, order) === text,
+          place === undefined || encodeCursor(place, order) === text,
           "cursor: two texts mean the same place",
         );
         return place !== undefined;
@@ -132,7 +139,7 @@ const LANGUAGES: readonly Language[] = [
   {
     real: ["a,b,items:*", "a%2Cb,%5C*,%5B", "%E2%82%AC%3F,x+y", Array(100).fill("a").join(",")],
     read: (text) => {
-      const { keys, globs } = namesOf(text);
+      const { keys, globs } = parseExpression(text);
       demand(keys.length + globs.length <= 100, "expression: too many names");
       demand(!keys.some((key) => keyProblem(key) !== undefined), "expression: a key that may not be");
       return "expression";
