@@ -1,4 +1,4 @@
-/** Lets callers do what they have the right to. */
+/** Authenticates the caller of a route and checks its permissions. */
 
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -19,14 +19,14 @@ import { ProblemError } from "./problem.ts";
 import { endStreamOf } from "./sse.ts";
 import { pathOf } from "./target.ts";
 
-/** How often it is looked whether those who read a stream may go on, ms. */
+/** The permissions of clients with an open stream are checked again at this interval, in ms. */
 const STREAM_RECHECK_MS = 500;
-/** A node that starts has read its state by then, ms. */
+/** The longest time that a resumed watch waits for a starting node to load its state, in ms. */
 const STARTUP_WAIT_MS = 20_000;
 
-/** For the log: a request that changed the cluster, its tokens, or who may do what. */
+/** An entry for the log: a request changed the cluster, its tokens or the anonymous permissions. */
 export interface OperatorRequest {
-  /** The name of the token; undefined without one. */
+  /** The name of the caller's token, or undefined for an anonymous caller. */
   readonly by: string | undefined;
   /** Method and path, such as `DELETE /v1/tokens/shop`. */
   readonly request: string;
@@ -44,7 +44,7 @@ export class AccessGate {
     this.#onOperated = onOperated;
   }
 
-  /** The route's handler for those who may use it. */
+  /** Wraps the route's handler with the check of the route's permission. */
   guard(route: Route): ApiHandler {
     const need = route.permission;
     const isAudited = route.method !== "GET" && (need === "operate" || need === "operator");
@@ -53,7 +53,7 @@ export class AccessGate {
     return (context) => {
       const token = tokenOf(context);
       const known = this.#identify(context, route, token);
-      // Not async: another promise for each increment is measurable.
+      // This function is not async, because an extra promise for each increment is measurable.
       if (!(known instanceof Promise)) return this.#serve(context, { route, handler, token }, known);
       return known.then((caller) => this.#serve(context, { route, handler, token }, caller));
     };
@@ -67,12 +67,15 @@ export class AccessGate {
     if (need === "operator" && token !== undefined) return this.#authenticator.find(token);
     if (need !== "read") return this.#authenticator.identify(token, "latest");
     const target = context.env?.incoming?.url ?? context.req.url;
-    // Streams are looked at again while they are read.
+    // A stream may start with cached tokens, because its caller is checked again while it is open.
     if (stream) return this.#identifyWatcher(context, target, token);
     return this.#authenticator.identify(token, target.includes("consistency=stale") ? "latest" : "current");
   }
 
-  /** A browser never opens a stream again that was refused. So one that goes on waits for a node that is starting. */
+  /**
+   * Identifies the caller of a watch. A browser never reconnects after a refusal, so a resumed watch waits while the
+   * node is starting instead of failing.
+   */
   async #identifyWatcher(
     context: ApiContext,
     target: string,
@@ -103,7 +106,8 @@ export class AccessGate {
       );
     }
     if ("kind" in caller) {
-      // The others judge by the keys in the request, and say it in their own form.
+      // The node cannot identify the caller. Operator routes fail here. Other routes handle this when they check the
+      // keys of the request, and report it in their own error format.
       if (need === "operate" || need === "operator") throw toProblemError(caller);
     } else checkRoutePermission(caller, need);
     if ("kind" in caller || caller.permissions !== EVERYTHING || caller.token !== undefined)
@@ -118,7 +122,7 @@ export class AccessGate {
       const response = await handler(context);
       this.#authenticator.renew();
       const { headers } = response;
-      // The leader tells it, and not who has passed it on.
+      // Only successful requests are logged, and only by the leader, not by the node that forwarded them.
       if (response.status >= 300 || headers.has(FORWARDED_BY)) return response;
       const call = new Call(context);
       const request = `${call.method} ${headers.get("location") ?? pathOf(call.target)}`;
@@ -129,15 +133,15 @@ export class AccessGate {
     };
   }
 
-  /** To be called for every refusal. */
+  /** Counts the error for the metrics if it is an access error. Must be called for every thrown error. */
   count(error: Error): void {
     if (!(error instanceof ProblemError) || !isAccessError(error.code)) return;
     this.#authenticator.refusals.count(error.code === "NOT_ALLOWED" ? "notAllowed" : "withoutToken");
   }
 
-  /** Streams outlive what their readers were allowed when they began. */
+  /** Registers a stream for periodic checks, because its caller's permissions can change while it is open. */
   #trackStream(outgoing: ServerResponse, reader: OpenStream): void {
-    // The client may have left while it was found out who it is.
+    // The client may have disconnected while it was being identified.
     if (outgoing.destroyed) return;
     this.#streams.set(outgoing, reader);
     outgoing.once("close", () => this.#streams.delete(outgoing));
@@ -151,21 +155,21 @@ export class AccessGate {
     }
     for (const [outgoing, { context, token, caller }] of this.#streams) {
       const now = await this.#authenticator.identify(token, "latest");
-      // The node cannot say.
+      // The node cannot identify callers at the moment, so the stream stays open.
       if (now !== "unknown" && "kind" in now) continue;
-      // It began before the node had a state.
+      // The stream began before the node had loaded its state, and its caller is now known.
       if ("kind" in caller && now !== "unknown" && mayReadStatus(now)) {
         context.set("caller", now);
         this.#streams.set(outgoing, { context, token, caller: now });
       } else if (now === "unknown" || "kind" in caller || !areEqual(now, caller)) {
-        // A client that may still read the stream reconnects.
+        // The token or its permissions changed. A client that is still allowed to read reconnects.
         endStreamOf(outgoing);
       }
     }
   }
 }
 
-/** Of a stream. */
+/** An open stream, with its caller as last identified. */
 interface OpenStream {
   readonly context: ApiContext;
   readonly token: string | undefined;
@@ -180,20 +184,21 @@ function areEqual(a: Caller, b: Caller): boolean {
   return a === b || JSON.stringify([a.permissions, a.token]) === JSON.stringify([b.permissions, b.token]);
 }
 
-/** Whether a refusal is for want of a token or a right. */
+/** Whether the error is caused by a missing token or permission. */
 export function isAccessError(code: ErrorCode): boolean {
   return code === "NOT_ALLOWED" || code === "TOKEN_REQUIRED";
 }
 
 const BEARER = /^bearer +([\w.~+/=-]+) *$/i;
 
-/** The bearer token of a request, not verified. */
+/** Returns the bearer token of a request without verifying it. */
 export function tokenOf(context: ApiContext): string | undefined {
   const incoming = context.env?.incoming;
   const header =
     incoming === undefined ? context.req.raw.headers.get("authorization") : incoming.headers.authorization;
   if (header === undefined || header === null) return undefined;
-  // As nearly all write it: an expression takes a tenth of what a token may cost.
+  // Fast path for the usual spelling. The regular expression alone would use 10% of the time allowed for checking a
+  // token.
   if (header.startsWith("Bearer ") && header[7] !== " " && !header.endsWith(" "))
     return header.slice("Bearer ".length);
   return BEARER.exec(header)?.[1];
@@ -220,9 +225,10 @@ function checkRoutePermission(caller: Caller, need: RoutePermission): void {
 }
 
 /**
- * Before anything is read or changed, so that a refusal does not tell whether a counter exists.
- * @param positions whether each need is that of one operation in a batch, and the refusal names its position.
- * @throws {ProblemError} NOT_ALLOWED, TOKEN_REQUIRED, or why the node cannot say.
+ * Checks that the caller has all permissions in `needs`. Call it before reading or changing anything, so that a refusal
+ * does not reveal whether a counter exists.
+ * @param positions whether each need belongs to one operation of a batch, whose position the error then reports.
+ * @throws {ProblemError} NOT_ALLOWED, TOKEN_REQUIRED, or the reason why the node cannot identify the caller.
  */
 export function requirePermissions({ caller }: Call, needs: () => readonly Need[], positions = false): void {
   if (caller === undefined) return;
@@ -235,8 +241,8 @@ export function requirePermissions({ caller }: Call, needs: () => readonly Need[
 }
 
 /**
- * Once access is required, a session needs a token: its number can be guessed, and a stranger in it could make the cluster forget or
- * refuse what its client retries.
+ * Refuses sessions of anonymous callers once access is required. A session id can be guessed, and another client using
+ * it could make the cluster forget or refuse the owner's retries.
  * @throws {ProblemError} TOKEN_REQUIRED.
  */
 export function requireSessionToken({ caller }: Call): void {

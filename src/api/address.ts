@@ -1,6 +1,6 @@
-/** How members of the cluster are named in a request: ids, peer addresses, URLs. */
+/** Validates the node ids, peer addresses and URLs in membership requests. */
 
-/** What an id looks like, as the end of a sentence. */
+/** Describes a valid node id in error messages, after "must be". */
 export const NODE_ID_FORM = "1 to 32 of a-z, 0-9 and - (not first or last)";
 
 const HOST_PORT = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?):([0-9]{1,5})$/;
@@ -8,13 +8,16 @@ const HOST_PORT = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-
 const ADDRESS_CHARACTERS_MAX = 262;
 const URL_CHARACTERS_MAX = 1_024;
 
-/** `text` if it is host:port, an IPv6 host in brackets, with a port that can be connected to; else undefined. */
+/** Returns `text` if it is host:port with a port from 1 to 65535, or else undefined. An IPv6 host is in brackets. */
 export function parsePeerAddress(text: string): string | undefined {
   const port = Number(HOST_PORT.exec(text)?.[1] ?? "0");
   return text.length <= ADDRESS_CHARACTERS_MAX && port >= 1 && port <= 65_535 ? text : undefined;
 }
 
-/** The base URL of a node without trailing slashes; undefined if `text` is none, or holds more than a base. */
+/**
+ * Returns the URL without trailing slashes. Returns undefined unless it is an http or https URL without credentials,
+ * query or fragment.
+ */
 export function parseBaseUrl(text: string): string | undefined {
   if (text.length > URL_CHARACTERS_MAX || !URL.canParse(text)) return undefined;
   const { protocol, username, password, search, hash, href } = new URL(text);

@@ -1,4 +1,4 @@
-/** Puts all routes together, and answers requests that match no route or fail unexpectedly. */
+/** Mounts all routes, and responds to requests that match no route or fail unexpectedly. */
 
 import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
@@ -22,46 +22,49 @@ import { pathOf } from "./target.ts";
 import type { WatchLimits } from "./watch.ts";
 
 export interface ApiOptions {
-  /** An invariant was violated. The process must stop. */
+  /** Called when an invariant is violated. The process must then stop. */
   readonly onFatal: (error: InvariantViolation) => void;
-  /** An unexpected error. The client got 500 with an unknown outcome and this request id. */
+  /** Called for an unexpected error. The client received status 500 with an unknown outcome and this request id. */
   readonly onError?: (error: unknown, requestId: string) => void;
   /**
    * What followers do with writes and membership changes: redirect the client to the leader (307, the default), or forward
    * the request.
    */
   readonly writes?: "redirect" | "forward";
-  /** Timeout for the answer to a forwarded request, ms. 6,000 by default; must be above the write timeout. */
+  /**
+   * The timeout for the response to a forwarded request, in ms. It is 6,000 by default, and must exceed the write
+   * timeout.
+   */
   readonly forwardAnswerMs?: number;
-  /** How long to look for a leader before giving up, ms. 3,000 by default, as for writes at the node itself. */
+  /** How long a request to be forwarded waits for a leader, in ms. It is 3,000 by default, as for local writes. */
   readonly forwardHoldMs?: number;
-  /** Whether there is `GET /hit/{key}.svg`. */
+  /** Enables `GET /hit/{key}.svg`. */
   readonly badges?: boolean;
   /** Origins of web pages that may use the whole API, besides those of the members. */
   readonly origins?: readonly string[] | undefined;
   /** The rate limit of each client; undefined for none. */
   readonly rateLimit?: RateLimit | undefined;
-  /** Knows who is asking. Without it nobody is an operator. */
+  /** Identifies callers by their tokens. If it is left out, there is no operator token. */
   readonly access?: Authenticator | undefined;
-  /** Where requests and streams are counted; here, if left out. */
+  /** Counts requests and streams against the node's limits. By default they are counted in this thread only. */
   readonly limits?: NodeLimits | undefined;
-  /** Replaces limits of watches, for tests. */
+  /** Overrides the limits of watches, for tests. */
   readonly watch?: Partial<WatchLimits>;
-  /** Called when a request has changed the cluster, its tokens, or who may do what: for the log. */
+  /** Called for the log after a request has changed the cluster, its tokens or the anonymous permissions. */
   readonly onOperated?: (request: OperatorRequest) => void;
-  /** Called for every answered request, which costs a little: for access logs. */
+  /** Called after every request, for access logs. Setting it makes each request slightly slower. */
   readonly onRequest?: (request: AnsweredRequest) => void;
-  /** What `/metrics` shows, with options of its own in place of those that follow. */
+  /** The source of `/metrics`. If it is given, the next three options are ignored. */
   readonly metrics?: Metrics;
-  /** Whether `/metrics` has the values of the first 1,000 counters. */
+  /** Whether `/metrics` includes the values of the first 1,000 counters. */
   readonly exportCounters?: boolean | undefined;
-  /** Called once with the number of counters beyond those. */
+  /** Called once with the number of counters that `/metrics` leaves out because of that limit. */
   readonly onLeftOut?: (counters: number) => void;
-  /** Log lines dropped because their reader was too slow, for `/metrics`. */
+  /** Returns the number of log lines that were dropped because their reader was too slow, for `/metrics`. */
   readonly droppedLogLines?: () => number | Promise<number>;
-  /** The dashboard. */
+  /** The options of the dashboard. */
   readonly page?: PageOptions;
-  /** Replaces the store's format of backups, for tests. */
+  /** Replaces the store's backup writer, for tests. */
   readonly writeBackup?: BackupWriter;
 }
 
@@ -113,7 +116,8 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     );
   api.notFound(
     metrics.timeOthers(async (context) => {
-      // Preflights are not limited: a browser sends no token with them, and hides the error from the page.
+      // CORS preflights are not rate-limited, because a browser sends no token with them and hides their errors from
+      // the page.
       if (!isPreflight(new Call(context))) await gate.admit(context);
       return gate.leave(context, refuseRoute(context, routes, gate));
     }),
@@ -126,7 +130,10 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   return api;
 }
 
-/** 404, 405 with the allowed methods, or 400 if the key in the path is empty. */
+/**
+ * Handles a request that the router did not match: a CORS preflight, 404, 405 with the allowed methods, or 400 for an
+ * empty key.
+ */
 function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], gate: Gate): Response {
   const call = new Call(context);
   const path = pathOf(call.target);
@@ -179,7 +186,7 @@ function matches(route: string, path: string): boolean {
   );
 }
 
-/** Whether `path` would match `route` if the key may contain slashes. */
+/** Whether `path` would match `route` if keys could contain unencoded slashes. */
 function matchesWithSlashes(
   { method, path: route }: RouteDeclaration,
   requestMethod: string,

@@ -1,13 +1,16 @@
-/** Backups: a consistent copy of this node's counters, while the node keeps serving. */
+/** Streams a backup, which is a consistent copy of this node's state, and reads when the next backup is due. */
 
 import type { BackupStream } from "../node/index.ts";
 import type { Backup, NodeService } from "../service/index.ts";
 import { ownProperty } from "./json.ts";
 
-/** Writes a backup file. A parameter, so that tests need no store. */
+/** Writes a backup file. Tests pass their own writer so that they need no store. */
 export type BackupWriter = (backup: Backup, createdBy: string) => BackupStream | Promise<BackupStream>;
 
-/** The store's own format. The store is loaded with the first backup: it takes a third of the time of a start. */
+/**
+ * Writes a backup in the store's format. The store module is imported on first use, because loading it takes a third of
+ * the startup time.
+ */
 export async function writeBackupFile({ manifest, path }: Backup, createdBy: string): Promise<BackupStream> {
   const { writeBackup } = await import("../node/index.ts");
   return writeBackup(manifest, path, createdBy);
@@ -15,7 +18,7 @@ export async function writeBackupFile({ manifest, path }: Backup, createdBy: str
 
 export const BACKUP_SETTING = "backup";
 
-/** When the next backup is due, Unix ms; undefined if nobody has said. */
+/** Returns when the next backup is due, in Unix ms, or undefined if no due time was set. */
 export async function backupDueMs(service: Pick<NodeService, "read">): Promise<number | undefined> {
   const result = await service.read({ kind: "settings" }, "stale");
   if (result.kind === "failed" || result.answer.kind !== "settings") return undefined;
@@ -27,13 +30,13 @@ export async function backupDueMs(service: Pick<NodeService, "read">): Promise<n
 interface StreamCallbacks {
   release(): void;
   readonly gone: AbortSignal;
-  /** Hears that the file cannot be read. Returns whether that has broken the connection off. */
+  /** Called if the file cannot be read. Returns true if it has aborted the connection. */
   fail(error: unknown): boolean;
 }
 
 /**
- * Streams the file at the pace of the client. The snapshot is released after the last chunk, when the client is gone, and
- * when reading fails, which breaks the connection.
+ * Streams the file as fast as the client reads it. The snapshot is released after the last chunk, when the client
+ * disconnects, or when reading fails. A read failure also aborts the connection.
  */
 export function streamBackup(
   file: BackupStream,
@@ -55,7 +58,7 @@ export function streamBackup(
       end();
     }
   };
-  // No client is left to report a failed close to.
+  // An error while closing the file is ignored, because the client is already gone.
   const leave = (): void => void stop().catch(() => undefined);
   gone.addEventListener("abort", leave);
   if (gone.aborted) leave();

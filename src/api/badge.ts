@@ -2,7 +2,7 @@
 
 export interface BadgeStyle {
   readonly label: string;
-  /** As SVG has it. */
+  /** An SVG colour, such as `#0b63b8`. */
   readonly color: string;
 }
 
@@ -17,7 +17,7 @@ const WIDTHS: readonly (readonly [px: number, characters: RegExp])[] = [
 const WIDTH_PX = 7;
 const MARGIN_PX = 6;
 
-/** A picture 20 px high: the label on the left, the number on the right. */
+/** Returns an SVG image, 20 px high, with the label on the left and the number on the right. */
 export function drawBadge(value: string, { label, color }: BadgeStyle): string {
   const left = label === "" ? 0 : textWidth(label) + 2 * MARGIN_PX;
   const right = textWidth(value) + 2 * MARGIN_PX;
@@ -40,7 +40,7 @@ export function drawBadge(value: string, { label, color }: BadgeStyle): string {
   ].join("\n");
 }
 
-/** Fonts differ, so the text is fitted into the calculated width. */
+/** Fonts differ between clients, so the text is stretched to the estimated width. */
 function textAt(x: number, text: string, width: number): string {
   return `<text x="${x}" y="14" textLength="${width}" lengthAdjust="spacingAndGlyphs">${escapeXml(text)}</text>`;
 }

@@ -1,4 +1,4 @@
-/** One request as the handlers see it: its target and headers as they were sent, and its body. Also what a route is. */
+/** Gives handlers access to a request's raw target, headers and body. Also defines the type of a mounted route. */
 
 import { isUtf8 } from "node:buffer";
 import type { IncomingMessage } from "node:http";
@@ -10,27 +10,27 @@ import { ProblemError } from "./problem.ts";
 import { originForm } from "./target.ts";
 import { whyNotUtf8 } from "./unreadable.ts";
 
-/** The server adds Node's request. Calls within the process (`app.request`) have none. */
+/** Hono's environment. The HTTP server adds Node's request object; in-process calls (`app.request`) do not have one. */
 export type ApiEnv = { Bindings: Partial<HttpBindings>; Variables: { caller?: KnownCaller } };
-/** Who asks, or why the node cannot say what that one may do. */
+/** The identified caller, or the reason why the node cannot determine the caller's permissions. */
 type KnownCaller = Exclude<Identified, "unknown">;
-/** The application, to be served by `serveApi` or asked in process with `app.request`. */
+/** The Hono application. `serveApi` serves it over HTTP, and `app.request` calls it in-process. */
 export type Api = Hono<ApiEnv>;
 export type ApiContext = Context<ApiEnv>;
 export type ApiHandler = (context: ApiContext) => Response | Promise<Response>;
 
-/** Path and query exactly as they were sent, where Node's request is at hand. */
+/** Returns the path and query. They are exactly as the client sent them if Node's request object is available. */
 export function targetOf(request: Request, env: Partial<HttpBindings> | undefined): string {
   return originForm(env?.incoming?.url ?? request.url);
 }
 
 const REQUEST_ID = /^[\w.~:@/+=-]{1,128}$/;
 
-/** All ids of a process have the same prefix and count up, so that they can be sorted and searched for. */
+/** The request ids of one process share this prefix and count up, so that logs can be sorted and searched by them. */
 const ID_PREFIX = crypto.randomUUID().slice(0, 8);
 let idsMade = 0;
 
-/** An id for a request that brought none. */
+/** Generates an id for a request without a usable `X-Request-Id`. */
 export function makeRequestId(): string {
   idsMade += 1;
   return `${ID_PREFIX}-${idsMade.toString(36)}`;
@@ -40,7 +40,7 @@ export function makeRequestId(): string {
 export class Call {
   /** Path and query, still encoded. */
   readonly target: string;
-  /** Undefined for those who may do everything. */
+  /** Undefined for an anonymous caller who has all permissions. */
   readonly caller: KnownCaller | undefined;
   readonly #request: Request;
   readonly #incoming: IncomingMessage | undefined;
@@ -59,21 +59,27 @@ export class Call {
     return this.#request.method;
   }
 
-  /** Aborts when the client disconnects before the answer is complete. Expensive: only for long answers. */
+  /**
+   * Aborts when the client disconnects before the response is complete. Creating the signal is expensive, so use it
+   * only for long responses.
+   */
   get gone(): AbortSignal {
     return this.#request.signal;
   }
 
   /**
-   * Breaks the connection in the middle of an answer that cannot be completed, so that the client sees that it is too short.
-   * False if there is no connection, within the process.
+   * Destroys the connection in the middle of a response that cannot be completed, so that the client sees that it is
+   * truncated. Returns false for an in-process call, which has no connection.
    */
   abortConnection(): boolean {
     this.#incoming?.socket.destroy();
     return this.#incoming !== undefined;
   }
 
-  /** A header's value, several joined by commas. @param name in lower case. */
+  /**
+   * Returns a header's value. Repeated headers are joined by commas.
+   * @param name must be in lower case.
+   */
   header(name: string): string | undefined {
     if (this.#incoming === undefined) return this.#request.headers.get(name) ?? undefined;
     const value = this.#incoming.headers[name];
@@ -122,7 +128,7 @@ export class Call {
     return this.#body;
   }
 
-  /** The body, once it was read or set. */
+  /** The body once it has been read, kept so that the request can be forwarded. */
   get bytesRead(): Buffer | undefined {
     return this.#body;
   }
@@ -132,9 +138,9 @@ export class Call {
   }
 }
 
-/* Bodies. */
+/* Reading request bodies. */
 
-/** No body may be longer. */
+/** The maximum size of a request body. */
 export const BODY_BYTES_MAX = 1_048_576;
 
 /**
@@ -152,7 +158,7 @@ export async function readJsonText(call: Call): Promise<string | undefined> {
   return decodeBody(call, bytes);
 }
 
-/** The types of clients that name none, such as `curl -d`. */
+/** The Content-Types that clients such as `curl -d` send when the user specifies none. */
 const UNTYPED: ReadonlySet<string> = new Set(["application/x-www-form-urlencoded", "text/plain"]);
 
 /**
@@ -166,10 +172,13 @@ export async function readUntypedJsonText(call: Call): Promise<string | undefine
   return decodeBody(call, await call.body(BODY_BYTES_MAX));
 }
 
-/** Windows programs put this before UTF-8 text. A parser may ignore it (RFC 8259, section 8.1). */
+/** Windows programs put a byte order mark before UTF-8 text. A parser may ignore it (RFC 8259, section 8.1). */
 const BYTE_ORDER_MARK = "\ufeff";
 
-/** Undefined if there is nothing in `bytes`. @throws {ProblemError} INVALID_JSON. */
+/**
+ * Decodes the body as UTF-8, and returns undefined if it is empty.
+ * @throws {ProblemError} INVALID_JSON.
+ */
 function decodeBody(call: Call, bytes: Buffer): string | undefined {
   if (!isUtf8(bytes) || encodingOf(bytes) !== "utf-8") {
     throw new ProblemError("INVALID_JSON", `the body is not valid UTF-8: ${whyNotUtf8(bytes)}`);
@@ -181,7 +190,7 @@ function decodeBody(call: Call, bytes: Buffer): string | undefined {
   return text.slice(BYTE_ORDER_MARK.length) || undefined;
 }
 
-/** JSON's media type has no parameters, but many clients send this one. It must be true. */
+/** JSON's media type defines no parameters, but many clients send a charset. If it is present, it must be UTF-8. */
 const CHARSET = /;[ \t]*charset[ \t]*=[ \t]*("[^"]*"?|[^; \t]*)/gi;
 const UTF_8 = /^(?:utf-?8|"utf-?8")$/i;
 
@@ -209,8 +218,8 @@ function refuseOtherTypes(call: Call): void {
 }
 
 /**
- * Pages may also send text/plain; gate.ts has checked their origin. `navigator.sendBeacon` can send nothing else: other types
- * need a preflight that allows credentials (Beacon, "Processing Model"; Fetch, "CORS check").
+ * Web pages may also send JSON as text/plain; gate.ts has checked their origin. `navigator.sendBeacon` can use no other
+ * type, because those need a preflight that allows credentials (Beacon, "Processing Model"; Fetch, "CORS check").
  */
 function isJson(call: Call, contentType: string): boolean {
   const type = contentType.split(";", 1)[0]?.trim().toLowerCase();
@@ -222,8 +231,8 @@ function tooLarge(bytesMax: number): ProblemError {
 }
 
 /**
- * Reads Node's request. Beyond the limit it stops at once. The server then discards the rest for a moment, so that the client
- * sees the answer, and closes the connection.
+ * Reads the body from Node's request, and stops as soon as it exceeds the limit. The server then discards further bytes
+ * for a short time, so that the client receives the error, and closes the connection.
  */
 function readIncoming(incoming: IncomingMessage, bytesMax: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
@@ -257,7 +266,7 @@ function readIncoming(incoming: IncomingMessage, bytesMax: number): Promise<Buff
   });
 }
 
-/** Reads the body of a request within the process. */
+/** Reads the body of an in-process request. */
 async function readInProcess(request: Request, bytesMax: number): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -270,25 +279,27 @@ async function readInProcess(request: Request, bytesMax: number): Promise<Buffer
   return Buffer.concat(chunks);
 }
 
-/** Without `OPTIONS`, which app.ts answers for all routes. */
+/** `OPTIONS` is not listed, because app.ts handles it for all routes. */
 export type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 
 /**
- * What a caller needs before the request is parsed. `nothing`: the route is public. `known`: any token, or none while
- * access is open. `operator`: a token with the permission to operate, even while access is open. A permission: that
- * permission for at least one key; `requirePermissions` checks the keys of the request later.
+ * The permission that is checked before the request is parsed.
+ * - `nothing`: the route is public.
+ * - `known`: any token is enough, and none is needed while access is open.
+ * - `operator`: a token with the permission to operate is needed, even while access is open.
+ * - A `Permission`: the caller must have it for at least one key. `requirePermissions` checks the request's keys later.
  */
 export type RoutePermission = "nothing" | "known" | "operator" | Permission;
 
 export interface Route {
   readonly method: Method;
-  /** Still encoded. A segment that begins with `:` matches any segment that is not empty. */
+  /** Matched against the percent-encoded path. A segment that begins with `:` matches any non-empty segment. */
   readonly path: string;
   readonly permission: RoutePermission;
   readonly handler: ApiHandler;
   /** Set for event streams. The caller's permission is checked again while the stream is open. */
   readonly stream?: true;
-  /** Set for routes without HEAD. */
+  /** Set for GET routes that do not accept HEAD. */
   readonly noHead?: true;
   /** Set for routes without a rate limit, such as health checks. */
   readonly unlimited?: true;

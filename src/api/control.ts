@@ -2,9 +2,9 @@
 
 import type { ApiContext, Call } from "./call.ts";
 
-/** The control server of a local cluster, which breaks nodes and links. */
+/** The control server of a local cluster. The dashboard uses it to kill nodes and cut links. */
 export interface PageControl {
-  /** `http://127.0.0.1:port`. */
+  /** The URL, in the form `http://127.0.0.1:port`. */
   readonly url: string;
   readonly token: string;
 }
@@ -12,8 +12,8 @@ export interface PageControl {
 export const LOOPBACK: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "[::1]"]);
 
 /**
- * Whether the request comes from this machine and was meant for it. By the name alone it could come from anywhere, and
- * by the address alone a foreign page could have had its own name resolved to this machine.
+ * Whether both the client's address and the Host header are loopback. The header alone could be sent from anywhere, and
+ * the address alone would let in a foreign page whose name resolves to this machine (DNS rebinding).
  */
 export function isLocalRequest(context: ApiContext, call: Call): boolean {
   const env: Partial<ApiContext["env"]> | undefined = context.env;

@@ -1,12 +1,12 @@
-/** Request headers that affect the request. Each is either fully understood or refused. */
+/** Parses the request headers that change what a request does. A header is either fully understood or refused. */
 
 import { type ExpectedRevision, type IdempotencyToken, idempotencyKeyProblem } from "../counter/index.ts";
 import type { Call } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 
 /**
- * The idempotency key or the place in a session of a write.
- * @param sessions whether a place in a session is allowed on this route.
+ * Parses the `Idempotency-Key` or `Raftally-Session` header of a write.
+ * @param sessions whether this route accepts `Raftally-Session`.
  * @throws {ProblemError} INVALID_HEADER.
  */
 export function parseIdempotencyToken(call: Call, sessions: boolean): IdempotencyToken | undefined {
@@ -22,14 +22,17 @@ export function parseIdempotencyToken(call: Call, sessions: boolean): Idempotenc
   return parseSession(session ?? "");
 }
 
-/** An answer with a token is not remembered. The others can be asked for again as they are. */
+/**
+ * Refuses idempotency keys and sessions on the routes that change settings. A response that contains a new token must
+ * not be stored for replay, and the other requests are safe to repeat without a key.
+ */
 export function refuseRetries(call: Call): void {
   if (call.header("idempotency-key") === undefined && call.header("raftally-session") === undefined) return;
   throw new ProblemError("INVALID_HEADER", "this takes no idempotency key and no session");
 }
 
 /**
- * A write that cannot check a condition must not ignore it.
+ * Refuses `If-Match` and `If-None-Match`, because a write that cannot check a condition must not ignore it.
  * @throws {ProblemError} INVALID_HEADER.
  */
 export function refuseConditions(call: Call): void {
@@ -40,13 +43,13 @@ export function refuseConditions(call: Call): void {
   }
 }
 
-/** A revision as `ETag` gives it. None begins with 0: there is no revision 0. */
+/** A revision in the form of an `ETag`. Revisions start at 1. */
 const ETAG = /^"([1-9][0-9]{0,15})"$/;
 
 /**
- * The revision that `If-Match` or `If-None-Match` expects of the counter that is to be changed.
- * @param creates whether `If-None-Match: *` makes sense: the write makes a counter that does not exist.
- * @throws {ProblemError} INVALID_HEADER for everything that cannot be checked exactly.
+ * Returns the revision that `If-Match` or `If-None-Match` requires the counter to have.
+ * @param creates whether the write can create the counter, so that `If-None-Match: *` is allowed.
+ * @throws {ProblemError} INVALID_HEADER for any condition that cannot be checked exactly.
  */
 export function expectedRevision(call: Call, creates: boolean): ExpectedRevision | undefined {
   const match = call.header("if-match");
@@ -64,8 +67,8 @@ export function expectedRevision(call: Call, creates: boolean): ExpectedRevision
 }
 
 /**
- * The value of `If-Match`: `*`, or one strong entity tag.
- * @throws {ProblemError} INVALID_HEADER for all else, lists among them.
+ * Parses `If-Match`, which must be `*` or one strong entity tag.
+ * @throws {ProblemError} INVALID_HEADER for anything else, including a list of tags.
  */
 export function parseIfMatch(text: string): ExpectedRevision {
   const tag = text.trim();
@@ -78,12 +81,12 @@ export function parseIfMatch(text: string): ExpectedRevision {
 
 /** Text between quotes as RFC 8941 section 3.3.3 writes it: printable ASCII; `\` only before `"` and `\`. */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"$/;
-/** Without comma and space, because Node joins repeated headers with them. */
+/** An unquoted key must not contain commas or spaces, because Node joins repeated headers with them. */
 const BARE = /^[!-+\--~]*$/;
 
 /**
- * The value of `Idempotency-Key`: an RFC 8941 string, or bare as Stripe's clients send it. Both forms of the
- * same characters are the same key.
+ * Parses `Idempotency-Key`, which is a quoted RFC 8941 string, or unquoted as Stripe's clients send it. The quoted and
+ * the unquoted form of the same text are the same key.
  * @throws {ProblemError} INVALID_HEADER.
  */
 export function parseIdempotencyKey(text: string): string {
@@ -108,7 +111,7 @@ const SESSION_FORM = "Raftally-Session must be of the form: id=12, seq=3, first=
 const SESSION_FIELDS = ["id", "seq", "first"] as const;
 
 /**
- * The value of `Raftally-Session`: an RFC 8941 dictionary of three integers (at most 15 digits each, as there).
+ * Parses `Raftally-Session`, an RFC 8941 dictionary of three integers. That RFC limits an integer to 15 digits.
  * @throws {ProblemError} INVALID_HEADER.
  */
 export function parseSession(text: string): IdempotencyToken {
@@ -152,8 +155,8 @@ export function prefersText(accept: string | undefined): boolean {
 }
 
 /**
- * Whether the client names JSON, and does not prefer plain text. Prometheus and clients that accept anything do not name
- * it.
+ * Whether `Accept` lists application/json explicitly and does not prefer plain text. This is false for Prometheus and
+ * for clients that accept any type.
  */
 export function namesJson(accept: string | undefined): boolean {
   if (accept === undefined) return false;

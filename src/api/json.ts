@@ -1,10 +1,10 @@
-/** Parses JSON without rounding: numbers that a double cannot hold never become one. */
+/** Parses JSON without rounding. A number that a double cannot hold exactly is never converted to a double. */
 
 import { parseLongIntegers } from "../base/index.ts";
 import { ProblemError } from "./problem.ts";
 import { whyNotJson } from "./unreadable.ts";
 
-/** The text of a number that is no 64-bit integer. */
+/** The source text of a JSON number that has a fraction or an exponent, or is too long for a 64-bit integer. */
 export class NumberToken {
   readonly source: string;
 
@@ -13,16 +13,16 @@ export class NumberToken {
   }
 }
 
-/** With fewer digits an integer is exact. */
+/** Matches numbers that may be too long for a double. An integer with fewer than 16 digits is always exact. */
 const LONG = /[0-9]{16}/;
-/** Where a value may stand: what has a fraction or an exponent, or is too long for 64 bits. */
+/** Matches a number in value position that has a fraction or an exponent, or has too many digits for 64 bits. */
 const NO_INTEGER = /(?:^|[:,[])\s*-?(?:[0-9]{20}|[0-9]+[.eE])/;
 const INTEGER = /^-?[0-9]+$/;
 /** The longest text of a signed 64-bit integer. */
 const INTEGER_CHARACTERS_MAX = 20;
 
 type Reviver = (name: string, value: unknown, context: { readonly source?: string }) => unknown;
-/** The types of ES2023 lack the third parameter of a reviver, which has the source of the number. */
+/** The ES2023 types lack the reviver's third parameter, which holds the source text of a number. */
 const parseWithSource = JSON.parse as (text: string, reviver: Reviver) => unknown;
 
 /**
@@ -51,7 +51,7 @@ function parseText(text: string): unknown {
   }
 }
 
-/** No valid body is nested deeper than this, so names below are not checked. */
+/** No valid body is nested deeper than this, so deeper objects are not checked for duplicate names. */
 const NAMES_DEPTH_MAX = 8;
 
 const QUOTE = 0x22;
@@ -102,7 +102,7 @@ function endOfString(text: string, start: number): number {
 
 function isFollowedByColon(text: string, end: number): boolean {
   let at = end + 1;
-  // In valid JSON what is not above a space here is white space.
+  // Outside strings, valid JSON has only white space at or below 0x20.
   while (text.charCodeAt(at) <= 0x20) at += 1;
   return text.charCodeAt(at) === COLON;
 }
@@ -134,7 +134,7 @@ function shorten(text: string): string {
   return text.length <= 48 ? text : `${text.slice(0, 40)}… (${text.length} characters)`;
 }
 
-/** What `value` holds under `name`, if it holds it itself. */
+/** Returns the own property `name` of `value`, or undefined if `value` is not an object or does not have it. */
 export function ownProperty(value: unknown, name: PropertyKey): unknown {
   if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
   return (value as Readonly<Record<PropertyKey, unknown>>)[name];

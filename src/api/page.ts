@@ -1,4 +1,4 @@
-/** The dashboard: files that were built before, given to browsers under a strict policy. */
+/** Loads the built dashboard and serves its files with a strict Content-Security-Policy. */
 
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -9,9 +9,11 @@ import type { Call } from "./call.ts";
 import { LOOPBACK, type PageControl } from "./control.ts";
 
 export interface PageOptions {
-  /** Where the build put `index.html` and `assets/`. If there is no page, `GET /` stays help for people. */
+  /**
+   * The directory with the built `index.html` and `assets/`. If they are missing, `GET /` always returns the help text.
+   */
   readonly directory: string;
-  /** The control server of a local cluster, for pages that this machine itself asks for. */
+  /** The control server of a local cluster. Only requests from this machine learn about it. */
   readonly control?: PageControl;
   /** Whether other machines may reach the node. */
   readonly beyondLoopback?: boolean;
@@ -19,7 +21,7 @@ export interface PageOptions {
 
 type Encoding = "br" | "gzip" | "identity";
 
-/** A file in each form in which it is given. */
+/** A file of the dashboard, in each content encoding. */
 interface Asset {
   readonly type: string;
   readonly etag: string;
@@ -33,7 +35,7 @@ const TYPES: Readonly<Record<string, string>> = {
   ".svg": "image/svg+xml",
 };
 
-/** Where the build leaves the forms of a file that it has compressed already. */
+/** The file name suffixes of the precompressed copies that the build writes. */
 const SUFFIXES: Readonly<Record<Encoding, string>> = { br: ".br", gzip: ".gz", identity: "" };
 
 interface Dashboard {
@@ -69,7 +71,7 @@ export function assetResponse(call: Call, asset: Asset, headers: Readonly<Record
   return new Response(bytes, { status: 200, headers: all });
 }
 
-/** Undefined if there is no such directory. */
+/** Returns the files by name, or undefined if the directory does not exist. */
 function readAssets(directory: string): ReadonlyMap<string, Asset> | undefined {
   if (!existsSync(directory)) return undefined;
   const names = readdirSync(directory).filter((name) => TYPES[extname(name)] !== undefined);
@@ -82,7 +84,7 @@ function readAssets(directory: string): ReadonlyMap<string, Asset> | undefined {
   );
 }
 
-/** @param made what the build has compressed; the rest is compressed now, once. */
+/** @param made the precompressed copies. A missing copy is compressed here, once. */
 function createAsset(
   extension: string,
   bytes: Buffer<ArrayBuffer>,
@@ -111,7 +113,7 @@ function readIfExists(path: string): Buffer<ArrayBuffer> | undefined {
   }
 }
 
-/** What the page may do: run and style itself, and talk to the nodes. */
+/** Allows the page to load only its own scripts and styles, and to connect only to the nodes and the control server. */
 export function contentSecurityPolicy(status: NodeStatus, control: PageControl | undefined): string {
   const connect = [
     "'self'",
@@ -131,11 +133,12 @@ export function contentSecurityPolicy(status: NodeStatus, control: PageControl |
 }
 
 /**
- * Where the page may connect to: the members' origins. On this machine alone, any port of the address: a member that is
- * replaced comes back on another one, and the page is to go on without being loaded again.
+ * Returns the members' origins for `connect-src`. For a loopback address any port is allowed, because a replaced member
+ * comes back on another port and the page should keep working without a reload.
  *
- * A policy cannot name an IPv6 address: host-char is a letter, a digit or a hyphen (CSP3, section 2.3.1). The narrowest
- * source that lets one through is any host with this scheme and port, and so Chromium, Firefox and WebKit take it.
+ * A policy cannot contain an IPv6 address, because host-char is a letter, a digit or a hyphen (CSP3, section 2.3.1).
+ * The narrowest source that allows one is any host with the same scheme and port, which works in Chromium, Firefox and
+ * WebKit.
  */
 function memberOrigins({ apiUrl, configuration }: NodeStatus): readonly string[] {
   const urls = [apiUrl, ...configuration.members.map(({ api }) => api)].filter((url) => URL.canParse(url));
@@ -151,7 +154,7 @@ interface AcceptedType {
   readonly quality: number;
 }
 
-/** What a list such as `text/html, *\/*;q=0.8` holds, in lower case. */
+/** Parses a header such as `text/html, *\/*;q=0.8` into lower-case names and their qualities. */
 function preferences(header: string | undefined): readonly AcceptedType[] {
   return splitList(header).map((item) => {
     const [name = "", ...parameters] = item
@@ -167,7 +170,9 @@ function splitList(list: string | undefined): readonly string[] {
   return (list ?? "").split(",").flatMap((item) => (item.trim() === "" ? [] : [item.trim()]));
 }
 
-/** Only who names it: `*\/*`, which is what curl sends, is answered in plain text. */
+/**
+ * Whether `Accept` lists text/html explicitly. The wildcard that curl sends does not count, so curl gets plain text.
+ */
 export function acceptsHtml(accept: string | undefined): boolean {
   return preferences(accept).some(({ name, quality }) => name === "text/html" && quality > 0);
 }

@@ -1,4 +1,4 @@
-/** How requests name the current hour, day or month of a time zone. */
+/** Handles the `per` and `zone` options, which select the counter of the current hour, day or month. */
 
 import { keyInPeriod, keyProblem, PERIOD_BYTES_MAX, type PeriodUnit, perOf } from "../counter/index.ts";
 import { isTimeZone } from "../service/index.ts";
@@ -13,9 +13,9 @@ export function parseZone(text: string): string | undefined {
 const LONGEST = { name: "0".repeat(PERIOD_BYTES_MAX - 1) };
 
 /**
- * The `per` of a command or query.
- * @param key of the counter without its period, which makes it longer.
- * @throws {ProblemError} INVALID_KEY if it is too long then.
+ * Returns the `per` field of a command or query.
+ * @param key the counter's key before the period is appended.
+ * @throws {ProblemError} INVALID_KEY if the key would be too long with the period appended.
  */
 export function encodePeriod(
   key: string,

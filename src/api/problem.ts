@@ -1,40 +1,40 @@
-/** Errors: every one becomes an RFC 9457 problem document here. */
+/** Turns every error into an RFC 9457 problem document. */
 
 import { ERRORS, type ErrorCode } from "../base/index.ts";
 import { formatTimestamp } from "./answers.ts";
 
 /** The details of one error, beyond its row in the error table. */
 interface ProblemDetails {
-  /** A sentence about this request. */
+  /** A sentence that says what is wrong with this request. */
   readonly detail: string;
   /** Wait this long before a retry. Also sent as `Retry-After`, in whole seconds. */
   readonly retryAfterMs?: number;
-  /** The operation of a batch that was refused, from 0. */
+  /** The zero-based index of the refused operation in a batch. */
   readonly position?: number;
-  /** The node that takes writes. */
+  /** The current leader, which accepts writes. */
   readonly leader?: { readonly id: string; readonly url: string };
-  /** How the keys begin that the caller may ask for, for NOT_ALLOWED. */
+  /** For NOT_ALLOWED: the key prefixes that the caller is allowed to use. */
   readonly prefixes?: readonly string[];
   /** The methods that the route takes, for METHOD_NOT_ALLOWED. */
   readonly allow?: string;
   /** Where the request should go instead, for NOT_LEADER. */
   readonly location?: string;
-  /** The counter that would have passed its bound, for LIMIT_REACHED. */
+  /** For LIMIT_REACHED: the state of the counter that would have passed its limit. */
   readonly limit?: LimitFields;
-  /** Whether this is the outcome of an earlier attempt, given again. */
+  /** Whether this is the stored outcome of an earlier attempt with the same idempotency token. */
   readonly replayed?: boolean;
 }
 
-/** What is left to whom a bound has refused. */
+/** The state of a counter whose minimum or maximum refused an add. */
 export interface LimitFields {
   readonly value: bigint;
-  /** How much of it could still be added. */
+  /** The amount that could still be added before the limit is reached. */
   readonly remaining: bigint;
-  /** When the counter ends, and how long that is, ms. */
+  /** When the counter expires, in Unix ms, and how many ms remain until then. */
   readonly expiry?: { readonly at: number; readonly inMs: number };
 }
 
-/** Thrown for an invalid request. It becomes the answer, and nothing changes. */
+/** Thrown for an invalid request. It becomes the response, and nothing is changed. */
 export class ProblemError extends Error {
   override readonly name: string = "ProblemError";
   readonly code: ErrorCode;
@@ -50,19 +50,19 @@ export class ProblemError extends Error {
 /** The default for `Retry-After`, ms. */
 const RETRY_AFTER_MS = 1_000;
 
-/** Where the explanations of all codes are; each has an anchor of its own. */
+/** The page that explains all error codes, with an anchor for each. */
 export const ERRORS_PATH = "/docs/errors";
 
 /**
- * The `type` of a problem: a link to the explanation of its code, which works on every node. It is a full path, as RFC 9457
- * section 3.1.1 asks, but no absolute URL: a node does not know the name under which clients reach it, and a forwarded
- * answer must be the same byte for byte. Programs use `code`.
+ * Returns the `type` of a problem: a link to the explanation of its code, which works on every node. It is a full path
+ * (RFC 9457, section 3.1.1) but not an absolute URL, because a node does not know the name under which clients reach
+ * it, and a forwarded response must be identical byte for byte. Programs should use `code`.
  */
 export function problemType(code: ErrorCode): string {
   return `${ERRORS_PATH}#${errorAnchor(code)}`;
 }
 
-/** LIMIT_REACHED is explained under #limit-reached. */
+/** Converts a code to its anchor, such as LIMIT_REACHED to `limit-reached`. */
 export function errorAnchor(code: ErrorCode): string {
   return code.toLowerCase().replaceAll("_", "-");
 }
@@ -90,7 +90,7 @@ export function problemText(
     expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),
   });
   if (particulars.limit === undefined) return text;
-  // JSON.stringify takes no bigint.
+  // JSON.stringify cannot serialise a bigint, so these two fields are appended by hand.
   const { value, remaining } = particulars.limit;
   return `${text.slice(0, -1)},"value":${value},"remaining":${remaining}}`;
 }
@@ -105,7 +105,7 @@ export function problemResponse(code: ErrorCode, particulars: ProblemDetails, re
   if (wait !== undefined) headers["Retry-After"] = String(Math.max(1, Math.ceil(wait / 1_000)));
   if (particulars.allow !== undefined) headers["Allow"] = particulars.allow;
   if (particulars.location !== undefined) headers["Location"] = particulars.location;
-  // RFC 9110, section 15.5.2: a 401 says how to show who one is.
+  // A 401 response must name the authentication scheme (RFC 9110, section 15.5.2).
   if (ERRORS[code].status === 401) headers["WWW-Authenticate"] = "Bearer";
   if (particulars.replayed === true) headers["Idempotency-Replayed"] = "true";
   const body = problemText(code, particulars, { requestId });
@@ -113,8 +113,8 @@ export function problemResponse(code: ErrorCode, particulars: ProblemDetails, re
 }
 
 /**
- * Redirects have none, because clients should follow them at once. A refusal by a bound has one if the counter ends: the next
- * one begins at 0.
+ * Returns how long the client should wait before a retry. A redirect has no delay, because clients should follow it at
+ * once. LIMIT_REACHED has a delay only if the counter expires, because it then starts again at 0.
  */
 function retryAfterMs(code: ErrorCode, particulars: ProblemDetails): number | undefined {
   if (particulars.limit !== undefined) {

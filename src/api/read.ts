@@ -58,16 +58,19 @@ export const LINEARIZABLE: Freshness = { consistency: "linearizable" };
 export type StateQuery = Parameters<NodeService["read"]>[0];
 type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
-/** An answer with its place in the log and its age. */
+/** The result of a read, with its log position and its age. */
 export interface StateRead<Kind extends StateQuery["kind"]> extends Position {
   readonly answer: Extract<QueryAnswer, { readonly kind: Kind }>;
-  /** For a stale read: ms since this node last heard from a leader; "unknown" if it has not since it started. */
+  /**
+   * For a stale read: the ms since this node last had contact with a leader, or "unknown" if it has had none since it
+   * started.
+   */
   readonly age: number | "unknown" | undefined;
 }
 
 /**
- * Asks this node.
- * @throws {ProblemError} what the node refuses with; QUERY_TOO_LARGE; NOT_ALLOWED.
+ * Checks the caller's permissions, and then reads from this node.
+ * @throws {ProblemError} NOT_ALLOWED, QUERY_TOO_LARGE, or the error with which the node refuses the read.
  */
 export async function readAsCaller<Kind extends StateQuery["kind"]>(
   call: Call,
@@ -79,7 +82,7 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
   return await readState<Kind>(service, query, { consistency, minIndex });
 }
 
-/** As {@link readAsCaller}, for what the caller does not get to see, or has been allowed already. */
+/** Reads without checking permissions. Use it if they were already checked, or if the caller does not see the result. */
 export async function readState<Kind extends StateQuery["kind"]>(
   service: NodeService,
   query: StateQuery & { readonly kind: Kind },
@@ -95,7 +98,7 @@ export async function readState<Kind extends StateQuery["kind"]>(
   if (hasKind(answer, "tooMuch")) {
     throw new ProblemError(answer.busy === true ? "OVERLOADED" : "QUERY_TOO_LARGE", answer.detail);
   }
-  assert(hasKind<Kind>(answer, kind), "read: an answer is of the kind of its question");
+  assert(hasKind<Kind>(answer, kind), "read: the result has the kind of its query");
   return { answer, index, term, age: consistency === "stale" ? (ageMs ?? "unknown") : undefined };
 }
 
@@ -106,7 +109,7 @@ function hasKind<Kind extends QueryAnswer["kind"]>(
   return answer.kind === kind;
 }
 
-/** Caches must revalidate answers. */
+/** The headers of a read response. `no-cache` makes caches revalidate it. */
 export function readHeaders(call: Call, age: StateRead<"get">["age"]): Record<string, string> {
   const headers: Record<string, string> = { "Cache-Control": "no-cache", "X-Request-Id": call.requestId() };
   if (age !== undefined) headers["Raftally-Age-Ms"] = age === "unknown" ? age : String(Math.round(age));

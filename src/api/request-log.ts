@@ -1,21 +1,21 @@
-/** A line for each request, for whoever wants to see them all. */
+/** Reports every request to a callback, for the access log. */
 
 import type { Api } from "./call.ts";
 
-/** One request that was answered. */
+/** A request for which a response has been produced. */
 export interface AnsweredRequest {
   readonly requestId: string;
   readonly method: string;
   /** Path and query, at most 512 characters of them. */
   readonly target: string;
   readonly status: number;
-  /** Until the answer was ready to leave. */
+  /** The time until the response was ready to be sent. */
   readonly ms: number;
 }
 
 const TARGET_MAX = 512;
 
-/** Tells `onRequest` of each request that `api` answers from now on. */
+/** Makes `api` call `onRequest` after each request. */
 export function logRequests(api: Api, onRequest: (request: AnsweredRequest) => void): void {
   const { fetch } = api;
   const logged: Api["fetch"] = async (request, env, execution) => {

@@ -1,19 +1,19 @@
 /**
- * Runs the handlers of requests in slices. When thousands of requests arrive at once, answers leave and connections are
- * accepted between two slices, and not after all of them.
+ * Runs request handlers in time slices. When thousands of requests arrive at once, the server can then send responses
+ * and accept connections between two slices, instead of after all handlers.
  */
 
 import { performance } from "node:perf_hooks";
 
-/** How long handlers run before everything else gets its turn, ms. */
+/** How long handlers may run before they yield to the event loop, in ms. */
 const SLICE_MS = 5;
 
 export class Slices {
   readonly #now: () => number;
-  /** In the order of their arrival; those before `#next` have run. */
+  /** The queued handlers in order of arrival. Those before index `#next` have already run. */
   #waiting: (() => void)[] = [];
   #next = 0;
-  /** Set while this turn of the event loop has a slice. */
+  /** The end of the current slice, or undefined if no slice has started in this turn of the event loop. */
   #deadlineMs: number | undefined;
 
   constructor(now: () => number = () => performance.now()) {

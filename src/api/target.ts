@@ -1,6 +1,6 @@
 /**
- * Reads the request target as it was sent. The URL of a `Request` is normalised: it resolves `.` and `..` and changes the
- * percent-encoding, so that two keys could become one.
+ * Parses the request target as the client sent it. The URL of a `Request` cannot be used: it resolves `.` and `..` and
+ * changes the percent-encoding, so two different keys could become the same.
  */
 
 import { keyProblem } from "../counter/index.ts";
@@ -30,7 +30,7 @@ export function queryOf(target: string): string {
 }
 
 /**
- * The counter key in a path, the segment after `base`.
+ * Returns the decoded counter key, which is the path segment after `base`.
  * @throws {ProblemError} INVALID_KEY.
  */
 export function parseKey(path: string, base: string = COUNTERS_PATH): string {
@@ -49,7 +49,7 @@ const BROKEN_ESCAPE = /%(?![0-9A-Fa-f]{2})/;
 /** Characters that must be percent-encoded; `#` would start a fragment. */
 const UNENCODED = /[^!-~]|[#\\]/;
 
-/** Percent-decodes `text`, or returns what is wrong with it as the end of a sentence. */
+/** Percent-decodes `text`. If that fails, `problem` is a phrase that completes an error message. */
 export function decodeStrictly(text: string): string | { readonly problem: string } {
   if (PLAIN.test(text)) return text;
   if (UNENCODED.test(text)) return { problem: "holds a character that has to be percent-encoded" };
@@ -86,9 +86,7 @@ export function parseQuery<Name extends string>(
   return found;
 }
 
-/**
- * One parameter, still encoded. {@link parseQuery} must have accepted the query.
- */
+/** Returns the value of one parameter, still encoded. {@link parseQuery} must have accepted the query. */
 export function rawParameter(query: string, name: string): string | undefined {
   for (const pair of query.split("&")) {
     const equals = pair.indexOf("=");
@@ -103,7 +101,7 @@ export function refuseParameters(target: string): void {
   if (target.includes("?")) parseQuery(queryOf(target), []);
 }
 
-/** The beginning of a parameter, for error messages. */
+/** Quotes the first 64 characters of `text` for an error message. */
 export function quote(text: string): string {
   return JSON.stringify(text.slice(0, 64));
 }

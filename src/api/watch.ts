@@ -1,9 +1,9 @@
 /**
- * All who follow changes of counters on this node. Each flush asks the state once for what has changed, whoever many
- * they are, and makes each text once for all who watch the same from the same place. With nobody there, nothing is done.
+ * Sends counter changes to the watchers on this node. A flush reads the changes once, however many watchers there are,
+ * and encodes the events once for all watchers with the same filter and position. Without watchers nothing runs.
  *
- * Each watcher has looked at everything up to its position. What it has been told ends at `told`: the next event that
- * concerns it covers the revisions from there on, so that ranges tile.
+ * All changes up to a watcher's `position` have been examined for it, and its last event ended at revision `sentUpTo`.
+ * Its next event starts right after `sentUpTo`, so the revision ranges of its events have no gaps.
  */
 
 import type { NodeService, ReadResult } from "../service/index.ts";
@@ -12,13 +12,13 @@ import { eventText, HEARTBEAT_MS, type SseStream } from "./sse.ts";
 export interface WatchLimits {
   /** Changes are sent at most this often, ms. */
   readonly flushMs: number;
-  /** After this long without an event a sign of life is sent, ms. */
+  /** A heartbeat is sent after this many ms without an event. */
   readonly heartbeatMs: number;
-  /** A reader for whom more bytes wait than this is cut off. */
+  /** A watcher is disconnected if more bytes than this are waiting to be sent to it. */
   readonly bufferBytesMax: number;
-  /** Watchers on this node; more are refused. */
+  /** The maximum number of watchers on this node. Further requests are refused. */
   readonly watchersMax: number;
-  /** Changes asked for at a time. */
+  /** The maximum number of changes in one read. */
   readonly changesMax: number;
 }
 
@@ -30,7 +30,7 @@ export const WATCH_LIMITS: WatchLimits = {
   changesMax: 4_096,
 };
 
-/** One counter, or those whose key begins with `prefix`. */
+/** Selects one counter, or all counters whose key begins with `prefix`. */
 export type WatchFilter =
   | { readonly kind: "key"; readonly key: string }
   | { readonly kind: "prefix"; readonly prefix: string };
@@ -39,29 +39,34 @@ type ChangesResult = Extract<ReadResult, { readonly kind: "answer" }>;
 type Changes = Extract<ChangesResult["answer"], { readonly kind: "changes" }>;
 type WatchedChange = Changes["changes"][number];
 
-/** Where a watcher begins. */
+/** The filter and the starting point of a new watcher. */
 interface WatchStart {
   readonly filter: WatchFilter;
-  /** Changes after this revision are told. */
+  /** The watcher receives the changes after this revision. */
   readonly after: number;
-  /** Whether it was told of this revision by somebody else: by another node, or long ago. */
+  /**
+   * Whether the client supplied `after`. That revision may come from another node or be very old, so it must be
+   * verified.
+   */
   readonly isResumed: boolean;
 }
 
 interface Watcher {
   readonly filter: WatchFilter;
-  /** Names the filter: equal names, equal filters. */
+  /** Identifies the filter. Two watchers have the same name exactly if they have the same filter. */
   readonly name: string;
   readonly stream: SseStream;
   position: number;
   sentUpTo: number;
-  /** Whether it is known that its revision exists. */
+  /** Whether the cluster is known to have reached the watcher's position. */
   isVerified: boolean;
 }
 
-/** A revision that no state has: only its number is asked for. */
+/** A revision that is never reached. Reading the changes after it returns only the current revision. */
 const BEYOND = Number.MAX_SAFE_INTEGER;
-/** Questions in one flush. More than one only while some watchers are far behind others. */
+/**
+ * The maximum number of reads in one flush. More than one is needed only while some watchers are far behind the others.
+ */
 const READS_MAX = 3;
 
 export class WatchHub {
@@ -75,7 +80,10 @@ export class WatchHub {
     this.limits = limits;
   }
 
-  /** From now on the reader of `stream` hears of changes. @returns to be called when it is gone. */
+  /**
+   * Starts sending changes to `stream`.
+   * @returns a function that removes the watcher.
+   */
   add(stream: SseStream, { filter, after, isResumed }: WatchStart): () => void {
     const name = filter.kind === "key" ? `=${filter.key}` : `^${filter.prefix}`;
     const watcher = { filter, name, stream, position: after, sentUpTo: after, isVerified: !isResumed };
@@ -114,25 +122,25 @@ export class WatchHub {
     }
   }
 
-  /** What changed after a revision; undefined if the node cannot say now. */
+  /** Reads the changes after a revision. Returns undefined if the node cannot serve the read at the moment. */
   async #changes(after: number, consistency: "stale" | "linearizable"): Promise<ChangesResult | undefined> {
     const limit = this.limits.changesMax;
     const result = await this.#service.read({ kind: "changes", after, limit }, consistency);
     if (result.kind === "answer") return result;
     const isOver = result.code === "SHUTTING_DOWN" || result.code === "STATE_DIVERGED";
-    // Whoever loses the stream turns to another node, and goes on there.
+    // End the streams, so that the clients resume at another node.
     if (isOver) for (const { stream } of this.#watchers) stream.end();
     return undefined;
   }
 
-  /** Tells those whom the answer concerns, and gives back those for whom another has to be asked for. */
+  /** Sends the changes to the watchers that they concern. Returns the watchers that need a further read. */
   #notify(watchers: readonly Watcher[], result: ChangesResult): Watcher[] {
     const { answer } = result;
     if (answer.kind !== "changes") return [];
     const cache = new EventCache(answer);
     const left: Watcher[] = [];
     for (const watcher of watchers) {
-      // It is ahead of this state, which will get there.
+      // The watcher is ahead of this node, which has yet to catch up.
       if (watcher.position > answer.revision) continue;
       if (watcher.position < answer.since) {
         this.#resync(watcher, result, answer.revision, "the changes since then are not remembered any more");
@@ -157,12 +165,14 @@ export class WatchHub {
     watcher.stream.send(eventText({ event: "resync", id: String(revision), data }));
   }
 
-  /** A revision that this node does not have: has the cluster? */
+  /**
+   * If the watcher's position is ahead of this node, checks that the cluster has reached it, and sends `resync` if not.
+   */
   #verify(watcher: Watcher, revision: number): void {
     watcher.isVerified = true;
     if (watcher.position === revision) return;
     void this.#changes(BEYOND, "linearizable").then((result) => {
-      // Nobody could say, for want of a leader perhaps: the next flush asks again.
+      // The read failed, perhaps because there is no leader. The next flush tries again.
       if (result === undefined) watcher.isVerified = false;
       if (result?.answer.kind !== "changes" || watcher.stream.isOver) return;
       const latest = result.answer.revision;
@@ -174,11 +184,11 @@ export class WatchHub {
 
 interface EncodedEvents {
   readonly bytes: Uint8Array;
-  /** The last revision that it covers. */
+  /** The last revision that these events cover. */
   readonly to: number;
 }
 
-/** The texts of one answer, each made once. */
+/** Encodes the changes of one read as events, once for each combination of filter and position. */
 class EventCache {
   readonly #changes: readonly WatchedChange[];
   #byKey: Map<string, WatchedChange> | undefined;
@@ -188,7 +198,7 @@ class EventCache {
     this.#changes = changes;
   }
 
-  /** What to tell a watcher; undefined if nothing concerns it. */
+  /** Returns the events for a watcher, or undefined if no change concerns it. */
   of({ filter, name, position, sentUpTo }: Watcher): EncodedEvents | undefined {
     const id = `${position} ${sentUpTo} ${name}`;
     const made = this.#made.get(id);
@@ -203,14 +213,17 @@ class EventCache {
       const { prefix } = filter;
       return this.#changes.filter(({ key, revision }) => revision > after && key.startsWith(prefix));
     }
-    // Each key is there once: watchers of a thousand counters cost no more than those of one.
+    // Each key occurs once in the changes. With this index, watching 1,000 different counters costs no more than
+    // watching one.
     this.#byKey ??= new Map(this.#changes.map((change) => [change.key, change]));
     const change = this.#byKey.get(filter.key);
     return change !== undefined && change.revision > after ? [change] : [];
   }
 }
 
-/** Events for changes in order of revision, the first of which goes on after `told`. */
+/**
+ * Encodes changes, which must be in revision order, as events. The range of the first event starts after `sentUpTo`.
+ */
 function encodeEvents(changes: readonly WatchedChange[], sentUpTo: number): EncodedEvents | undefined {
   let to = sentUpTo;
   let text = "";

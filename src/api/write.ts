@@ -18,9 +18,9 @@ import type { LeaderRedirect, NodeAccess } from "./forward.ts";
 import { prefersText } from "./headers.ts";
 import { problemResponse } from "./problem.ts";
 
-/** How to answer one kind of write. */
+/** Builds the response to one kind of write. */
 export interface WriteResponder {
-  /** Whether an error names the position of the operation. */
+  /** Whether an error reports the position of the refused operation in the batch. */
   readonly positions: boolean;
   done(call: Call, outcome: DoneOutcome, at: Position): Response;
 }
@@ -31,12 +31,15 @@ interface Write {
   readonly responder: WriteResponder;
 }
 
-/** What a write needs of the node. */
+/** The parts of the node that a write uses. */
 export interface WriteAccess extends Pick<NodeAccess, "toLeader"> {
   readonly service: Pick<NodeService, "write" | "status">;
 }
 
-/** Applies the write, here or at the leader. */
+/**
+ * Checks the caller's permissions and applies the write. On a follower, the request is redirected or forwarded to the
+ * leader.
+ */
 export function performWrite(
   { call, command, responder }: Write,
   { service, toLeader }: WriteAccess,
@@ -49,7 +52,7 @@ export function performWrite(
     requireSessionToken(call);
   return toLeader({
     call,
-    // A node that cannot judge a write leaves it to the leader.
+    // If this node cannot determine the caller's permissions, it leaves the write to the leader.
     ask: () =>
       accessUnknown === undefined ? service.write(command) : redirectOrRefuse(accessUnknown, service),
     answer: (result) => respondToWrite({ call, command, responder }, result),
@@ -62,7 +65,7 @@ async function redirectOrRefuse(
   service: WriteAccess["service"],
 ): Promise<LeaderRedirect | NodeRefusal> {
   const { id, leader } = await service.status();
-  // A client should leave a node whose state is wrong, and not come back with the next write.
+  // A node with a diverged state does not redirect, so that the client stops using it for later writes.
   const isElsewhere = refusal.code !== "STATE_DIVERGED" && leader !== undefined && leader.id !== id;
   return isElsewhere ? { kind: "redirect", leader: leader.id, url: leader.url } : refusal;
 }
@@ -110,7 +113,7 @@ function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }:
   return problemResponse(code, { detail, replayed, ...where, ...met }, call.requestId());
 }
 
-/** How much of what it wanted to add would still have fitted. */
+/** Returns how much could still be added in the direction of the refused add before it reaches its limit. */
 function remainingAmount(change: Change | undefined, value: bigint): bigint {
   if (change?.kind !== "add" || change.by === 0n) return 0n;
   const { by, min = value, max = value } = change;

@@ -1,4 +1,4 @@
-/** What each error code means and what to do about it: the text of /docs/errors, and of the last table of docs/api.md. */
+/** The cause and the remedy of each error code, for /docs/errors and the last table of docs/api.md. */
 
 import type { ErrorCode } from "../../base/index.ts";
 

@@ -13,12 +13,12 @@ const ENTITIES: Readonly<Record<string, string>> = {
   "'": "&#39;",
 };
 
-/** Text as it may stand between tags and in attributes. */
+/** Escapes text for use between tags and in attribute values. */
 export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character);
 }
 
-/** What the links of all pages lead to. */
+/** The links in the header of every page. */
 const NAVIGATION: readonly (readonly [string, string])[] = [
   ["/docs", "API"],
   [ERRORS_PATH, "Errors"],
@@ -125,7 +125,7 @@ export function guidePage(name: string): string {
   return renderPage(`/docs/${name}`, readFileSync(new URL(`${name}.md`, DOCUMENTS), "utf8"));
 }
 
-/** As GitHub makes it, so that the links of the documents hold here too. */
+/** Returns the anchor that GitHub gives a heading, so that links in the Markdown files also work on these pages. */
 export function headingAnchor(heading: string): string {
   return heading
     .toLowerCase()

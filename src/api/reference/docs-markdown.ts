@@ -101,7 +101,7 @@ function operationParts(
   return parts;
 }
 
-/** Parameters that several routes take, by their JSON. They are described once. */
+/** Returns the parameters that several routes take, keyed by their JSON. The reference describes them only once. */
 function sharedParameters({ paths }: OpenApiDocument): ReadonlyMap<string, ParameterObject> {
   const seen = new Set<string>();
   const shared = new Map<string, ParameterObject>();
@@ -146,7 +146,7 @@ const OUTCOMES: Readonly<Record<ErrorInfo["outcome"], string>> = {
   unknown: "It may or may not count.",
 };
 
-/** Whether the same request may be sent again, in a sentence. */
+/** Returns a sentence that says whether a request may be retried after this error. */
 export function retryText({ retry, outcome }: ErrorInfo): string {
   if (!retry && outcome === "unknown") return "Only with the same idempotency key.";
   if (!retry) return "No: the same request gets the same answer until something else changes.";

@@ -1,4 +1,4 @@
-/** The style sheet of the pages below /docs. Contrast: at least 4.5 to 1 for text, light and dark. */
+/** The style sheet of the pages below /docs. Text has a contrast of at least 4.5:1 in the light and the dark theme. */
 export const DOCS_STYLE = `:root {
   --text: #1b1f24; --ground: #ffffff; --panel: #f3f5f7; --line: #d0d7de; --link: #0a58ca;
 }

@@ -1,4 +1,4 @@
-/** The OpenAPI document read for people: what the pages and docs/api.md have in common, whatever they are written in. */
+/** Reads the OpenAPI document and formats parts of it for the Markdown reference. */
 
 import { defined } from "../../base/index.ts";
 import type {
@@ -26,7 +26,7 @@ export function listRoutes(document: OpenApiDocument, tag: string): readonly Rou
   );
 }
 
-/** The tables of routes, each with its chapters. */
+/** The overview has one table of routes for each audience. This lists the chapters in each table. */
 const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] = [
   ["For clients", ["Counting", "Reading", "Watching"]],
   ["For operators", ["Cluster", "Health and metrics", "Pages"]],
@@ -52,14 +52,14 @@ function summaryOf({ operation }: RouteEntry): string {
   return needs === undefined ? operation.summary : `${operation.summary}, with \`${needs}\``;
 }
 
-/** A field of an object: what is said of it. */
+/** A property of an object schema. */
 interface Field {
   readonly name: string;
   readonly required: boolean;
   readonly schema: JsonSchema;
 }
 
-/** The fields of an object's schema; for a choice between several, those of each in turn. */
+/** Returns the properties of an object schema, or an empty list for any other schema. */
 export function listFields(schema: JsonSchema): readonly Field[] {
   return Object.entries(schema.properties ?? {}).map(([name, field]) => ({
     name,
@@ -68,7 +68,7 @@ export function listFields(schema: JsonSchema): readonly Field[] {
   }));
 }
 
-/** The last part of `#/components/schemas/Counter`. */
+/** Returns the last segment of a reference, such as `Counter` for `#/components/schemas/Counter`. */
 export function referenceName({ $ref }: Reference): string {
   return $ref.slice($ref.lastIndexOf("/") + 1);
 }
@@ -77,7 +77,7 @@ export function schemaLink(name: string): string {
   return `[${name}](#form-${name})`;
 }
 
-/** A schema's type in words. */
+/** Describes a schema's type in words, as Markdown. */
 export function typeText(schema: JsonSchema): string {
   if (schema.$ref !== undefined) return schemaLink(referenceName({ $ref: schema.$ref }));
   if (schema.const !== undefined) return JSON.stringify(schema.const);
@@ -111,7 +111,7 @@ function describeLimits({ format, minimum, maximum, default: initial }: JsonSche
   ].filter((part) => part !== undefined);
 }
 
-/** What a schema's own description says, or that of the schema it refers to. */
+/** Returns the description of a schema, or of its items if it is an array without a description. */
 export function schemaDescription(schema: JsonSchema): string {
   return schema.description ?? schema.items?.description ?? "";
 }
@@ -120,7 +120,7 @@ export interface ExampleText {
   readonly text: string;
 }
 
-/** The examples of a body or an answer as text: JSON in lines, text as it is. */
+/** Formats the examples of a request or response body. Text examples are only trimmed. */
 export function formatExamples(document: OpenApiDocument, media: MediaTypeObject): readonly ExampleText[] {
   return Object.values(media.examples ?? {}).map((given) => {
     const { value } = "$ref" in given ? exampleAt(document, given) : given;
@@ -134,24 +134,24 @@ function exampleAt(document: OpenApiDocument, reference: Reference): ExampleObje
 
 const WIDTH = 100;
 
-/** JSON, on one line where it fits. */
+/** Formats JSON on one line if it fits, and indented otherwise. */
 function jsonLines(value: unknown): string {
   const line = JSON.stringify(value);
   return line.length <= WIDTH ? line : JSON.stringify(value, null, 2);
 }
 
-/** The answers of an operation by status, also those that it shares with others. */
+/** Returns the responses of an operation by status, with references to shared responses resolved. */
 export function listResponses(
   { components }: OpenApiDocument,
   { responses }: OperationObject,
 ): readonly (readonly [status: string, ResponseObject])[] {
   return Object.entries(responses).map(([status, given]) => {
     const found = "$ref" in given ? components.responses[referenceName(given)] : given;
-    return [status, defined(found, "document: an answer that is referred to is there")] as const;
+    return [status, defined(found, "document: a referenced response exists")] as const;
   });
 }
 
-/** The codes with which an operation may refuse, by status. */
+/** Returns the error codes of an operation's problem documents, with their statuses. */
 export function listErrorCodes(
   document: OpenApiDocument,
   operation: OperationObject,
@@ -161,7 +161,10 @@ export function listErrorCodes(
   );
 }
 
-/** The command line that tries it. @param base the URL of a node. */
+/**
+ * Returns an example curl command for the operation.
+ * @param base the URL of a node.
+ */
 export function curlLine(method: string, operation: OperationObject, base: string): string {
   const { options, target } = operation["x-curl"];
   const url = /[?&*]/.test(target) ? `'${base}${target}'` : `${base}${target}`;

@@ -1,4 +1,4 @@
-/** The types of the OpenAPI 3.1 document, as far as it uses them. */
+/** Types for the parts of OpenAPI 3.1 that the document uses. */
 
 /** A schema of JSON Schema 2020-12, with references into components/schemas. */
 export interface JsonSchema {
@@ -37,7 +37,7 @@ export interface ExampleObject {
 export interface MediaTypeObject {
   readonly schema?: JsonSchema;
   readonly examples?: Readonly<Record<string, ExampleObject | Reference>>;
-  /** Of a stream of server-sent events: the form of `data`, by the name of the event. */
+  /** For a stream of server-sent events: the schema of `data` for each event name. */
   readonly "x-events"?: Readonly<Record<string, Reference>>;
 }
 
@@ -76,13 +76,13 @@ export interface OperationObject {
   readonly parameters: readonly ParameterObject[];
   readonly requestBody?: RequestBodyObject;
   readonly responses: Readonly<Record<string, ResponseObject | Reference>>;
-  /** What to put behind `curl`, before and after the URL of a node. */
+  /** An example request: the curl options, and the path and query that follow the node's URL. */
   readonly "x-curl": { readonly options: string; readonly target: string };
-  /** How the route is switched on, if it is not there by default. */
+  /** The command-line option that enables the route, if it is off by default. */
   readonly "x-needs"?: string;
 }
 
-/** By method, in lower case. */
+/** The operations of one path, by lower-case method. */
 type PathItem = Readonly<Record<string, OperationObject>>;
 
 export interface OpenApiDocument {

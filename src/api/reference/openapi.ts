@@ -90,7 +90,7 @@ that do not lead forward such requests, because curl and browsers do not send a 
 const json = "application/json";
 const PROBLEM = "application/problem+json";
 
-/** @param version of the program. */
+/** @param version the version of Raftally. */
 export function openApiDocument(version: string, routes: readonly RouteDeclaration[]): OpenApiDocument {
   const operations = routes.map(describeRoute);
   const { paths, responses } = shareResponses(pathsOf(operations));
@@ -155,7 +155,9 @@ function describeParameter({ schema, required, ...rest }: Parameter): ParameterO
   return { ...rest, required: required === true, schema: bare(type) };
 }
 
-/** Errors from outside the handler of a route. They are problem documents on every route. */
+/**
+ * Errors that arise outside a route's handler. They are problem documents even on routes with their own error format.
+ */
 const OUTER_ERRORS: readonly ErrorCode[] = [
   "TOKEN_REQUIRED",
   "NOT_ALLOWED",
@@ -188,7 +190,7 @@ function responsesOf({
   return responses;
 }
 
-/** For a route that has two kinds of answers with the same status. */
+/** Merges two descriptions of responses that have the same status. */
 function merged(one: ResponseObject | undefined, other: ResponseObject): ResponseObject {
   if (one === undefined) return other;
   return {
@@ -233,10 +235,10 @@ function byStatus(
   return found;
 }
 
-/** Outcomes of a write that are remembered, so that a retry gets them again. */
+/** The cluster stores these outcomes of a write, so a retry with the same idempotency token gets them again. */
 const REMEMBERED: readonly ErrorCode[] = ["COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH"];
 
-/** The headers of errors beyond those of every answer. */
+/** Returns the headers that these errors may have, besides the headers of every response. */
 function refusalHeaders(codes: readonly ErrorCode[], isWrite: boolean): readonly string[] {
   return [
     codes.includes("NOT_LEADER") ? "Location" : undefined,
@@ -249,7 +251,7 @@ function refusalHeaders(codes: readonly ErrorCode[], isWrite: boolean): readonly
   ].filter((name) => name !== undefined);
 }
 
-/** Whether a refusal may say when to try again. */
+/** Whether this error may have a `Retry-After` header. */
 function mayWait(code: ErrorCode): boolean {
   return code === "LIMIT_REACHED" || (ERRORS[code].retry && code !== "NOT_LEADER");
 }
@@ -340,7 +342,7 @@ function toJsonSchema(schema: z.ZodType): JsonSchema {
   return bare(z.toJSONSchema(schema, CONVERSION));
 }
 
-/** Removes what zod adds because it takes each schema for a document. */
+/** Removes `$schema` and `$id`, which zod adds because it treats each schema as a separate document. */
 function bare(schema: object): JsonSchema {
   const { $schema, $id, ...rest } = schema as Readonly<Record<string, unknown>>;
   return rest as JsonSchema;
@@ -351,12 +353,12 @@ interface Shared {
   readonly responses: Readonly<Record<string, ResponseObject>>;
 }
 
-/** An operation before its answers are replaced by references. */
+/** An operation before its repeated responses are replaced by references. */
 type WholeOperation = Omit<OperationObject, "responses"> & {
   readonly responses: Readonly<Record<string, ResponseObject>>;
 };
 
-/** Moves answers that occur more than once to components/responses. */
+/** Moves responses that occur more than once to components/responses. */
 function shareResponses(paths: Readonly<Record<string, Readonly<Record<string, WholeOperation>>>>): Shared {
   const operations = Object.values(paths).flatMap((item) => Object.values(item));
   const times = new Map<string, number>();
@@ -385,7 +387,7 @@ function shareResponses(paths: Readonly<Record<string, Readonly<Record<string, W
   return { paths: changed, responses: shared };
 }
 
-/** `Answer409`, or `Answer409-2` and so on if that is taken. */
+/** Returns `base`, or `base-2` and so on if that name is taken. */
 function freeName(base: string, taken: Readonly<Record<string, unknown>>): string {
   if (!Object.hasOwn(taken, base)) return base;
   let number = 2;

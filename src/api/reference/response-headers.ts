@@ -71,7 +71,7 @@ export const HEADERS: Readonly<Record<string, HeaderObject>> = {
   },
 };
 
-/** Every answer may have these. */
+/** The headers that every response may have. */
 export const ANY_HEADERS: readonly string[] = [
   "X-Request-Id",
   "Raftally-Forwarded-By",

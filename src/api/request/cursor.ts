@@ -3,17 +3,20 @@
 import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
 import type { StateQuery } from "../read.ts";
 
-/** What a listing is sorted by. */
+/** The sort order of a listing. */
 export type ListOrder = Extract<StateQuery, { readonly kind: "scan" }>["order"];
 
 /** The last counter of a page. */
 interface PagePosition {
   readonly key: string;
-  /** 0 in a listing by key, where it does not matter. */
+  /** The counter's value. It is 0 in a listing by key, which does not use it. */
   readonly value: bigint;
 }
 
-/** The first character of a cursor is its order. With another order the next page would have gaps and repetitions. */
+/**
+ * The first character of a cursor identifies its sort order. Using a cursor with another order would skip or repeat
+ * counters.
+ */
 const ORDER_TAGS: Readonly<Record<ListOrder, string>> = { key: "1", value: "2", "-value": "3" };
 
 const VALUE = /^(-?(?:0|[1-9][0-9]{0,18})) /;

@@ -8,7 +8,7 @@ import { decodeStrictly } from "../target.ts";
 /** Follows the word "expression" in the error message. */
 export const EXPRESSION_MISSING = "is missing: name counters, such as expression=a,b,items:*";
 
-/** Names in one expression. */
+/** The maximum number of names in one expression. */
 const NAMES_MAX = 100;
 
 interface Names {
@@ -17,9 +17,9 @@ interface Names {
 }
 
 /**
- * The names in an expression. It is split before it is decoded, so that a percent-encoded comma belongs to its name.
- * A name with a wildcard in it is a glob; one whose wildcards are all escaped is a key.
- * @param raw as it stands in the query, still encoded.
+ * Splits an expression into keys and globs. It is split before it is decoded, so that a percent-encoded comma stays
+ * part of its name. A name is a glob if it has an unescaped wildcard.
+ * @param raw the parameter's value, still percent-encoded.
  * @throws {ProblemError} INVALID_QUERY, INVALID_KEY.
  */
 export function parseExpression(raw: string | undefined): Names {

@@ -10,7 +10,7 @@ import { describeJson, NumberToken } from "../json.ts";
 
 const WHOLE = /^-?[0-9]+$/;
 
-/** A whole number in [low, high]. A refusal reads as the end of a sentence that begins with the field's name. */
+/** An integer from `low` to `high`, inclusive. */
 export function integer(low: bigint, high: bigint): z.ZodType<bigint> {
   return z.unknown().transform((value, context): bigint => {
     const exact = exactInteger(value);
@@ -36,7 +36,10 @@ export function exactInteger(value: unknown): bigint | undefined {
 
 export const int64 = integer(INT64_MIN, INT64_MAX).meta({ type: "integer", format: "int64" });
 
-/** Text under a rule of the counters; `code` is what its refusal is called. */
+/**
+ * A string that is valid if `problemOf` returns undefined.
+ * @param code the error code for an invalid string.
+ */
 export function checkedString(
   problemOf: (text: string) => string | undefined,
   code: string,
@@ -47,7 +50,7 @@ export function checkedString(
   });
 }
 
-/** One of a few words. */
+/** A string that must be one of `words`. */
 export function oneOf<const Word extends string>(words: readonly Word[]): z.ZodType<Word> {
   const wanted = words.map((word) => JSON.stringify(word)).join(" or ");
   return z
@@ -69,7 +72,10 @@ export const onceId = checkedString(idProblem, "INVALID_BODY").meta({
   description: "1 to 512 bytes of UTF-8",
 });
 
-/** When something ends. @param word what may be said instead. */
+/**
+ * An expiry, given as a duration or a timestamp.
+ * @param word a keyword that is also accepted, such as "never".
+ */
 export function expiry<const Word extends string = never>(
   word?: Word,
   what = "When the counter ends",
@@ -79,12 +85,15 @@ export function expiry<const Word extends string = never>(
   return parsedString(read, wanted).meta({ description: `${what}: ${wanted}` });
 }
 
-/** Text that `read` understands. @param wanted what it should have been, as the end of a sentence. */
+/**
+ * A string that `read` parses. It is invalid if `read` returns undefined.
+ * @param wanted describes a valid value in the error message, after "must be".
+ */
 export function parsedString<T>(read: (text: string) => T | undefined, wanted: string): z.ZodType<T> {
   return z.string().transform((text, context): T => {
     const found = read(text);
     if (found !== undefined) return found;
-    // A URL with credentials is not repeated: clients log this message.
+    // The message does not quote a URL with credentials, because clients log it.
     const got = /@|password=/.test(text) ? "" : `; got ${describeJson(text)}`;
     context.issues.push({ code: "custom", input: text, message: `must be ${wanted}${got}` });
     return z.NEVER;

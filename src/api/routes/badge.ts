@@ -1,4 +1,7 @@
-/** `--badges`: counts visitors by a picture, without JavaScript. The only GET that changes anything. */
+/**
+ * The badge route (`--badges`) counts visitors through an image, without JavaScript. It is the only GET that changes
+ * anything.
+ */
 
 import { z } from "zod";
 import { keyProblem } from "../../counter/index.ts";
@@ -18,7 +21,7 @@ const ENDING = ".svg";
 
 const LABEL_CHARACTERS_MAX = 64;
 
-/** All are dark enough for white text (WCAG 2.2, 4.5 to 1). */
+/** These colours are all dark enough for white text (a contrast of 4.5:1, WCAG 2.2). */
 const COLORS: Readonly<Record<string, string>> = {
   blue: "#0b63b8",
   green: "#2c7a0b",
@@ -86,7 +89,7 @@ export const hitBadge = route({
   async handle({ call, param: key, query: { label, color }, headers: idempotency }, node) {
     const style = { label, color: COLORS[color] ?? `#${color}` };
     if (call.method === "HEAD" || isPrefetch(call)) {
-      // Whoever may count here sees the value with each count.
+      // HEAD and prefetches only read. The count permission is enough, because every count reveals the value anyway.
       requirePermissions(call, () => [{ permission: "count", start: key }]);
       const { answer } = await readState(node.service, { kind: "get", key }, LINEARIZABLE);
       return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, style);
@@ -98,7 +101,7 @@ export const hitBadge = route({
   },
 });
 
-/** @throws {ProblemError} ROUTE_NOT_FOUND if it is not an SVG, INVALID_KEY. */
+/** @throws {ProblemError} ROUTE_NOT_FOUND if the path does not end with .svg; INVALID_KEY. */
 function parseBadgeKey(path: string): string {
   const file = path.slice(HIT_PATH.length);
   if (!file.endsWith(ENDING)) {
@@ -130,10 +133,10 @@ interface BadgeValue {
 function badge(call: Call, { value, replayed }: BadgeValue, style: BadgeStyle): Response {
   const headers: Record<string, string> = {
     "Content-Type": "image/svg+xml; charset=utf-8",
-    // A cached badge would not count. Old image proxies look at Expires and Pragma.
+    // A cached badge would not count the visit. `Expires` is for old image proxies.
     "Cache-Control": "no-store, no-cache, max-age=0, must-revalidate",
     Expires: "0",
-    // Opened directly, an SVG is a document. It must not do anything.
+    // An SVG that is opened directly is a document, so it is forbidden to run scripts or load anything.
     "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
     "X-Content-Type-Options": "nosniff",
     "X-Request-Id": call.requestId(),

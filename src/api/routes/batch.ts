@@ -14,7 +14,7 @@ import { jsonContent, POSITION, ROW } from "./content.ts";
 import { checkCombination, incrementOptions, toAdd } from "./increment.ts";
 import { expiryBody, holdBody, revisionCondition, setBody, toSet, toSetExpiry } from "./writes.ts";
 
-/** What `If-Match` and `If-None-Match` say of one counter, in a batch. */
+/** The `ifRevision` of a batch operation, which replaces the `If-Match` and `If-None-Match` headers. */
 const revisionSchema: z.ZodType<ExpectedRevision> = z
   .unknown()
   .transform((value, context): ExpectedRevision => {
@@ -93,20 +93,26 @@ function toChange(operation: z.output<typeof operationSchema>, position: number)
 
 const HEAD = /[ \t\r\n]*\{[ \t\r\n]*"operations"[ \t\r\n]*:[ \t\r\n]*\[/y;
 
-/** One operation and what follows it. Keys of printable ASCII without escapes are valid, except for `.` and `..`. */
+/**
+ * Matches one operation and the comma or bracket after it. A key of printable ASCII without escapes is always valid,
+ * except for `.` and `..`.
+ */
 const OPERATION =
   /[ \t\r\n]*\{[ \t\r\n]*"key"[ \t\r\n]*:[ \t\r\n]*"([ !#-[\]-~]{1,512})"[ \t\r\n]*(?:,[ \t\r\n]*"by"[ \t\r\n]*:[ \t\r\n]*(-?(?:0|[1-9][0-9]{0,14}))[ \t\r\n]*)?\}[ \t\r\n]*([,\]])/y;
 
 const TAIL = /[ \t\r\n]*\}[ \t\r\n]*$/y;
 
-/** Undefined for all other texts, valid or not: the general parser decides. Equal operations become one change. */
+/**
+ * Parses a batch of plain adds. Returns undefined for any other text, valid or not, which the general parser then
+ * handles. Identical operations share one entry in `changes`.
+ */
 export function parseCommonBatch(text: string): Batch | undefined {
   HEAD.lastIndex = 0;
   if (!HEAD.test(text)) return undefined;
   const changes: Add[] = [];
   const order = new Uint16Array(BATCH_MAX);
   let size = 0;
-  /** The positions in `changes` by key and amount. */
+  /** Maps a key and an amount to its index in `changes`. */
   const known = new Map<string, number>();
   OPERATION.lastIndex = HEAD.lastIndex;
   for (;;) {
@@ -114,7 +120,7 @@ export function parseCommonBatch(text: string): Batch | undefined {
     if (found === null || size === BATCH_MAX) return undefined;
     const [, key = "", by = "1", next] = found;
     if (key === "." || key === "..") return undefined;
-    // No key of this form holds a backslash.
+    // The backslash is a safe separator, because OPERATION matches no key that contains one.
     const signature = by === "1" ? key : `${key}\\${by}`;
     let index = known.get(signature);
     if (index === undefined) {
@@ -134,8 +140,8 @@ export function parseCommonBatch(text: string): Batch | undefined {
 const BATCH_RESPONDER: WriteResponder = {
   positions: true,
   done(call, outcome, at) {
-    // All answers of an entry are made before the first is sent. Bytes take less memory than the thousands of pieces that a
-    // concatenated string consists of.
+    // All responses to one log entry are built before the first is sent. A buffer takes less memory than a string that
+    // was concatenated from thousands of pieces.
     const body = Buffer.from(batchText(outcome, at));
     return new Response(body, { status: 200, headers: writeHeaders(call, outcome) });
   },

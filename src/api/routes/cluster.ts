@@ -411,10 +411,10 @@ const transferLeadership = route({
   },
 });
 
-/** The request, or a function that makes it from the current fields of the member. */
+/** A membership request, or a function that builds it from the member's current fields. */
 type MembershipChange = MembershipRequest | ((known: (id: NodeId) => Member) => MembershipRequest);
 
-/** Changes the membership, or with `?dryRun=true` says what the change would mean. */
+/** Changes the membership. With `?dryRun=true` it only reports the effect that the change would have. */
 function changeMembership(
   { call, query: { dryRun } }: { readonly call: Call; readonly query: { readonly dryRun: "true" | "false" } },
   { service, toLeader }: NodeAccess,
@@ -444,7 +444,10 @@ function changeMembership(
   });
 }
 
-/** Only the leader knows the current fields of every member. Undefined if this node leads. */
+/**
+ * Returns a redirect or NO_LEADER, or undefined if this node is the leader. Only the leader knows the current fields of
+ * every member.
+ */
 function redirectToLeader({
   id,
   leader: known,

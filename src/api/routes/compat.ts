@@ -189,12 +189,12 @@ async function readValue(
   return readResponse(call, age, read.text(answer.row?.value ?? 0n));
 }
 
-/** The counter of a tenant's items. */
+/** Returns the key of the counter that counts a tenant's items. */
 function itemsKey(tenant: string): string {
   return `items:${tenant}`;
 }
 
-/** An item's id: text, or a whole number, which is the same as its digits. */
+/** An item's id is a string or an integer. An integer is the same id as the string of its digits. */
 const itemId: z.ZodType<string> = z
   .unknown()
   .transform((value, context): string => {
@@ -280,7 +280,7 @@ const countItems = route({
       return `{"received":${items.length},"counted":${counted},"counts":${objectText(counts)},${position}}`;
     };
     if (changes.length > 0) return write(call, changes, { node, done });
-    // Nothing to count is nothing to write, and no node needs a leader for it.
+    // An empty list needs no write, so it is answered even without a leader.
     const headers = { "Content-Type": "application/json", "X-Request-Id": call.requestId() };
     return new Response('{"received":0,"counted":0,"counts":{}}', { headers });
   },
@@ -399,12 +399,12 @@ const queryLabels = route({
   errors: READ_ERRORS,
   curl: { target: "/metrics/query?expression=a,b" },
   async handle({ call, query: given }, { service }) {
-    // Clients that encode what they are given encode these commas too, so all of them separate.
+    // Many clients percent-encode the separating commas, so the expression is split after decoding.
     const names = new Set(given.expression.split(","));
     if (names.size > PAGE_MAX) {
       throw new ProblemError("INVALID_QUERY", `expression must hold at most ${PAGE_MAX} labels`);
     }
-    // What cannot be a key is no label that exists.
+    // A name that is not a valid key cannot exist, so it is skipped.
     const keys = [...names].filter((name) => keyProblem(name) === undefined);
     const { answer, age } = await readAsCaller(
       call,
@@ -496,7 +496,10 @@ async function allLabels(call: Call, service: NodeService, freshness: Freshness)
   return new Response(objectText(new Map(answer.rows.map(({ key, value }) => [key, value]))), { headers });
 }
 
-/** Changes that happen entirely or not at all. @param how.done the answer. */
+/**
+ * Applies the changes atomically.
+ * @param how.done builds the body of the response.
+ */
 function write(
   call: Call,
   changes: readonly Change[],
@@ -516,7 +519,7 @@ function write(
   );
 }
 
-/** Names and exact numbers as a JSON object; any name is one, `__proto__` too. */
+/** Formats names and exact integers as a JSON object. Any name is safe, including `__proto__`. */
 function objectText(values: ReadonlyMap<string, bigint>): string {
   return `{${[...values].map(([name, value]) => `${JSON.stringify(name)}:${value}`).join(",")}}`;
 }

@@ -35,7 +35,7 @@ function page({ type = "text/html; charset=utf-8", render, ...declaration }: Pag
     async handle({ call }, node) {
       const headers = {
         "Content-Type": type,
-        // Another version of the program may answer differently.
+        // The content can change when the node is upgraded.
         "Cache-Control": "no-cache",
         "Content-Security-Policy": POLICY,
         "X-Content-Type-Options": "nosniff",

@@ -1,4 +1,4 @@
-/** `GET /v1/cluster/events`: the events of this node as they happen, and its full state at intervals. */
+/** The route that streams this node's events, and optionally a status snapshot at intervals. */
 
 import { z } from "zod";
 import type { TelemetryUpdate } from "../../service/index.ts";
@@ -11,9 +11,9 @@ import { route } from "../route.ts";
 import { eventText, SseStream } from "../sse.ts";
 import { EVENTS_TEXT } from "./content.ts";
 
-/** Concurrent streams of a node. */
+/** The maximum number of concurrent event streams on a node. */
 const STREAMS_MAX = 256;
-/** Limits for the interval of pictures, ms. */
+/** The allowed range of the `pictures` parameter, which is the interval between status snapshots. */
 const SNAPSHOT_INTERVAL_MS = { min: 50, max: 5_000 };
 
 export const watchCluster = route({
@@ -90,7 +90,7 @@ export const watchCluster = route({
     const send = (update: TelemetryUpdate): void =>
       void stream.send(formatUpdate(update, mayReadAll(new Call(context))));
     stop = service.telemetry.follow({ lastId, snapshotsMs }, send);
-    // Cut off by its first events.
+    // The replayed events may already have overflowed the stream's buffer and closed it.
     if (stream.isOver) stop();
     return stream.response;
   },

@@ -50,7 +50,10 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
 
 export const incrementBody = incrementOptions.superRefine(checkCombination);
 
-/** Absent fields stay absent, because the command is stored and compared as the client sent it. */
+/**
+ * Converts the options to the counter's `Add`. Absent options stay absent, because the command is stored and compared
+ * with retries as the client sent it.
+ */
 export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
   const { per } = body;
   return {
@@ -59,7 +62,7 @@ export function toAdd(key: string, body: IncrementBody, particulars?: { readonly
     by: body.by ?? 1n,
     ...(body.min === undefined ? {} : { min: body.min }),
     ...(body.max === undefined ? {} : { max: body.max }),
-    // "reject" is the default: with or without it, the request is the same.
+    // "reject" is the default, so it is left out: a request must be the same with and without it.
     ...(body.onLimit === "saturate" ? { saturate: true as const } : {}),
     ...(body.once === undefined ? {} : { once: body.once }),
     ...toExpiryOption(body),
@@ -74,7 +77,7 @@ function toExpiryOption({ expires, hold, renew }: IncrementBody): Pick<Add, "exp
   return { expiry: { ...time, ...renews, ...(hold === undefined ? {} : { holds: true as const }) } };
 }
 
-/** The bodies of nearly all increments. */
+/** Matches `{}` and `{"by":N}`, the bodies of nearly all increments. */
 const COMMON_BODY =
   /^[ \t\r\n]*\{[ \t\r\n]*(?:"by"[ \t\r\n]*:[ \t\r\n]*(-?(?:0|[1-9][0-9]{0,14}))[ \t\r\n]*)?\}[ \t\r\n]*$/;
 

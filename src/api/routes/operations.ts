@@ -1,6 +1,6 @@
 /**
- * POST /v1/operations: carries out the lists of operations that another node passes on from its Redis port. They are in the form of
- * the log, and are checked like those of any client.
+ * The route by which another node forwards the commands of its Redis clients. The operations are encoded as in the log,
+ * and are validated like those of any client.
  */
 
 import { z } from "zod";
@@ -74,7 +74,7 @@ function decodeOperation(text: string): Operation {
       const problem = keyProblem(key);
       if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
     }
-    // Before the changes are listed: a megabyte of batches can expand to 750,000 of them.
+    // Check the size before listing the changes, because one megabyte of batches can expand to 750,000 changes.
     const problem = commandProblem({ operation });
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
     if (!changesOf(operation).every(isRedisChange)) throw notRedisError();
@@ -89,7 +89,7 @@ function notRedisError(): ProblemError {
   return new ProblemError("INVALID_BODY", "operation must be a list of what Redis clients can do");
 }
 
-/** Everything else has routes of its own, which check it. */
+/** Whether a Redis command can produce this change. Other changes must use their own routes, which validate them. */
 function isRedisChange(change: Change): boolean {
   return change.kind === "add"
     ? change.once === undefined && change.per === undefined

@@ -29,9 +29,9 @@ import { BARE_NUMBER, jsonContent, POSITION, ROW } from "./content.ts";
 
 const PAGE_DEFAULT = 100;
 
-/** Segments below a prefix by which a sum can be grouped. */
+/** The maximum number of key segments after the prefix by which a sum can be grouped. */
 const DEPTH_MAX = 8;
-/** Groups of one sum. */
+/** The maximum number of groups in one sum. */
 const GROUPS_MAX = 1_000;
 
 const readCounter = route({
@@ -153,7 +153,7 @@ const listCounters = route({
       const detail = "cursor must be the `next` of a page that was listed with the same prefix and order";
       throw new ProblemError("INVALID_QUERY", detail);
     }
-    // The index of keys answers this query. All others scan every counter.
+    // A listing by key without a glob uses the key index. Any other listing needs a scan.
     const plain = match === undefined && order === "key";
     const read = plain
       ? await readAsCaller(call, service, { kind: "list", prefix, after: after?.key, limit }, given)
@@ -252,14 +252,17 @@ const queryCounters = route({
   },
 });
 
-/** Adds a hint to an empty answer if the query has a plus sign, with which phone numbers begin. */
+/**
+ * Adds a hint to an empty result if the query has a plus sign. It was decoded as a space, which surprises users whose
+ * keys are phone numbers.
+ */
 function withHint(call: Call, body: string): string {
   if (!queryOf(call.target).includes("+")) return body;
   const hint = "a + in a query is a space; a plus sign is written %2B";
   return `${body.slice(0, -1)},"hint":${JSON.stringify(hint)}}`;
 }
 
-/** The body has no field for an unknown age. */
+/** Returns the `ageMs` of the response body, which is left out if the age is unknown. */
 function ageMsOf({ age }: Pick<StateRead<"get">, "age">): number | undefined {
   return age === "unknown" ? undefined : age;
 }

@@ -1,4 +1,4 @@
-/** Routes for the tokens of clients, and for what those may do who show none. */
+/** The routes that manage API tokens and the permissions of anonymous clients. */
 
 import { z } from "zod";
 import {
@@ -30,7 +30,7 @@ import { uncached } from "./respond.ts";
 
 const TOKENS_PATH = "/v1/tokens/";
 
-/** Longer lists are of no use. */
+/** The maximum number of prefixes for one permission. */
 const PREFIXES_MAX = 100;
 
 const prefixes = z
@@ -106,7 +106,7 @@ const listTokens = route({
   },
 });
 
-/** An earlier use was that of a token of the same name, which was revoked. */
+/** A use from before the token was created belongs to a revoked token of the same name, and is ignored. */
 function lastUsed(usedMs: number | undefined, createdMs: number): { readonly lastUsed?: string } {
   return usedMs === undefined || usedMs < createdMs ? {} : { lastUsed: formatTimestamp(usedMs) };
 }
@@ -176,7 +176,7 @@ const createToken = route({
       { call, command: { operation }, responder: { positions: false, done } },
       node,
     );
-    // What the state calls a revision is a name here.
+    // The state machine reports an existing setting as a revision mismatch (412). Here it means that the name is taken.
     if (response.status !== 412) return response;
     throw new ProblemError(
       "TOKEN_EXISTS",

@@ -106,7 +106,7 @@ export const watchCounters = route({
     });
     const stream = new SseStream(context, { heartbeatMs, bufferBytesMax, onEnd: leave });
     if (first !== undefined) stream.send(first.text);
-    // Gone while it was asked for.
+    // The client disconnected while the first event was being read.
     if (stream.isOver) return stream.response;
     const start = first?.revision ?? after ?? 0;
     forget = hub.add(stream, { filter, after: start, isResumed: first === undefined });
@@ -114,7 +114,7 @@ export const watchCounters = route({
   },
 });
 
-/** The first event: where the watcher begins, and what the counter is there if it is one. */
+/** Builds the `open` event, which has the starting revision and, when a single key is watched, its value. */
 async function openEvent(
   service: NodeService,
   filter: WatchFilter,
@@ -127,7 +127,7 @@ async function openEvent(
   return { revision, text: eventText({ event: "open", id: String(revision), data }) };
 }
 
-/** Attempts to see a counter and the revision of the very state that it is of. */
+/** The maximum number of attempts to read a counter and the latest revision from the same state. */
 const ATTEMPTS_MAX = 5;
 
 interface WatchedCounter {
@@ -140,12 +140,12 @@ async function readStart(
   filter: WatchFilter,
   freshness: Freshness,
 ): Promise<WatchedCounter> {
-  // After a revision that no state has: only where the state is, is asked for.
+  // Asking for the changes after an impossibly high revision returns only the current revision.
   const latest = { kind: "changes", after: Number.MAX_SAFE_INTEGER, limit: 1 } as const;
   if (filter.kind === "prefix") return { read: await readState(service, latest, freshness), row: undefined };
   const get = { kind: "get", key: filter.key } as const;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // Asked for together they are answered together, by one state, but for a change of leader in between.
+    // Two reads that are issued together see the same state, unless the leader changes between them.
     const both = await Promise.all([
       readState(service, latest, freshness),
       readState(service, get, freshness),
@@ -171,7 +171,10 @@ function parseFilter({
   return { kind: "key", key };
 }
 
-/** The header wins: a browser that connects again sends it to the URL with which it began. */
+/**
+ * Returns the revision after which to resume. `Last-Event-ID` overrides `after`, because a reconnecting browser sends
+ * the header together with its original URL.
+ */
 function parseResumeRevision(lastEventId: string | undefined, after: string | undefined): number | undefined {
   const id = lastEventId?.trim() ?? "";
   if (/^[0-9]{1,15}$/.test(id)) return Number(id);

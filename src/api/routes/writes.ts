@@ -217,7 +217,7 @@ const deleteCounter = route({
   },
 });
 
-/** Numbers that one request can be handed out. */
+/** The maximum count of numbers that one request can allocate. */
 const ALLOCATE_MAX = 1_000_000_000;
 
 const allocateNumbers = route({
