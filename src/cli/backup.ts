@@ -13,9 +13,10 @@ import { EXIT } from "./command.ts";
 import { CommandFailure } from "./command-failure.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
-import { systemReason, type Terminal } from "./output.ts";
+import { systemReason } from "./output.ts";
 import { explainingErrors } from "./request.ts";
 import { withCleanup } from "./signals.ts";
+import type { Terminal } from "./terminal.ts";
 
 export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;

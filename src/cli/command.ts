@@ -2,7 +2,7 @@
 
 import type { NodeOptions } from "../node/index.ts";
 import type { Options, Values } from "./options.ts";
-import type { Terminal } from "./output.ts";
+import type { Terminal } from "./terminal.ts";
 
 /** Lets an entry point other than `bin/raftally.js`, such as a test, change the options of a node before it starts. */
 export type Adapt = (options: NodeOptions) => NodeOptions;
@@ -70,11 +70,8 @@ export function command<O extends Options>(
   return declaration as unknown as Omit<Command, "options"> & { readonly options: O };
 }
 
-/**
- * The parsed arguments of a command, for code outside its declaration. If `run` calls that code, it needs an explicit
- * return type, or the types would be circular.
- */
-export type ParsedBy<C extends Command> = Parsed<Values<C["options"]>>;
+/** The parsed arguments of a command with the options `O`, for code outside its declaration. */
+export type ParsedBy<O extends Options> = Parsed<Values<O>>;
 
 /** The command line or an environment variable is invalid. The message is a sentence without a full stop. */
 export class UsageError extends Error {

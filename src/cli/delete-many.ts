@@ -4,16 +4,17 @@ import { type Operation, RaftallyError } from "../client/index.ts";
 import { commandFailure } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
-import type { deleteCommand } from "./commands/counters.ts";
-import { displayKey, type Terminal } from "./output.ts";
+import type { DELETE_OPTIONS } from "./commands/lazy-options.ts";
+import { displayKey } from "./output.ts";
 import { createClient, explainingErrors, omitUndefined } from "./request.ts";
+import type { Terminal } from "./terminal.ts";
 
 /** The number of keys in each page that is listed and in each batch of deletes. */
 const BATCH_SIZE = 1_000;
 const SAMPLE_SIZE = 5;
 
 export async function deleteMany(
-  parsed: ParsedBy<typeof deleteCommand>,
+  parsed: ParsedBy<typeof DELETE_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
   const { prefix, match, dryRun, yes, json, ifRevision, ifExists, idempotencyKey } = parsed.values;

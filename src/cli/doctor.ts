@@ -3,14 +3,15 @@
 import { printExact } from "../client/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
-import type { doctorCommand } from "./commands/diagnostics.ts";
+import type { DOCTOR_OPTIONS } from "./commands/lazy-options.ts";
 import { judgeCluster, summary } from "./doctor/cluster.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
 import { type NodePoll, pollCluster } from "./doctor/poll.ts";
 import { withLocalNodes } from "./local/here.ts";
-import { printable, type Terminal, wrap } from "./output.ts";
+import { printable, wrap } from "./output.ts";
+import type { Terminal } from "./terminal.ts";
 
-export async function doctor(parsed: ParsedBy<typeof doctorCommand>, terminal: Terminal): Promise<number> {
+export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: Terminal): Promise<number> {
   const { data, url, timeout, json, token } = parsed.values;
   const hasData = parsed.source("data") !== "default";
   const hasUrl = parsed.source("url") !== "default" || !hasData;

@@ -10,14 +10,14 @@ import { countersIn } from "../node/index.ts";
 import { commandFailure, copyState, explainBackupError, fileExistsError, publishFile } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
-import type { exportCommand } from "./commands/data.ts";
+import type { EXPORT_OPTIONS } from "./commands/lazy-options.ts";
 import { type ExportedCounter, formatFromExtension, formatLines } from "./formats.ts";
-import type { Terminal } from "./output.ts";
 import { explainingErrors } from "./request.ts";
 import { withCleanup } from "./signals.ts";
+import type { Terminal } from "./terminal.ts";
 
 export async function exportCounters(
-  parsed: ParsedBy<typeof exportCommand>,
+  parsed: ParsedBy<typeof EXPORT_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
   const [given] = parsed.positionals;
@@ -77,7 +77,7 @@ async function prefetchFirst(
 
 async function* matchingRows(
   { backup, scratch }: { readonly backup: string; readonly scratch: string },
-  { values: { prefix, match } }: ParsedBy<typeof exportCommand>,
+  { values: { prefix, match } }: ParsedBy<typeof EXPORT_OPTIONS>,
   counted: { rows: number },
 ): AsyncGenerator<ExportedCounter, void, void> {
   const glob = match === undefined ? undefined : compileGlob(match);

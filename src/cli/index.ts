@@ -7,11 +7,13 @@
  *     help.ts       builds the help texts from the declarations
  *
  * To add a command or an option, edit the file of its group in commands/. Those files are loaded at every start, so a
- * command that needs much code, or the modules of a node, loads it with `import()` when it runs.
+ * command that needs much code, or the modules of a node, loads it with `import()` when it runs, and keeps its options
+ * in commands/lazy-options.ts.
  */
 export { type Adapt, type Command, type CommandGroup, EXIT, UsageError } from "./command.ts";
 export { COMMANDS, GROUPS, OPTIONS } from "./commands.ts";
-export { CONSOLE, type Terminal } from "./output.ts";
+export { CONSOLE } from "./output.ts";
 export { parseCommandLine } from "./parse.ts";
 export { runCommandLine } from "./run.ts";
 export { keepHangupIgnored } from "./signals.ts";
+export type { Terminal } from "./terminal.ts";

@@ -24,8 +24,9 @@ import {
   roleOf,
 } from "./membership.ts";
 import type { ClientValues } from "./options.ts";
-import { hasTimedOut, printable, type Terminal } from "./output.ts";
+import { hasTimedOut, printable } from "./output.ts";
 import { createClient, omitUndefined } from "./request.ts";
+import type { Terminal } from "./terminal.ts";
 import { url as readUrl } from "./values.ts";
 
 /** The steps that the commands add, promote, remove and replace share, for one run of a command. */

@@ -5,27 +5,7 @@ import { certificateReason, visible } from "../base/index.ts";
 import { distrust, OutcomeUnknown, RaftallyError, Refused } from "../client/index.ts";
 import { EXIT, KEY_RULE } from "./command.ts";
 import { LogWriter } from "./log-writer.ts";
-
-/** The output and input streams of a command. */
-export interface Terminal {
-  out(line: string): void;
-  error(line: string): void;
-  /** Prompts the user. Returns undefined if there is no interactive user. */
-  ask?(question: string): Promise<string | undefined>;
-  /** Returns a terminal for long-running commands, whose writes do not block if the reader stalls. */
-  nonBlocking?(): Terminal;
-  /** Used for output that is redrawn in place. It is undefined if standard output is not a TTY. */
-  readonly screen?: Screen | undefined;
-}
-
-/** A full-screen display that is redrawn in place. */
-export interface Screen {
-  /** The height of the screen, in lines. */
-  readonly rows: number;
-  readonly columns: number;
-  /** Replaces the contents of the screen. */
-  show(lines: readonly string[]): void;
-}
+import type { Screen, Terminal } from "./terminal.ts";
 
 export const CONSOLE: Terminal = {
   out: (line) => void process.stdout.write(`${line}\n`),

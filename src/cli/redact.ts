@@ -4,7 +4,7 @@
  */
 
 import { visible } from "../base/index.ts";
-import type { Terminal } from "./output.ts";
+import type { Terminal } from "./terminal.ts";
 
 /** The comma before the next URL or member (`n2=host:4100@…`) of a list. */
 const LIST_SEPARATOR = /,(?=\s*(?:[\w+]+:\/\/|[\w.-]+=[^,@]*:\d+@))/;

@@ -6,7 +6,8 @@ import { CommandFailure } from "./command-failure.ts";
 import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
-import { explain, printExplanation, type Terminal } from "./output.ts";
+import { explain, printExplanation } from "./output.ts";
+import type { Terminal } from "./terminal.ts";
 
 export function createClient({
   url,

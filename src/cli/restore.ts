@@ -20,14 +20,15 @@ import {
 import { nodeId } from "../service/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
-import type { recoverCommand, restoreCommand } from "./commands/data.ts";
+import type { RECOVER_OPTIONS, RESTORE_OPTIONS } from "./commands/lazy-options.ts";
 import { formatSkipCommand } from "./failing-entry.ts";
-import { StartRefusal, type Terminal, wrap } from "./output.ts";
+import { StartRefusal, wrap } from "./output.ts";
 import { reachableOwnAddress } from "./serve-config.ts";
 import { preservingOwner, requireDataOption } from "./stopped-node.ts";
+import type { Terminal } from "./terminal.ts";
 import { address, formatAddress } from "./values.ts";
 
-export async function restore(parsed: ParsedBy<typeof restoreCommand>, terminal: Terminal): Promise<number> {
+export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
   const { values } = parsed;
   const directory = requireDataOption(parsed, "restore");
@@ -69,7 +70,7 @@ function countTokens({ settings }: Restored): number {
 
 function tokenLines(
   restored: Restored,
-  { withoutTokens }: ParsedBy<typeof restoreCommand>["values"],
+  { withoutTokens }: ParsedBy<typeof RESTORE_OPTIONS>["values"],
 ): readonly string[] {
   const count = countTokens(restored);
   if (count === 0) return [];
@@ -83,7 +84,7 @@ function tokenLines(
 function formatRestored(
   restored: Restored,
   data: string,
-  parsed: ParsedBy<typeof restoreCommand>,
+  parsed: ParsedBy<typeof RESTORE_OPTIONS>,
 ): readonly string[] {
   const { identity, backup, digest, ended } = restored;
   const { clusterId, id } = identity;
@@ -109,7 +110,7 @@ function findSoleMember({ clusterId, id, members }: Restored["identity"], data: 
   return { data, clusterId, self: defined(self, "restore: the only member is the node itself") };
 }
 
-export async function recover(parsed: ParsedBy<typeof recoverCommand>, terminal: Terminal): Promise<number> {
+export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal: Terminal): Promise<number> {
   const directory = requireDataOption(parsed, "recover");
   const { yesLoseData, json } = parsed.values;
   if (isInUse(directory)) {
@@ -270,7 +271,7 @@ const ADDRESS_OPTIONS = [
 ] as const;
 
 /** Repeats the address options that were given to `raftally restore`. */
-export function flagsFromArguments({ values, source }: ParsedBy<typeof restoreCommand>): AddressFlags {
+export function flagsFromArguments({ values, source }: ParsedBy<typeof RESTORE_OPTIONS>): AddressFlags {
   const flags = ADDRESS_OPTIONS.flatMap(([name, flag]) => {
     const value = values[name];
     if (value === undefined || source(name) === "default") return [];

@@ -5,9 +5,10 @@ import { type Adapt, type Command, type CommandGroup, EXIT, type Parsed, UsageEr
 import { OPTIONS } from "./commands.ts";
 import { withCredentials } from "./credentials.ts";
 import { commandHelp, generalHelp, groupHelp } from "./help.ts";
-import { StartRefusal, shellWord, type Terminal } from "./output.ts";
+import { StartRefusal, shellWord } from "./output.ts";
 import { type Environment, parseCommandLine, suggestedLine } from "./parse.ts";
 import { redact, redactErrors } from "./redact.ts";
+import type { Terminal } from "./terminal.ts";
 import { unwrap } from "./values.ts";
 import { version } from "./version.ts";
 

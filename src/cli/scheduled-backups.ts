@@ -13,10 +13,11 @@ import { nodeId } from "../service/index.ts";
 import { commandFailure, copyState, explainBackupError, printManifest, publishFile } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
-import type { backupCommand } from "./commands/data.ts";
-import { systemReason, type Terminal } from "./output.ts";
+import type { BACKUP_OPTIONS } from "./commands/lazy-options.ts";
+import { systemReason } from "./output.ts";
 import { explainingErrors } from "./request.ts";
 import { onStopSignal } from "./signals.ts";
+import type { Terminal } from "./terminal.ts";
 
 /** The file name of a backup. It contains the timestamp, so sorting by name sorts by age. */
 const BACKUP_NAME = /^raftally-([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z\.backup$/;
@@ -32,7 +33,7 @@ const ALERT_GRACE_MS = 600_000;
  * folder.
  */
 export async function runScheduledBackups(
-  parsed: ParsedBy<typeof backupCommand>,
+  parsed: ParsedBy<typeof BACKUP_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
   const [given = ""] = parsed.positionals;
@@ -139,7 +140,7 @@ interface BackupRun {
 }
 
 async function backupNow(
-  parsed: ParsedBy<typeof backupCommand>,
+  parsed: ParsedBy<typeof BACKUP_OPTIONS>,
   terminal: Terminal,
   { folder, stop, onSaved }: BackupRun,
 ): Promise<number> {
@@ -209,7 +210,7 @@ function runPostCommand(file: string, command: string, signal: AbortSignal): Pro
 
 /** Announces to the cluster when the next backup is due, so that an alert fires if it is missed. */
 async function announce(
-  { values: { url, token, every = 0 } }: ParsedBy<typeof backupCommand>,
+  { values: { url, token, every = 0 } }: ParsedBy<typeof BACKUP_OPTIONS>,
   terminal: Terminal,
 ): Promise<void> {
   const next = `${Math.ceil((every + ALERT_GRACE_MS) / 1_000)}s`;

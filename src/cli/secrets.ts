@@ -3,7 +3,7 @@
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "./command.ts";
-import type { ServeValues } from "./commands/nodes.ts";
+import type { ServeValues } from "./commands/serve-options.ts";
 import { type ReadFile, resolveNextSecret, resolveSecret } from "./serve-config.ts";
 
 type SecretValues = Pick<ServeValues, "secret" | "secretFile" | "nextSecretFile">;

@@ -6,7 +6,7 @@ import { encodingOf, visible } from "../base/index.ts";
 import type { MemberAddress } from "../node/index.ts";
 import type { CertificateFiles } from "./certificate.ts";
 import { UsageError } from "./command.ts";
-import type { JoinAs, ServeValues } from "./commands/nodes.ts";
+import type { JoinAs, ServeValues } from "./commands/serve-options.ts";
 import { discovery } from "./discovery.ts";
 import { SECRET_CHARACTERS_MIN } from "./options.ts";
 import { systemReason } from "./output.ts";

@@ -27,15 +27,16 @@ import {
 } from "./certificate.ts";
 import type { Adapt, ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
-import type { ServeValues, serveCommand } from "./commands/nodes.ts";
+import type { SERVE_OPTIONS, ServeValues } from "./commands/serve-options.ts";
 import { makeDataDirectory } from "./data-directory.ts";
 import { type Log, openLog } from "./log.ts";
-import { StartRefusal, type Terminal } from "./output.ts";
+import { StartRefusal } from "./output.ts";
 import { pageOptions } from "./page.ts";
 import { isSupervised, sendReport } from "./report.ts";
 import { acceptedSecrets, watchSecrets } from "./secrets.ts";
 import { type ServeConfig, serveConfig } from "./serve-config.ts";
 import { onStopSignal } from "./signals.ts";
+import type { Terminal } from "./terminal.ts";
 import { type Address, formatAddress, isLoopback } from "./values.ts";
 import { version } from "./version.ts";
 
@@ -44,7 +45,7 @@ import { version } from "./version.ts";
  * @throws {UsageError} if the configuration is invalid.
  */
 export async function serve(
-  parsed: ParsedBy<typeof serveCommand>,
+  parsed: ParsedBy<typeof SERVE_OPTIONS>,
   terminal: Terminal,
   adapt?: Adapt,
 ): Promise<number> {

@@ -4,13 +4,14 @@ import { printExact } from "../client/index.ts";
 import { skipEntry as skipInDirectory } from "../node/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
-import type { skipEntryCommand } from "./commands/data.ts";
+import type { SKIP_ENTRY_OPTIONS } from "./commands/lazy-options.ts";
 import { describeLoss } from "./failing-entry.ts";
-import { printable, type Terminal, wrap } from "./output.ts";
+import { printable, wrap } from "./output.ts";
 import { preservingOwner, requireDataOption } from "./stopped-node.ts";
+import type { Terminal } from "./terminal.ts";
 
 export async function skipEntry(
-  parsed: ParsedBy<typeof skipEntryCommand>,
+  parsed: ParsedBy<typeof SKIP_ENTRY_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
   const directory = requireDataOption(parsed, "skip-entry");

@@ -14,8 +14,9 @@ import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { formatCatchUp, formatChangeWithAdvice } from "./membership.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
-import { type Column, printExplanation, silenceAdvice, type Terminal, table } from "./output.ts";
+import { type Column, printExplanation, silenceAdvice, table } from "./output.ts";
 import { omitUndefined } from "./request.ts";
+import type { Terminal } from "./terminal.ts";
 
 /** The status of one node, or the reason why it is not available. */
 export type SurveyedNode =

@@ -4,10 +4,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
-import type { topCommand } from "./commands/counters.ts";
-import { type Column, displayKey, explain, printable, type Screen, type Terminal, table } from "./output.ts";
+import type { TOP_OPTIONS } from "./commands/lazy-options.ts";
+import { type Column, displayKey, explain, printable, table } from "./output.ts";
 import { createClient, explainingErrors, omitUndefined } from "./request.ts";
 import { StopCondition } from "./signals.ts";
+import type { Screen, Terminal } from "./terminal.ts";
 
 /** One sample: the largest counters, and the sum and number of all counters. */
 interface TopCounters {
@@ -25,7 +26,7 @@ interface Rated {
 
 const PAGE_MAX = 1_000;
 
-export async function top(parsed: ParsedBy<typeof topCommand>, terminal: Terminal): Promise<number> {
+export async function top(parsed: ParsedBy<typeof TOP_OPTIONS>, terminal: Terminal): Promise<number> {
   const { justOnce, json, interval } = parsed.values;
   const screen = justOnce || json ? undefined : terminal.screen;
   return explainingErrors(parsed, terminal, "read the greatest counters", async () => {
@@ -44,7 +45,7 @@ export async function top(parsed: ParsedBy<typeof topCommand>, terminal: Termina
  * Redraws the screen until the command is stopped. If the cluster stops responding, shows the error and keeps polling.
  */
 async function refresh(
-  parsed: ParsedBy<typeof topCommand>,
+  parsed: ParsedBy<typeof TOP_OPTIONS>,
   client: RaftallyClient,
   screen: Screen,
 ): Promise<number> {
@@ -74,7 +75,7 @@ async function refresh(
 }
 
 async function read(
-  { values }: ParsedBy<typeof topCommand>,
+  { values }: ParsedBy<typeof TOP_OPTIONS>,
   client: RaftallyClient,
   signal?: AbortSignal,
 ): Promise<TopCounters> {

@@ -3,12 +3,13 @@
 import { type Json, printExact, type WatchEvent } from "../client/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
-import type { watchCommand } from "./commands/counters.ts";
-import { displayKey, printable, type Terminal } from "./output.ts";
+import type { WATCH_OPTIONS } from "./commands/lazy-options.ts";
+import { displayKey, printable } from "./output.ts";
 import { createClient, explainingErrors, omitUndefined } from "./request.ts";
 import { StopCondition } from "./signals.ts";
+import type { Terminal } from "./terminal.ts";
 
-export async function watch(parsed: ParsedBy<typeof watchCommand>, terminal: Terminal): Promise<number> {
+export async function watch(parsed: ParsedBy<typeof WATCH_OPTIONS>, terminal: Terminal): Promise<number> {
   const [key] = parsed.positionals;
   const { prefix, after, limit = Number.POSITIVE_INFINITY, consistency, json } = parsed.values;
   if (key !== undefined && prefix !== "") {

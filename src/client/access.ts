@@ -3,11 +3,11 @@
 import { PERMISSIONS } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
-import { formatTime } from "./checks.ts";
+import { type CallLimits, formatTime } from "./checks.ts";
 import { decodeAccess, decodeNewToken, decodeTokens } from "./decode.ts";
 import { OutcomeUnknown, Refused } from "./errors.ts";
 import { type Json, printExact } from "./json.ts";
-import { type CallLimits, CHANGE_ATTEMPT_MS } from "./operations.ts";
+import { CHANGE_ATTEMPT_MS } from "./operations.ts";
 import { anyObject } from "./readers.ts";
 import type { Anyone, NewToken, Rights, Tokens } from "./types.ts";
 

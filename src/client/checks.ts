@@ -2,8 +2,6 @@
 
 import { normalizeBaseUrl } from "./base-url.ts";
 import { Refused } from "./errors.ts";
-import type { CallLimits } from "./operations.ts";
-import type { CallOptions } from "./types.ts";
 
 /** A whole number in the signed 64-bit range. A `number` must be a safe integer. */
 export type Int64 = bigint | number;
@@ -104,7 +102,7 @@ export function formatQuery(parameters: Readonly<Record<string, string | undefin
 }
 
 /** @throws {RangeError} if `timeoutMs` is invalid. */
-export function callLimits({ signal, timeoutMs }: CallOptions): CallLimits {
+export function callLimits({ signal, timeoutMs }: Partial<CallLimits>): CallLimits {
   return { signal, timeoutMs: timeoutMs === undefined ? undefined : milliseconds("timeoutMs", timeoutMs) };
 }
 
@@ -140,4 +138,10 @@ export function parseBaseUrl(url: string): string {
   throw new RangeError(
     `a node's URL begins with http:// or https:// and has no query, user or password: ${shown}…`,
   );
+}
+
+/** The validated timeout and abort signal of one call. */
+export interface CallLimits {
+  readonly signal: AbortSignal | undefined;
+  readonly timeoutMs: number | undefined;
 }

@@ -3,6 +3,7 @@
 import { CHANGES, checkVariant } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
+import type { CallLimits } from "./checks.ts";
 import {
   decodeBackup,
   decodeLeader,
@@ -19,12 +20,6 @@ import type {
   MembershipDone,
   MembershipPlan,
 } from "./types.ts";
-
-/** The validated timeout and abort signal of one call. */
-export interface CallLimits {
-  readonly signal: AbortSignal | undefined;
-  readonly timeoutMs: number | undefined;
-}
 
 const MEMBERS = "/v1/cluster/members";
 const ACCEPT = { accept: "application/json" };

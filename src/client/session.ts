@@ -11,9 +11,9 @@
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import type { Caller } from "./call.ts";
+import type { CallLimits } from "./checks.ts";
 import { decodeSession } from "./decode.ts";
 import { OutcomeUnknown, type Place, type RaftallyError, Refused, Unavailable } from "./errors.ts";
-import type { CallLimits } from "./operations.ts";
 import { randomId } from "./random-id.ts";
 
 /** The server's limit on the span of sequence numbers in use (`sessionPendingMax` in src/counter). */

@@ -61,12 +61,9 @@ export {
 } from "./decide/events.ts";
 export { NodeReducer, type ReducerOptions } from "./decide/reducer.ts";
 export { RemovedFromCluster } from "./errors.ts";
+export type { MemberAddress } from "./node-info.ts";
 export type { NodeNotice } from "./notices.ts";
-export {
-  type MemberAddress,
-  type NodeOptions,
-  REAL_PARTS,
-} from "./options.ts";
+export { type NodeOptions, REAL_PARTS } from "./options.ts";
 export { LocalService } from "./service.ts";
 export { RAFT_SETTINGS, type RunningNode, startNode, TICK_MS } from "./start.ts";
 export { LOOP_WATCHED_MS } from "./telemetry/loop-delay.ts";

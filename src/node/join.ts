@@ -15,8 +15,9 @@ import {
   type Secret,
 } from "../transport/index.ts";
 import { RefusedByPeer, RemovedFromCluster, removedMessage } from "./errors.ts";
+import type { MemberAddress } from "./node-info.ts";
 import type { NodeNotice } from "./notices.ts";
-import type { JoinSettings, MemberAddress } from "./options.ts";
+import type { JoinSettings } from "./options.ts";
 
 interface JoinParts {
   readonly directory: JoiningDirectory;

@@ -4,18 +4,9 @@ import type { RaftSettings } from "../raft/index.ts";
 import type { DataDirectory, NodeStore } from "../store/index.ts";
 import { openTransport, type Secret, type Transport, type TransportOptions } from "../transport/index.ts";
 import type { NodeSettings, NodeTrace } from "./decide/events.ts";
+import type { NodeInfo } from "./node-info.ts";
 import type { NodeNotice } from "./notices.ts";
 import type { LocalService } from "./service.ts";
-
-/** A member as given on the command line. */
-export interface MemberAddress {
-  /** Between 1 and 32 characters from `a-z 0-9 -`. */
-  readonly id: string;
-  /** The host:port at which peers reach the member. */
-  readonly peer: string;
-  /** The URL that clients are sent to, without a trailing slash. */
-  readonly api: string;
-}
 
 /** How a new node joins a running cluster. */
 export interface JoinSettings {
@@ -29,16 +20,7 @@ export interface JoinSettings {
   readonly as: "wait" | "learner" | "voter";
 }
 
-export interface NodeOptions {
-  readonly id: string;
-  /** With `join` this may be undefined, in which case the node joins any cluster that has the same secret. */
-  readonly clusterId: string | undefined;
-  /**
-   * For a new cluster, this lists all initial members and must be the same on every node. On later starts, and with
-   * `join`, this node's own element gives its current addresses, and the others are fallback addresses for unreachable
-   * members.
-   */
-  readonly members: readonly MemberAddress[];
+export interface NodeOptions extends NodeInfo {
   /** Makes a node with an empty data directory join a running cluster. On later starts only `as: "voter"` matters. */
   readonly join?: JoinSettings;
   /**
@@ -56,7 +38,6 @@ export interface NodeOptions {
   readonly detours?: ReadonlyMap<string, string>;
   /** The secret that all nodes share. It may be empty only if every peer address is a loopback address. */
   readonly secret: Secret;
-  readonly version: string;
   readonly settings?: { readonly raft?: Partial<RaftSettings>; readonly node?: Partial<NodeSettings> };
   /** The service that handles requests for this node, even during startup. By default `startNode` creates one. */
   readonly service?: LocalService;

@@ -32,7 +32,7 @@ import type { NodeEvent, RequestId, Response } from "./decide/events.ts";
 import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
-import type { NodeOptions } from "./options.ts";
+import type { NodeInfo } from "./node-info.ts";
 import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
@@ -67,7 +67,7 @@ export class LocalService implements NodeService, NodeView {
   readonly #failFast = new Bundler((bundle, callback) =>
     this.writeBundle({ ...bundle, failFast: true }, callback),
   );
-  readonly #options: Pick<NodeOptions, "id" | "clusterId" | "members" | "version">;
+  readonly #options: NodeInfo;
   readonly #startedMs: number = performance.now();
   /** The callback of each pending request. */
   readonly #callers: Map<RequestId, (result: never) => void> = new Map();
@@ -77,7 +77,7 @@ export class LocalService implements NodeService, NodeView {
   /** Whether this node started with an empty state and has not caught up with the cluster since. */
   #isNew = false;
 
-  constructor(options: Pick<NodeOptions, "id" | "clusterId" | "members" | "version">) {
+  constructor(options: NodeInfo) {
     this.#options = options;
     this.id = nodeId(options.id);
     this.version = options.version;

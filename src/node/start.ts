@@ -25,8 +25,9 @@ import {
   removedMessage,
 } from "./errors.ts";
 import { JoinHandler, joinCluster } from "./join.ts";
+import type { MemberAddress } from "./node-info.ts";
 import { type NodeNotice, NoticeFilter } from "./notices.ts";
-import { type MemberAddress, type NodeOptions, type NodeParts, REAL_PARTS } from "./options.ts";
+import { type NodeOptions, type NodeParts, REAL_PARTS } from "./options.ts";
 import { isOnlyVoter, wantedPeers } from "./peers.ts";
 import { LocalService } from "./service.ts";
 import type { Telemetry } from "./telemetry.ts";

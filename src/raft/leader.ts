@@ -5,7 +5,8 @@
  */
 
 import { assert, defined } from "../base/index.ts";
-import { type Backlog, loadMore, retainAfter, tickBacklogs } from "./backlog.ts";
+import { loadMore, retainAfter, tickBacklogs } from "./backlog.ts";
+import type { Backlog } from "./backlog-buffer.ts";
 import {
   changeProblem,
   configurationAfter,

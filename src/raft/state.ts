@@ -1,7 +1,7 @@
 /** The state of a node (figure 2 of the paper), its roles, and the transitions that several rules share. */
 
 import { assert, type Prng } from "../base/index.ts";
-import type { Backlog } from "./backlog.ts";
+import type { Backlog } from "./backlog-buffer.ts";
 import type { Backoff } from "./backoff.ts";
 import { isVoter } from "./configuration.ts";
 import type { DurabilityTracker, Outbox } from "./durability.ts";

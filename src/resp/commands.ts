@@ -5,7 +5,7 @@
 
 import type { Permission } from "../access/index.ts";
 import * as counting from "./counting.ts";
-import { type Asked, CommandError, type Plan } from "./plan.ts";
+import { type Asked, CommandError, type Plan, SHOWN_MAX, shown, unknownSubcommand } from "./plan.ts";
 import { array, bulk, bytesOf, integer, map, OK, type Protocol, simple } from "./replies.ts";
 import { isScript, runScript, shaOf } from "./scripts.ts";
 import type { Session } from "./session.ts";
@@ -204,17 +204,6 @@ function script([what = "", ...rest]: readonly string[]): string {
   if (!isScript(sha))
     throw new CommandError("ERR there is no Lua here, and this script is none of those that are known");
   return bulk(sha);
-}
-
-const SHOWN_MAX = 128;
-
-/** As Redis shows what a client wrote. */
-function shown(argument: string): string {
-  return argument.slice(0, SHOWN_MAX).replace(/[\r\n]/g, " ");
-}
-
-export function unknownSubcommand(command: string, what: string): CommandError {
-  return new CommandError(`ERR unknown subcommand '${shown(what)}'. Try ${command} HELP.`, true);
 }
 
 function arityError(name: string): CommandError {

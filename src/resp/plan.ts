@@ -108,3 +108,14 @@ interface CounterNow {
   readonly applied?: bigint;
   readonly expiresAt?: number;
 }
+
+export const SHOWN_MAX = 128;
+
+/** As Redis shows what a client wrote. */
+export function shown(argument: string): string {
+  return argument.slice(0, SHOWN_MAX).replace(/[\r\n]/g, " ");
+}
+
+export function unknownSubcommand(command: string, what: string): CommandError {
+  return new CommandError(`ERR unknown subcommand '${shown(what)}'. Try ${command} HELP.`, true);
+}

@@ -11,6 +11,7 @@ import {
   type RateLimit,
   SecurePort,
 } from "../service/index.ts";
+import { commandFor } from "./commands.ts";
 import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
 import { Identity } from "./identity.ts";
 import { infoText, type PortUse } from "./info.ts";
@@ -68,7 +69,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     const identity = new Identity(options.access);
     const runner = new Runner(parts, identity, () => socket.destroyed || socket.readableEnded);
     const info = (asked: readonly string[]): Promise<string> => infoText(service, use(), asked);
-    const session = new Session({ id: accepted, identity, runner, keyspace, info });
+    const session = new Session({ id: accepted, findCommand: commandFor, identity, runner, keyspace, info });
     const connection = new Connection(socket, {
       session,
       runner,

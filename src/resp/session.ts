@@ -2,10 +2,18 @@
 
 import type { Watched } from "../counter/index.ts";
 import { Channels } from "./channels.ts";
-import { commandFor, unknownSubcommand } from "./commands.ts";
 import { type Identity, NOAUTH } from "./identity.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { type Asked, CommandError, type Counting, keyOf, type Plan, resultOf, SYNTAX } from "./plan.ts";
+import {
+  type Asked,
+  CommandError,
+  type Counting,
+  keyOf,
+  type Plan,
+  resultOf,
+  SYNTAX,
+  unknownSubcommand,
+} from "./plan.ts";
 import { array, bulk, error, integer, map, nil, nilArray, OK, type Protocol, simple } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
@@ -23,6 +31,11 @@ export interface SessionParts {
   readonly identity: Identity;
   readonly runner: Runner;
   readonly keyspace: Keyspace;
+  /** Looks up a request's command in the table of commands.ts. @throws {CommandError} if the name or arity is wrong. */
+  readonly findCommand: (request: readonly string[]) => {
+    readonly name: string;
+    readonly plan: (asked: Asked, session: Session) => Plan;
+  };
   readonly info: (sections: readonly string[]) => Promise<string>;
 }
 
@@ -67,7 +80,7 @@ export class Session {
   plan(request: readonly string[]): { readonly name: string; readonly plan: Plan } {
     let name = "unknown";
     try {
-      const command = commandFor(request);
+      const command = this.#parts.findCommand(request);
       ({ name } = command);
       if (this.identity.needsAuth && !BEFORE_AUTH.has(name))
         return { name, plan: this.#refuseUnauthenticated(name) };

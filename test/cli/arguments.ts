@@ -6,10 +6,10 @@ export function parseAs<C extends Command>(
   command: C,
   argv: readonly string[],
   environment: Environment = {},
-): ParsedBy<C> {
+): ParsedBy<C["options"]> {
   const request = parseCommandLine(argv, environment);
   if (request.kind !== "run" || request.parsed.command !== command) {
     throw new Error(`expected the line to run ${command.name}`);
   }
-  return request.parsed as ParsedBy<C>;
+  return request.parsed as ParsedBy<C["options"]>;
 }

@@ -9,6 +9,7 @@ import { NODE_FLAGS } from "../../src/base/index.ts";
 import type { Command, ParsedBy } from "../../src/cli/command.ts";
 import { healthCommand } from "../../src/cli/commands/diagnostics.ts";
 import { serveCommand } from "../../src/cli/commands/nodes.ts";
+import type { SERVE_OPTIONS } from "../../src/cli/commands/serve-options.ts";
 import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
@@ -59,7 +60,7 @@ function understand<C extends Command>(
   command: C,
   argv: readonly string[],
   environment: Readonly<Record<string, string>>,
-): ParsedBy<C> {
+): ParsedBy<C["options"]> {
   const [program, ...words] = argv;
   expect(program).toBe("node");
   const [script, ...rest] = words.slice(words.findIndex((word) => !NODE_FLAGS.includes(word)));
@@ -77,7 +78,7 @@ function environmentOf(service: Service): Record<string, string> {
   return { ...imageEnvironment, ...Object.fromEntries(own) };
 }
 
-function parsedOf(service: Service): ParsedBy<typeof serveCommand> {
+function parsedOf(service: Service): ParsedBy<typeof SERVE_OPTIONS> {
   const command = [...words(onlyText(final, "ENTRYPOINT")), ...words(onlyText(final, "CMD"))];
   return understand(serveCommand, command, environmentOf(service));
 }

@@ -10,6 +10,7 @@ import { describe, expect, it } from "vitest";
 import { NODE_FLAGS } from "../../src/base/index.ts";
 import type { ParsedBy } from "../../src/cli/command.ts";
 import { serveCommand } from "../../src/cli/commands/nodes.ts";
+import type { SERVE_OPTIONS } from "../../src/cli/commands/serve-options.ts";
 import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
@@ -73,7 +74,7 @@ function environmentOf(name: string, secretText = SECRET): Record<string, string
 }
 
 /** What a pod runs, as the program itself understands it; `ids` is the content of the ConfigMap. */
-function parsedOf(name: string, ids: Readonly<Record<string, string>> = {}): ParsedBy<typeof serveCommand> {
+function parsedOf(name: string, ids: Readonly<Record<string, string>> = {}): ParsedBy<typeof SERVE_OPTIONS> {
   const environment = environmentOf(name);
   const command = container?.command.map((word) => expand(word, environment)) ?? [];
   const { calls, exitCode, error } = runShell(command, { environment, ids });

@@ -5,6 +5,7 @@ import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { Authenticator, hashOfToken } from "../../src/access/index.ts";
+import { commandFor } from "../../src/resp/commands.ts";
 import { Connection } from "../../src/resp/connection.ts";
 import { Identity } from "../../src/resp/identity.ts";
 import { Keyspace } from "../../src/resp/keyspace.ts";
@@ -28,7 +29,14 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   });
   const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
-  const session = new Session({ id: 1, identity, runner, keyspace: new Keyspace(service), info });
+  const session = new Session({
+    id: 1,
+    findCommand: commandFor,
+    identity,
+    runner,
+    keyspace: new Keyspace(service),
+    info,
+  });
   const planned = { commands: 0 };
   new Connection(socket as unknown as Socket, {
     ...{ session, runner, admit: isCharged ? async (requests) => requests.map(() => undefined) : undefined },

@@ -14,9 +14,11 @@ import {
   WRITE_EXITS,
 } from "../command.ts";
 import { CLIENT_OPTIONS, type ClientValues, defaulted, optional, SHARED, toggle } from "../options.ts";
-import { type Column, displayKey, printExplanation, type Terminal, table } from "../output.ts";
+import { type Column, displayKey, printExplanation, table } from "../output.ts";
 import { createClient, explainingErrors, omitUndefined } from "../request.ts";
-import { choice, describeInvalid, duration, int64, readValue, text, wholeNumber } from "../values.ts";
+import type { Terminal } from "../terminal.ts";
+import { choice, describeInvalid, int64, readValue, text, wholeNumber } from "../values.ts";
+import { DELETE_OPTIONS, TOP_OPTIONS, WATCH_OPTIONS } from "./lazy-options.ts";
 
 const incr = command({
   name: "incr",
@@ -344,7 +346,7 @@ async function resolveHold(
   });
 }
 
-export const deleteCommand = command({
+const deleteCommand = command({
   name: "delete",
   aliases: ["del", "rm"],
   summary: "remove a counter, with the members that --once has counted",
@@ -353,16 +355,7 @@ export const deleteCommand = command({
     "With --prefix or --match in place of KEY it says how many counters there are, and asks before it deletes them.",
   ],
   positionals: ["[KEY]"],
-  options: {
-    prefix: SHARED.prefix,
-    match: SHARED.match,
-    dryRun: SHARED.dryRun,
-    yes: SHARED.yes,
-    ifRevision: SHARED.ifRevision,
-    ifExists: SHARED.ifExists,
-    idempotencyKey: SHARED.idempotencyKey,
-    ...CLIENT_OPTIONS,
-  },
+  options: DELETE_OPTIONS,
   examples: [
     { description: "visits is gone", line: "raftally delete visits" },
     { description: "see how many a pattern matches", line: "raftally delete --match 'test:*' --dry-run" },
@@ -375,7 +368,7 @@ export const deleteCommand = command({
   },
 });
 
-async function deleteOne(parsed: ParsedBy<typeof deleteCommand>, terminal: Terminal): Promise<number> {
+async function deleteOne(parsed: ParsedBy<typeof DELETE_OPTIONS>, terminal: Terminal): Promise<number> {
   const [key = ""] = parsed.positionals;
   const { ifRevision, ifExists, idempotencyKey, prefix, match, dryRun } = parsed.values;
   if (dryRun || prefix !== "" || match !== undefined) {
@@ -500,7 +493,7 @@ const sum = command({
   },
 });
 
-export const watchCommand = command({
+const watchCommand = command({
   name: "watch",
   summary: "print changes as they happen",
   about: [
@@ -512,17 +505,7 @@ export const watchCommand = command({
       "or resync (changes may have been missed).",
   ],
   positionals: ["[KEY]"],
-  options: {
-    prefix: SHARED.prefix,
-    after: optional("after", {
-      placeholder: "N",
-      help: "Continue after this revision, the `to` of the last change that was seen.",
-      read: wholeNumber(0, 999_999_999_999_999),
-    }),
-    limit: SHARED.limit,
-    consistency: SHARED.consistency,
-    ...CLIENT_OPTIONS,
-  },
+  options: WATCH_OPTIONS,
   examples: [
     { description: "one counter", line: "raftally watch visits" },
     {
@@ -531,10 +514,10 @@ export const watchCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> => (await import("../watch.ts")).watch(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../watch.ts")).watch(parsed, terminal),
 });
 
-export const topCommand = command({
+const topCommand = command({
   name: "top",
   summary: "show the greatest counters, and how fast they grow",
   about: [
@@ -543,20 +526,7 @@ export const topCommand = command({
   ],
   positionals: [],
   unflagged: ["limit"],
-  options: {
-    prefix: SHARED.prefix,
-    match: SHARED.match,
-    limit: SHARED.limit,
-    interval: defaulted("interval", 1_000, {
-      placeholder: "TIME",
-      fallbackLabel: "1s",
-      help: "The time between two readings, from which the rates are computed.",
-      read: duration(100, 3_600_000),
-    }),
-    justOnce: toggle("once", "Print once and end. This is the default if the output is no terminal."),
-    consistency: SHARED.consistency,
-    ...CLIENT_OPTIONS,
-  },
+  options: TOP_OPTIONS,
   defaults: { limit: "20" },
   examples: [
     { description: "all counters", line: "raftally top" },
@@ -566,7 +536,7 @@ export const topCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> => (await import("../top.ts")).top(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../top.ts")).top(parsed, terminal),
 });
 
 export const COUNTER_COMMANDS: readonly Command[] = [

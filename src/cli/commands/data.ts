@@ -1,11 +1,16 @@
 /** The commands that copy data into or out of a cluster, or repair a data directory. */
 
 import { type Command, command, LONG_TIMEOUT_DEFAULTS, USUAL_EXITS } from "../command.ts";
-import { FORMATS } from "../formats.ts";
-import { CLIENT_OPTIONS, optional, SHARED, toggle } from "../options.ts";
-import { choice, duration, path, text, wholeNumber } from "../values.ts";
+import {
+  BACKUP_OPTIONS,
+  EXPORT_OPTIONS,
+  IMPORT_OPTIONS,
+  RECOVER_OPTIONS,
+  RESTORE_OPTIONS,
+  SKIP_ENTRY_OPTIONS,
+} from "./lazy-options.ts";
 
-export const importCommand = command({
+const importCommand = command({
   name: "import",
   summary: "read counters from a spreadsheet or from another program",
   about: [
@@ -17,29 +22,7 @@ export const importCommand = command({
       "where it was, and nothing counts twice.",
   ],
   positionals: ["FILE"],
-  options: {
-    add: toggle("add", "Add to the counters, in place of setting them."),
-    ifAbsent: SHARED.ifAbsent,
-    keyColumn: optional("key-column", {
-      placeholder: "NAME",
-      help: "The column, or the field, with the keys.",
-      read: text,
-    }),
-    valueColumn: optional("value-column", {
-      placeholder: "NAME",
-      help: "The column, or the field, with the values.",
-      read: text,
-    }),
-    decimalMark: optional("decimal-mark", {
-      placeholder: "MARK",
-      help: "point or comma: whether 1.234 is a fraction, or one thousand and more. Needed only where no number in the file tells.",
-      read: choice("point", "comma"),
-    }),
-    match: SHARED.match,
-    dryRun: SHARED.dryRun,
-    yes: SHARED.yes,
-    ...CLIENT_OPTIONS,
-  },
+  options: IMPORT_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     { description: "give counters the values of a spreadsheet", line: "raftally import stock.csv" },
@@ -53,11 +36,10 @@ export const importCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> =>
-    (await import("../import/import.ts")).importCounters(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../import/import.ts")).importCounters(parsed, terminal),
 });
 
-export const exportCommand = command({
+const exportCommand = command({
   name: "export",
   summary: "write counters to a file for a spreadsheet or another program",
   about: [
@@ -66,21 +48,7 @@ export const exportCommand = command({
     "In CSV and TSV, keys that a spreadsheet would take for a formula get an apostrophe in front.",
   ],
   positionals: ["[FILE]"],
-  options: {
-    prefix: SHARED.prefix,
-    match: SHARED.match,
-    format: optional("format", {
-      placeholder: "FORMAT",
-      help: "csv, tsv, jsonl (a JSON object in each line) or json.",
-      read: choice(...FORMATS),
-    }),
-    fromBackup: optional("from-backup", {
-      placeholder: "FILE",
-      help: "Read this backup, and not the cluster.",
-      read: path,
-    }),
-    ...CLIENT_OPTIONS,
-  },
+  options: EXPORT_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     { description: "a file for a spreadsheet", line: "raftally export stock.csv --prefix stock:" },
@@ -90,11 +58,10 @@ export const exportCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> =>
-    (await import("../export.ts")).exportCounters(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../export.ts")).exportCounters(parsed, terminal),
 });
 
-export const backupCommand = command({
+const backupCommand = command({
   name: "backup",
   summary: "copy the state of a running cluster to a file",
   about: [
@@ -105,24 +72,7 @@ export const backupCommand = command({
       "latest, and tells the cluster when the next one is due, so that an alert comes if it is missing.",
   ],
   positionals: ["FILE"],
-  options: {
-    every: optional("every", {
-      placeholder: "TIME",
-      help: "Make a backup this often, such as 6h.",
-      read: duration(1_000, 2_592_000_000),
-    }),
-    keep: optional("keep", {
-      placeholder: "N",
-      help: "How many backups to keep, 28 if you do not say; older ones are deleted.",
-      read: wholeNumber(1, 100_000),
-    }),
-    postCommand: optional("then", {
-      placeholder: "COMMAND",
-      help: 'Run this in a shell for each backup, whose file is "$1".',
-      read: text,
-    }),
-    ...CLIENT_OPTIONS,
-  },
+  options: BACKUP_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     { description: "the local cluster", line: "raftally backup counts.backup" },
@@ -140,7 +90,7 @@ export const backupCommand = command({
   },
 });
 
-export const restoreCommand = command({
+const restoreCommand = command({
   name: "restore",
   summary: "make the data directory of a new cluster's first node from a backup",
   about: [
@@ -150,20 +100,7 @@ export const restoreCommand = command({
     "Access tokens that were revoked after the backup are valid again, unless all are left out.",
   ],
   positionals: ["FILE"],
-  options: {
-    data: SHARED.data,
-    id: SHARED.id,
-    clusterId: SHARED.clusterId,
-    listen: SHARED.listen,
-    listenPeer: SHARED.listenPeer,
-    advertise: SHARED.advertise,
-    advertisePeer: SHARED.advertisePeer,
-    withoutTokens: toggle(
-      "without-tokens",
-      "Leave out the access tokens. Create new ones with raftally token create.",
-    ),
-    json: SHARED.json,
-  },
+  options: RESTORE_OPTIONS,
   examples: [
     {
       description: "the first node of a new cluster, with every count of the backup",
@@ -173,10 +110,10 @@ export const restoreCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> => (await import("../restore.ts")).restore(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../restore.ts")).restore(parsed, terminal),
 });
 
-export const recoverCommand = command({
+const recoverCommand = command({
   name: "recover",
   summary: "make a new cluster from one surviving node, after losing a majority for good",
   about: [
@@ -192,18 +129,13 @@ export const recoverCommand = command({
       "recovering it loses nothing. Run the same command again to finish an interrupted recovery.",
   ],
   positionals: [],
-  options: {
-    data: SHARED.data,
-    clusterId: SHARED.clusterId,
-    yesLoseData: toggle("yes-lose-data", "Do it without asking. See above for what may be lost."),
-    json: SHARED.json,
-  },
+  options: RECOVER_OPTIONS,
   examples: [{ description: "asks, and then does it", line: "raftally recover --data /var/lib/raftally" }],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> => (await import("../restore.ts")).recover(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../restore.ts")).recover(parsed, terminal),
 });
 
-export const skipEntryCommand = command({
+const skipEntryCommand = command({
   name: "skip-entry",
   summary: "get a stopped node past a log entry that crashes every node",
   about: [
@@ -214,24 +146,7 @@ export const skipEntryCommand = command({
       "node that has not received the entry needs no skip, because it gets the snapshot.",
   ],
   positionals: [],
-  options: {
-    data: SHARED.data,
-    index: optional("index", {
-      placeholder: "N",
-      help: "The index of the log entry.",
-      read: wholeNumber(1, Number.MAX_SAFE_INTEGER),
-    }),
-    chainHash: optional("chain-hash", {
-      placeholder: "HASH",
-      help: "The chain hash of the log entry, as printed by the node or by raftally doctor --data.",
-      read: wholeNumber(0, Number.MAX_SAFE_INTEGER),
-    }),
-    force: toggle(
-      "force",
-      "Skip the entry even if this version can apply it, as when other nodes have already skipped it.",
-    ),
-    json: SHARED.json,
-  },
+  options: SKIP_ENTRY_OPTIONS,
   examples: [
     {
       description: "skip entry 5120",
@@ -239,8 +154,7 @@ export const skipEntryCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> =>
-    (await import("../skip-entry.ts")).skipEntry(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../skip-entry.ts")).skipEntry(parsed, terminal),
 });
 
 export const DATA_COMMANDS: readonly Command[] = [

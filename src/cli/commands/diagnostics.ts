@@ -4,6 +4,7 @@ import { NodeClient, NoResponse } from "../../client/index.ts";
 import { type Command, command, EXIT, USUAL_EXITS } from "../command.ts";
 import { CLIENT_OPTIONS, SHARED, toggle } from "../options.ts";
 import { systemReason } from "../output.ts";
+import { DOCTOR_OPTIONS } from "./lazy-options.ts";
 
 const statusCommand = command({
   name: "status",
@@ -14,7 +15,7 @@ const statusCommand = command({
   options: CLIENT_OPTIONS,
   examples: [{ description: "the local cluster", line: "raftally status" }],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal): Promise<number> => (await import("../status.ts")).status(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../status.ts")).status(parsed, terminal),
 });
 
 export const healthCommand = command({
@@ -59,7 +60,7 @@ export const healthCommand = command({
   },
 });
 
-export const doctorCommand = command({
+const doctorCommand = command({
   name: "doctor",
   summary: "look at a running cluster or a data directory, and say what is wrong and what to do",
   about: [
@@ -73,7 +74,7 @@ export const doctorCommand = command({
   ],
   positionals: [],
   unflagged: ["url"],
-  options: { data: SHARED.data, ...CLIENT_OPTIONS },
+  options: DOCTOR_OPTIONS,
   examples: [
     { description: "the local cluster", line: "raftally doctor" },
     {
@@ -86,7 +87,7 @@ export const doctorCommand = command({
     },
   ],
   exits: ["healthy", "unhealthy", "blind"],
-  run: async (parsed, terminal): Promise<number> => (await import("../doctor.ts")).doctor(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../doctor.ts")).doctor(parsed, terminal),
 });
 
 export const DIAGNOSTIC_COMMANDS: readonly Command[] = [statusCommand, healthCommand, doctorCommand];

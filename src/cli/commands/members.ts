@@ -14,8 +14,8 @@ import {
 import type { MemberSession } from "../member-change.ts";
 import { formatMembership, membershipJson, roleOf } from "../membership.ts";
 import { CLIENT_OPTIONS, type ClientValues, SHARED } from "../options.ts";
-import type { Terminal } from "../output.ts";
 import { createClient, explainingErrors } from "../request.ts";
+import type { Terminal } from "../terminal.ts";
 import { url as readUrl } from "../values.ts";
 
 export const MEMBER_GROUP: CommandGroup = {

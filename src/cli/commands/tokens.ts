@@ -23,8 +23,9 @@ import {
 } from "../command.ts";
 import { findSecret } from "../credentials.ts";
 import { CLIENT_OPTIONS, type ClientValues, optional, SHARED } from "../options.ts";
-import { type Column, printable, type Terminal, table } from "../output.ts";
+import { type Column, printable, table } from "../output.ts";
 import { createClient, explainingErrors, omitUndefined } from "../request.ts";
+import type { Terminal } from "../terminal.ts";
 import { type Grant, grants, text } from "../values.ts";
 
 export const TOKEN_GROUP: CommandGroup = {

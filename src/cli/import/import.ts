@@ -6,18 +6,19 @@ import { printExact, type RaftallyClient, RaftallyError, Unavailable } from "../
 import { commandFailure } from "../backup.ts";
 import type { ParsedBy } from "../command.ts";
 import { EXIT, UsageError } from "../command.ts";
-import type { importCommand } from "../commands/data.ts";
+import type { IMPORT_OPTIONS } from "../commands/lazy-options.ts";
 import type { ClientValues } from "../options.ts";
-import { systemReason, type Terminal, table } from "../output.ts";
+import { systemReason, table } from "../output.ts";
 import { createClient, explainingErrors } from "../request.ts";
 import { onStopSignal } from "../signals.ts";
+import type { Terminal } from "../terminal.ts";
 import { type Checked, check, entriesOf } from "./check.ts";
 import { type Manner, send } from "./send.ts";
 import { openSource, type Source } from "./source.ts";
 import { ImportError, type Layout, layoutOf } from "./table.ts";
 
 export async function importCounters(
-  parsed: ParsedBy<typeof importCommand>,
+  parsed: ParsedBy<typeof IMPORT_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
   const [file = ""] = parsed.positionals;
@@ -54,7 +55,7 @@ export async function importCounters(
 /** An import from Redis is repeated until all programs have migrated, so it sets counters and never adds to them. */
 async function importRedis(
   url: string,
-  parsed: ParsedBy<typeof importCommand>,
+  parsed: ParsedBy<typeof IMPORT_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
   const { add, ifAbsent, match, dryRun, yes, timeout, json } = parsed.values;

@@ -19,7 +19,7 @@ import { join } from "node:path";
 import { encodingOf, parseJson } from "../../base/index.ts";
 import type { MemberAddress } from "../../node/index.ts";
 import type { ParsedBy } from "../command.ts";
-import type { clusterCommand } from "../commands/nodes.ts";
+import type { CLUSTER_OPTIONS } from "../commands/lazy-options.ts";
 import { makeDataDirectory } from "../data-directory.ts";
 import { StartRefusal, systemReason } from "../output.ts";
 import { formatMembers, id, members } from "../values.ts";
@@ -54,7 +54,7 @@ const PEER_PORT_OFFSET = 100;
  * The plan of the cluster in the data directory, or of a new one to create there. Writes nothing.
  * @throws {StartRefusal} if the directory cannot be used, or holds a different cluster than the one requested.
  */
-export function planCluster(parsed: ParsedBy<typeof clusterCommand>): ClusterPlan {
+export function planCluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): ClusterPlan {
   const { data, nodes, port } = parsed.values;
   const stored = storedPlan(data);
   if (stored === undefined) {

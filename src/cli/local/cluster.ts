@@ -5,12 +5,13 @@ import { join } from "node:path";
 import { holdsNothing, isInUse, LOST_ADVICE } from "../../node/index.ts";
 import type { ParsedBy } from "../command.ts";
 import { EXIT } from "../command.ts";
-import type { clusterCommand } from "../commands/nodes.ts";
-import { type Column, StartRefusal, type Terminal, table } from "../output.ts";
+import type { CLUSTER_OPTIONS } from "../commands/lazy-options.ts";
+import { type Column, StartRefusal, table } from "../output.ts";
 import { buildPageIfMissing, hasPage } from "../page.ts";
 import { REDIS_PORT_OFFSET } from "../serve.ts";
 import { onStopSignal } from "../signals.ts";
 import { type SurveyedNode, survey } from "../status.ts";
+import type { Terminal } from "../terminal.ts";
 import { version } from "../version.ts";
 import type { ChildNode, Failed } from "./child-node.ts";
 import { type ClusterPlan, planCluster, portOf, savePlan } from "./cluster-file.ts";
@@ -30,7 +31,7 @@ const GIVE_UP_MS = 5_000;
 const EXPLAIN_MS = 10_000;
 
 /** Runs until a signal stops it. Throws StartRefusal if it cannot start. */
-export async function cluster(parsed: ParsedBy<typeof clusterCommand>, terminal: Terminal): Promise<number> {
+export async function cluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>, terminal: Terminal): Promise<number> {
   const { data } = parsed.values;
   const plan = planCluster(parsed);
   await refuseUnstartable(plan, data);

@@ -3,8 +3,9 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ParsedBy } from "../command.ts";
-import type { clusterCommand } from "../commands/nodes.ts";
-import { systemReason, type Terminal } from "../output.ts";
+import type { CLUSTER_OPTIONS } from "../commands/lazy-options.ts";
+import { systemReason } from "../output.ts";
+import type { Terminal } from "../terminal.ts";
 import { Chaos } from "./chaos.ts";
 import { type ClusterPlan, portOf } from "./cluster-file.ts";
 import { removeControlFile, writeControlFile } from "./control-file.ts";
@@ -42,7 +43,7 @@ export interface Launcher {
  */
 export async function prepareLocal(
   plan: ClusterPlan,
-  parsed: ParsedBy<typeof clusterCommand>,
+  parsed: ParsedBy<typeof CLUSTER_OPTIONS>,
   { terminal, signal }: Launcher,
 ): Promise<Local> {
   const { values } = parsed;
@@ -85,7 +86,7 @@ export async function prepareLocal(
 }
 
 /** Builds the command lines that a user would type for this cluster. */
-function linesFor(parsed: ParsedBy<typeof clusterCommand>): {
+function linesFor(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): {
   readonly local: (words: string) => string;
   readonly lostAdvice: (id: string) => string;
 } {

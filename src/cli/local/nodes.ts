@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { operatorToken } from "../../access/index.ts";
 import { LOST_ADVICE, type MemberAddress } from "../../node/index.ts";
-import type { ServeValues } from "../commands/nodes.ts";
+import type { ServeValues } from "../commands/serve-options.ts";
 import { formatMembers, formatRate } from "../values.ts";
 import { ChildNode } from "./child-node.ts";
 import { type ClusterPlan, type JoiningNode, savePlan } from "./cluster-file.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { Prng } from "../../../src/base/index.ts";
 import { UsageError } from "../../../src/cli/command.ts";
-import type { ServeValues } from "../../../src/cli/commands/nodes.ts";
+import type { ServeValues } from "../../../src/cli/commands/serve-options.ts";
 import { COMMANDS, OPTIONS } from "../../../src/cli/commands.ts";
 import { savePlan, storedPlan } from "../../../src/cli/local/cluster-file.ts";
 import { StartRefusal } from "../../../src/cli/output.ts";

@@ -1,0 +1,175 @@
+/**
+ * The options of the commands whose code is loaded with `import()`. That code needs the types of the options, and
+ * importing them from the declaration that loads it would be an import cycle.
+ */
+
+import { FORMATS } from "../formats.ts";
+import { CLIENT_OPTIONS, defaulted, optional, SHARED, toggle } from "../options.ts";
+import { choice, duration, path, text, wholeNumber } from "../values.ts";
+
+export const DELETE_OPTIONS = {
+  prefix: SHARED.prefix,
+  match: SHARED.match,
+  dryRun: SHARED.dryRun,
+  yes: SHARED.yes,
+  ifRevision: SHARED.ifRevision,
+  ifExists: SHARED.ifExists,
+  idempotencyKey: SHARED.idempotencyKey,
+  ...CLIENT_OPTIONS,
+};
+
+export const WATCH_OPTIONS = {
+  prefix: SHARED.prefix,
+  after: optional("after", {
+    placeholder: "N",
+    help: "Continue after this revision, the `to` of the last change that was seen.",
+    read: wholeNumber(0, 999_999_999_999_999),
+  }),
+  limit: SHARED.limit,
+  consistency: SHARED.consistency,
+  ...CLIENT_OPTIONS,
+};
+
+export const TOP_OPTIONS = {
+  prefix: SHARED.prefix,
+  match: SHARED.match,
+  limit: SHARED.limit,
+  interval: defaulted("interval", 1_000, {
+    placeholder: "TIME",
+    fallbackLabel: "1s",
+    help: "The time between two readings, from which the rates are computed.",
+    read: duration(100, 3_600_000),
+  }),
+  justOnce: toggle("once", "Print once and end. This is the default if the output is no terminal."),
+  consistency: SHARED.consistency,
+  ...CLIENT_OPTIONS,
+};
+
+export const IMPORT_OPTIONS = {
+  add: toggle("add", "Add to the counters, in place of setting them."),
+  ifAbsent: SHARED.ifAbsent,
+  keyColumn: optional("key-column", {
+    placeholder: "NAME",
+    help: "The column, or the field, with the keys.",
+    read: text,
+  }),
+  valueColumn: optional("value-column", {
+    placeholder: "NAME",
+    help: "The column, or the field, with the values.",
+    read: text,
+  }),
+  decimalMark: optional("decimal-mark", {
+    placeholder: "MARK",
+    help: "point or comma: whether 1.234 is a fraction, or one thousand and more. Needed only where no number in the file tells.",
+    read: choice("point", "comma"),
+  }),
+  match: SHARED.match,
+  dryRun: SHARED.dryRun,
+  yes: SHARED.yes,
+  ...CLIENT_OPTIONS,
+};
+
+export const EXPORT_OPTIONS = {
+  prefix: SHARED.prefix,
+  match: SHARED.match,
+  format: optional("format", {
+    placeholder: "FORMAT",
+    help: "csv, tsv, jsonl (a JSON object in each line) or json.",
+    read: choice(...FORMATS),
+  }),
+  fromBackup: optional("from-backup", {
+    placeholder: "FILE",
+    help: "Read this backup, and not the cluster.",
+    read: path,
+  }),
+  ...CLIENT_OPTIONS,
+};
+
+export const BACKUP_OPTIONS = {
+  every: optional("every", {
+    placeholder: "TIME",
+    help: "Make a backup this often, such as 6h.",
+    read: duration(1_000, 2_592_000_000),
+  }),
+  keep: optional("keep", {
+    placeholder: "N",
+    help: "How many backups to keep, 28 if you do not say; older ones are deleted.",
+    read: wholeNumber(1, 100_000),
+  }),
+  postCommand: optional("then", {
+    placeholder: "COMMAND",
+    help: 'Run this in a shell for each backup, whose file is "$1".',
+    read: text,
+  }),
+  ...CLIENT_OPTIONS,
+};
+
+export const RESTORE_OPTIONS = {
+  data: SHARED.data,
+  id: SHARED.id,
+  clusterId: SHARED.clusterId,
+  listen: SHARED.listen,
+  listenPeer: SHARED.listenPeer,
+  advertise: SHARED.advertise,
+  advertisePeer: SHARED.advertisePeer,
+  withoutTokens: toggle(
+    "without-tokens",
+    "Leave out the access tokens. Create new ones with raftally token create.",
+  ),
+  json: SHARED.json,
+};
+
+export const RECOVER_OPTIONS = {
+  data: SHARED.data,
+  clusterId: SHARED.clusterId,
+  yesLoseData: toggle("yes-lose-data", "Do it without asking. See above for what may be lost."),
+  json: SHARED.json,
+};
+
+export const SKIP_ENTRY_OPTIONS = {
+  data: SHARED.data,
+  index: optional("index", {
+    placeholder: "N",
+    help: "The index of the log entry.",
+    read: wholeNumber(1, Number.MAX_SAFE_INTEGER),
+  }),
+  chainHash: optional("chain-hash", {
+    placeholder: "HASH",
+    help: "The chain hash of the log entry, as printed by the node or by raftally doctor --data.",
+    read: wholeNumber(0, Number.MAX_SAFE_INTEGER),
+  }),
+  force: toggle(
+    "force",
+    "Skip the entry even if this version can apply it, as when other nodes have already skipped it.",
+  ),
+  json: SHARED.json,
+};
+
+export const DOCTOR_OPTIONS = { data: SHARED.data, ...CLIENT_OPTIONS };
+
+export const CLUSTER_OPTIONS = {
+  nodes: defaulted("nodes", 3, {
+    env: "RAFTALLY_NODES",
+    placeholder: "N",
+    fallbackLabel: "3",
+    help: "How many nodes to run, 1 to 9. Odd numbers make sense: 3 nodes can lose 1, 5 can lose 2.",
+    read: wholeNumber(1, 9),
+  }),
+  data: SHARED.data,
+  port: defaulted("port", 4000, {
+    env: "RAFTALLY_PORT",
+    placeholder: "PORT",
+    fallbackLabel: "4000",
+    help: "The port of the first node; the others use the next ones. Peer ports are 100 higher.",
+    read: wholeNumber(1, 65_400),
+  }),
+  writes: SHARED.writes,
+  badges: SHARED.badges,
+  allowOrigin: SHARED.allowOrigin,
+  rateLimit: SHARED.rateLimit,
+  chaos: toggle(
+    "chaos",
+    "Allow raftally local, and the page that the nodes serve to this machine, to kill, pause, wipe and " +
+      "cut off nodes. Their links then run through proxies in the launcher.",
+  ),
+};
