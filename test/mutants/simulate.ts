@@ -8,7 +8,7 @@
 
 import { parseArgs } from "node:util";
 import { InvariantViolation } from "../../src/base/index.ts";
-import { Violation } from "../sim/observer.ts";
+import { Violation } from "../sim/violation.ts";
 import { simulate } from "../sim/world.ts";
 import { isDeclared } from "./catalogue.ts";
 

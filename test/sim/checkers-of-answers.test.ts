@@ -26,7 +26,8 @@ import {
   payload,
   readAnswer,
 } from "./fakes.ts";
-import type { Answer, Attempt, Observer } from "./observer.ts";
+import type { Answer, Attempt } from "./hooks.ts";
+import type { Observer } from "./observer.ts";
 import type { SimNode } from "./sim-node.ts";
 import { World } from "./world.ts";
 

@@ -19,7 +19,8 @@ import {
   readAnswer,
   store,
 } from "./fakes.ts";
-import type { Answer, Attempt, Observer } from "./observer.ts";
+import type { Answer, Attempt } from "./hooks.ts";
+import type { Observer } from "./observer.ts";
 import type { SimNode } from "./sim-node.ts";
 
 const [N1, N2] = [nodeId("n1"), nodeId("n2")];

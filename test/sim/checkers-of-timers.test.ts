@@ -3,12 +3,13 @@ import { applyPayload, LIMITS } from "../../src/counter/index.ts";
 import type { Effects } from "../../src/node/index.ts";
 import { type Message, nodeId, term } from "../../src/raft/index.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
-import { endsInTime, START_MS } from "./checkers/ends-in-time.ts";
+import { endsInTime } from "./checkers/ends-in-time.ts";
 import { Reference } from "./checkers/reference.ts";
 import { timersRunOut } from "./checkers/timers-run-out.ts";
 import { command, effects, entry, fake, hook, IDS, INITIAL, LEADS, PROFILE, payload } from "./fakes.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { Views } from "./views.ts";
+import { START_MS } from "./wall-clock.ts";
 
 const { configuration } = INITIAL;
 const { electionTicks, heartbeatTicks, snapshotTicks } = PROFILE.raft;

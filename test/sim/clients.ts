@@ -10,7 +10,7 @@ import type { Effects } from "../../src/node/index.ts";
 import type { ReadResult, WriteResult } from "../../src/service/index.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
-import type { Request } from "./observer.ts";
+import type { Request } from "./hooks.ts";
 import type { Profile } from "./profile.ts";
 import type { Roster } from "./roster.ts";
 import type { SimNode } from "./sim-node.ts";

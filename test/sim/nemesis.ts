@@ -30,12 +30,13 @@ import {
   wipeSome,
 } from "./fault-effects.ts";
 import type { Fault, FaultKind } from "./faults.ts";
-import { type Observer, Violation } from "./observer.ts";
+import type { Observer } from "./observer.ts";
 import type { Profile } from "./profile.ts";
 import type { Roster } from "./roster.ts";
 import type { Recovered, Repaired } from "./sim-disk.ts";
 import type { Perils, SimNode } from "./sim-node.ts";
 import type { Trouble } from "./sim-writer.ts";
+import { Violation } from "./violation.ts";
 
 interface NemesisOptions extends Omit<Hurt, "isOver" | "doom" | "rotten"> {
   /** The random stream for trouble of single flushes and restores. */

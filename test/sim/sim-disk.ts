@@ -20,8 +20,8 @@ import type { LocalSnapshot } from "../../src/store/types.ts";
 import { checkFound, checkFoundAgain } from "./checkers/recovery-gives-what-was-synced.ts";
 import type { LogBytes, LogFound, Remains } from "./log-bytes.ts";
 import { LogImage } from "./log-image.ts";
-import { Violation } from "./observer.ts";
 import { MemoryState, type StateTable } from "./state-table.ts";
+import { Violation } from "./violation.ts";
 
 export const CLUSTER_ID = "simulated";
 

@@ -22,17 +22,16 @@ import type { EntriesToLoad, Message, NodeId, RaftSettings, SnapshotMeta } from 
 import { type PeriodAt, periodAt, resultOf } from "../../src/service/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import type { StateDigest } from "../../src/store/index.ts";
-import { START_MS } from "./checkers/ends-in-time.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
+import type { Answer, Attempt, Hooks } from "./hooks.ts";
 import { LogBytes } from "./log-bytes.ts";
-import type { Answer, Attempt, Observer } from "./observer.ts";
 import { SimClock } from "./sim-clock.ts";
 import { CLUSTER_ID, type Crash, type Recovered, SimDisk, type StateAt } from "./sim-disk.ts";
 import { SimMachine } from "./sim-machine.ts";
 import { SimWriter, type Trouble } from "./sim-writer.ts";
 import { MemoryState, SqliteState } from "./state-table.ts";
-import { actBy } from "./wall-clock.ts";
+import { actBy, START_MS } from "./wall-clock.ts";
 
 const TICK: NodeEvent = { kind: "tick" };
 const HALF_AN_HOUR_MS = 1_800_000;
@@ -56,7 +55,7 @@ interface SimNodeOptions {
   readonly limits: Limits;
   readonly queue: EventQueue;
   readonly prng: Prng;
-  readonly observer: Observer;
+  readonly observer: Hooks<SimNode>;
   /** The length of a tick, ms of its own clock. */
   readonly tickMs: number;
   /** The minimum duration of a flush, ms. */

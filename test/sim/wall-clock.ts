@@ -28,3 +28,6 @@ export function underVirtualClocks<T>(run: () => T): T {
     Reflect.deleteProperty(performance, "now");
   }
 }
+
+/** What a right wall clock shows at the start: a moment in 2026. */
+export const START_MS = 1_800_000_000_000;

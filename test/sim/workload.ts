@@ -11,8 +11,8 @@ import {
 } from "../../src/counter/index.ts";
 import type { Query } from "../../src/store/index.ts";
 import { saidOnce } from "../counter/commands.ts";
-import { START_MS } from "./checkers/ends-in-time.ts";
 import type { Profile } from "./profile.ts";
+import { START_MS } from "./wall-clock.ts";
 
 /** Counters that only get the commands that the history checkers support. The first one only counts up. */
 const PLAIN = ["plain-count", "plain-mixed"] as const;

@@ -17,13 +17,14 @@ import { type FaultId, Faults, type Happened } from "./faults.ts";
 import { Links, peersIn } from "./links.ts";
 import { Nemesis, Survivors } from "./nemesis.ts";
 import { Network } from "./network.ts";
-import { all, type Observer, Violation } from "./observer.ts";
+import { all, type Observer } from "./observer.ts";
 import { Operator } from "./operator.ts";
 import { drawProfile, onDrawnDisks, type Profile, type RunLength } from "./profile.ts";
 import { Roster } from "./roster.ts";
 import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
 import { Views } from "./views.ts";
+import { Violation } from "./violation.ts";
 import { underVirtualClocks } from "./wall-clock.ts";
 import { Workload } from "./workload.ts";
 

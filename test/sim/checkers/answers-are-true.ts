@@ -6,7 +6,8 @@
 
 import type { ReadResult, WriteResult } from "../../../src/service/index.ts";
 import type { Query } from "../../../src/store/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 import { type Reference, sameOutcome, textOf } from "./reference.ts";
 
 export function answersAreTrue(reference: Reference): Partial<Observer> {

@@ -6,7 +6,8 @@
 import type { Limits } from "../../../src/counter/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { bare, NaiveModel } from "../../counter/naive-model.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { Reference } from "./reference.ts";
 

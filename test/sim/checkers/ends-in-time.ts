@@ -5,10 +5,12 @@
 
 import { decodePayload } from "../../../src/counter/index.ts";
 import { majority, type NodeId } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { Profile } from "../profile.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Views } from "../views.ts";
+import { Violation } from "../violation.ts";
+import { START_MS } from "../wall-clock.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { Reference } from "./reference.ts";
 
@@ -120,9 +122,6 @@ export function endsInTime({ profile, views, log, reference, virtualMs }: World)
     },
   };
 }
-
-/** What a right wall clock shows at the start: a moment in 2026. */
-export const START_MS = 1_800_000_000_000;
 
 function fail(text: string): never {
   throw new Violation("counters end in time", text);

@@ -5,7 +5,7 @@
  */
 
 import type { Command, Limits, Outcome } from "../../../src/counter/index.ts";
-import { Violation } from "../observer.ts";
+import { Violation } from "../violation.ts";
 import type { Watcher } from "./reference.ts";
 
 interface Told {

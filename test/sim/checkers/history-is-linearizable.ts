@@ -17,7 +17,9 @@ import { checkWitness } from "../../../chaos/checkers/witness.ts";
 import type { Call, HistoryOperation } from "../../../chaos/index.ts";
 import type { Command, IdempotencyToken } from "../../../src/counter/index.ts";
 import type { ReadResult, WriteResult } from "../../../src/service/index.ts";
-import { type Attempt, type Observer, Violation } from "../observer.ts";
+import type { Attempt } from "../hooks.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 import { isPlain } from "../workload.ts";
 
 type Open = { -readonly [K in keyof Call]: Call[K] };

@@ -4,9 +4,10 @@
  */
 
 import type { Configuration, Message, NodeId } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Views } from "../views.ts";
+import { Violation } from "../violation.ts";
 import { hasQuorum } from "./configurations.ts";
 
 interface Asking {

@@ -1,6 +1,7 @@
 /** I4: a leader never drops or replaces an entry of its log (§5.3, leader append-only). */
 
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 
 export function leaderAppendsOnly(): Partial<Observer> {
   return {

@@ -5,8 +5,9 @@
  */
 
 import type { Member } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 import { configurationIn, configurationsOf, hasQuorum, names } from "./configurations.ts";
 
 export function leadersAreElected(): Partial<Observer> {

@@ -4,7 +4,9 @@
  * began has a lower position.
  */
 
-import { type Attempt, type Observer, Violation } from "../observer.ts";
+import type { Attempt } from "../hooks.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 
 export function linearizable(): Partial<Observer> {
   /** The highest index in any answer so far. */

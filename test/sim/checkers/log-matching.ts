@@ -4,8 +4,9 @@
  */
 
 import type { Entry } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 
 export function logMatching(): Partial<Observer> {
   const entries = new Map<string, Entry>();

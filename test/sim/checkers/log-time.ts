@@ -5,8 +5,9 @@
  */
 
 import { decodePayload } from "../../../src/counter/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 
 interface Reign {
   readonly term: number;

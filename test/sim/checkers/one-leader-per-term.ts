@@ -1,6 +1,7 @@
 /** I1: each term has at most one leader (§5.2, election safety). */
 
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 
 export function oneLeaderPerTerm(): Partial<Observer> {
   const leaders = new Map<number, string>();

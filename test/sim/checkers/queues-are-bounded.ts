@@ -4,9 +4,10 @@
  */
 
 import type { NodeId, RaftSettings } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { Profile } from "../profile.ts";
 import { BUNDLE_COMMANDS_MAX, type SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 /** The maximum size of a command. */

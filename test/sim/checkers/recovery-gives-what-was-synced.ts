@@ -6,7 +6,7 @@
 
 import type { LogWrite } from "../../../src/raft/index.ts";
 import type { LogImage } from "../log-image.ts";
-import { Violation } from "../observer.ts";
+import { Violation } from "../violation.ts";
 
 /** @param onItsWay the batch in flight, which was not acknowledged. @throws {Violation} */
 export function checkFound(found: LogImage, synced: LogImage, onItsWay: readonly LogWrite[]): void {

@@ -16,7 +16,7 @@ import {
 import type { Entry } from "../../../src/raft/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
-import { Violation } from "../observer.ts";
+import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 /** One command of the committed log and its outcome. */

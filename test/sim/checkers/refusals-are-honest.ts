@@ -4,7 +4,8 @@
  * was acknowledged or had an unknown outcome.
  */
 
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 import { type Reference, textOf } from "./reference.ts";
 
 interface Tally {

@@ -3,9 +3,11 @@
  * only if their process dies.
  */
 
-import { type Attempt, type Observer, Violation } from "../observer.ts";
+import type { Attempt } from "../hooks.ts";
+import type { Observer } from "../observer.ts";
 import type { Profile } from "../profile.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 
 /** Deadlines are checked at each tick, and answers leave with the next drain. */
 const SLACK = { ticks: 2, ms: 5 } as const;

@@ -4,8 +4,9 @@
  */
 
 import type { NodeId } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 
 /** What a leader knew about a peer at the end of its last turn. */
 interface Known {

@@ -1,7 +1,8 @@
 /** A stale read may be old, but a process never shows an earlier state than it has shown before. */
 
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 
 export function staleReadsGoForward(): Partial<Observer> {
   const shown = new Map<SimNode, number>();

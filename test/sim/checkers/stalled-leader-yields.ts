@@ -4,9 +4,10 @@
  */
 
 import type { Message } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { Timing } from "../profile.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Violation } from "../violation.ts";
 
 interface Moment {
   readonly atMs: number;

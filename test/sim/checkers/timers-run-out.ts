@@ -10,9 +10,10 @@
  */
 
 import type { Configuration, NodeId, RaftSettings } from "../../../src/raft/index.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Views } from "../views.ts";
+import { Violation } from "../violation.ts";
 import { hasQuorum, names } from "./configurations.ts";
 
 interface Clocks {

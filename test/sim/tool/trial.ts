@@ -3,7 +3,8 @@
 import { InvariantViolation } from "../../../src/base/index.ts";
 import { OutOfTime } from "../event-queue.ts";
 import type { Happened } from "../faults.ts";
-import { type Observer, Violation } from "../observer.ts";
+import type { Observer } from "../observer.ts";
+import { Violation } from "../violation.ts";
 import type { RunResult } from "../world.ts";
 import { type Case, worldOf } from "./case.ts";
 

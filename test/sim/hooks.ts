@@ -1,0 +1,61 @@
+/** The events that a simulated node reports to the checkers. */
+
+import type { Command } from "../../src/counter/index.ts";
+import type { Effects, NodeEvent, Response } from "../../src/node/index.ts";
+import type { Entry, Message } from "../../src/raft/index.ts";
+import type { WriteResult } from "../../src/service/index.ts";
+
+/** What a client asks a process for. */
+export type Request =
+  | (NodeEvent & { readonly kind: "read" | "membership" | "transfer" })
+  | { readonly kind: "write"; readonly id: number; readonly command: Command };
+
+/** What a client is told. */
+export type Answer =
+  | Exclude<Response, { readonly kind: "write" }>
+  | { readonly kind: "write"; readonly id: number; readonly result: WriteResult };
+
+/** One request to one process. It ends at most once. */
+export interface Attempt {
+  readonly event: Request;
+  /** When the process received it, virtual ms. */
+  readonly askedMs: number;
+  /** Total pauses of the process until then, ms. */
+  readonly pausedMs: number;
+}
+
+/** A checker implements the events that it needs, and throws a `Violation`. */
+export interface Hooks<Node> {
+  /** A process is about to read its disk. */
+  recovering(node: Node): void;
+  started(node: Node): void;
+  /** A process is about to die. Its disk is still complete. */
+  crashing(node: Node): void;
+  /** The reducer was drained. Its write was started, its other effects were not. */
+  drained(node: Node, effects: Effects): void;
+  /**
+   * Called instead of {@link drained} if there are no effects, as after most ticks of a calm run. Checkers of time or
+   * of earlier events need both.
+   */
+  idled(node: Node): void;
+  /** A message was sent. If it arrives late or twice, that is the same object. */
+  sent(node: Node, message: Message): void;
+  /** A message has arrived. */
+  received(node: Node, message: Message): void;
+  /** A flush has ended. */
+  synced(node: Node): void;
+  /** A leader has read compacted entries from its disk. The list is empty if they were gone. */
+  loaded(node: Node, entries: readonly Entry[]): void;
+  /** An entry was applied. */
+  applied(node: Node, entry: Entry, digest: number): void;
+  /** A process has received a request. */
+  asked(node: Node, attempt: Attempt): void;
+  /** A process has ended a request. `attempt` is missing if the request was not open. */
+  answered(node: Node, attempt: Attempt | undefined, answer: Answer): void;
+  /** The disk of a process has failed. It has answered its open requests and is about to end. */
+  failed(node: Node): void;
+  /** A fault or another event, in words. */
+  noted(text: string): void;
+  /** All faults are gone, and the cluster has converged. */
+  ended(nodes: readonly Node[]): void;
+}
