@@ -1,5 +1,4 @@
 /** Generated from src/schemas by `npm run docs`. Do not edit. */
-// biome-ignore-all format: generated
 
 import { boolean, int64, list, number, object, oneOf, optional, type Readers, string } from "./readers.ts";
 

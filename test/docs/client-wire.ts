@@ -66,7 +66,6 @@ interface Source {
 }
 
 const HEADER = `/** Generated from src/schemas by \`npm run docs\`. Do not edit. */
-// biome-ignore-all format: generated
 
 import { boolean, int64, list, number, object, oneOf, optional, type Readers, string } from "./readers.ts";
 `;
