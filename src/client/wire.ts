@@ -254,17 +254,23 @@ export const Member: Readers<Member> = {
   api: string,
 };
 
+export interface RemovedMember {
+  readonly id: string;
+  /** The random identity of its data directory: 32 hex digits */
+  readonly incarnation: string;
+}
+export const RemovedMember: Readers<RemovedMember> = {
+  id: string,
+  incarnation: string,
+};
+
 export interface Configuration {
   readonly voters: readonly string[];
   /** The previous voters, while the set of voters is changing */
   readonly outgoing: readonly string[];
   readonly learners: readonly string[];
   readonly members: readonly Member[];
-  readonly removed: readonly {
-    readonly id: string;
-    /** The random identity of its data directory: 32 hex digits */
-    readonly incarnation: string;
-  }[];
+  readonly removed: readonly RemovedMember[];
   /** What every member understands, raised once all are upgraded; 2 if absent */
   readonly version?: number;
 }
@@ -273,10 +279,7 @@ export const Configuration: Readers<Configuration> = {
   outgoing: list(string),
   learners: list(string),
   members: list(object(Member)),
-  removed: list(object({
-    id: string,
-    incarnation: string,
-  })),
+  removed: list(object(RemovedMember)),
   version: optional(number),
 };
 

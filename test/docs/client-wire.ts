@@ -7,7 +7,10 @@ import { EVENT_SCHEMAS as EVENTS, RESPONSE_SCHEMAS as RESPONSES, tally } from ".
 
 export const WIRE_FILE: string = fileURLToPath(new URL("../../src/client/wire.ts", import.meta.url));
 
-/** The client decodes these, so each gets a type and a table of readers. A table must follow the tables that it uses. */
+/**
+ * The client decodes these, so each gets a type and a table of readers. A table must follow the tables that it uses.
+ * List every nested object too, or the generated file will not pass the format check.
+ */
 const DECODED = {
   CounterRow: RESPONSES.CounterRow,
   Counter: RESPONSES.Counter,
@@ -22,6 +25,7 @@ const DECODED = {
   Selection: RESPONSES.Selection,
   Leader: RESPONSES.Leader,
   Member: RESPONSES.Member,
+  RemovedMember: RESPONSES.Configuration.shape.removed.element,
   Configuration: RESPONSES.Configuration,
   CatchUp: RESPONSES.MemberStatus.shape.catchUp.unwrap(),
   MemberStatus: RESPONSES.MemberStatus,
