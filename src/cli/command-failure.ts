@@ -5,7 +5,7 @@
 import type { Explanation } from "./output.ts";
 
 export class CommandFailure extends Error {
-  override readonly name: string = "GaveUp";
+  override readonly name: string = "CommandFailure";
   readonly explanation: Explanation;
 
   constructor(explanation: Explanation) {

@@ -1,4 +1,4 @@
-/** Nobody who reads a lasting command too slowly, or not at all, holds it up. */
+/** A slow or absent reader must not block a long-running command. */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -20,8 +20,8 @@ afterEach(() => rmSync(directory, { recursive: true, maxRetries: 5 }));
 /** Writes 10,000 lines of 100 bytes, says in a file how many were dropped, and leaves, if told to wait when it may. */
 const WRITER = `
   import { existsSync, writeFileSync } from "node:fs";
-  import { Outlet } from ${JSON.stringify(new URL("../../src/cli/log-writer.ts", import.meta.url).href)};
-  const outlet = new Outlet(1, (lines) => "missing " + lines + "\\n");
+  import { LogWriter } from ${JSON.stringify(new URL("../../src/cli/log-writer.ts", import.meta.url).href)};
+  const outlet = new LogWriter(1, (lines) => "missing " + lines + "\\n");
   for (let line = 0; line < 10_000; line++) outlet.write(String(line).padStart(99, ".") + "\\n");
   writeFileSync(process.env.REPORT, String(outlet.dropped));
   if (process.env.LEAVE !== undefined) {
@@ -65,7 +65,7 @@ async function write(
   return { dropped: Number(read()), out };
 }
 
-describe("what a lasting command says", () => {
+describe("the output of a long-running command", () => {
   it("arrives to its last line where it is read, but for what was said to be missing", async () => {
     const { dropped, out } = await write('"$@" | cat', "beginning");
     const lines = out.trimEnd().split("\n");

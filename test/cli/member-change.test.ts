@@ -161,14 +161,14 @@ describe("waiting for a newcomer", () => {
   it("ends when the time is over, and says that the newcomer goes on by itself", async () => {
     const catching = learner({ catchUp: { percent: 50, msLeft: 60_000 } });
     await expect(play(new Script([catching]), 20).change.waitForCatchUp("n4")).rejects.toMatchObject({
-      name: "GaveUp",
+      name: "CommandFailure",
       explanation: {
         what: "n4 has not caught up within 0.02 s (--timeout).",
         why: "it is a member and goes on by itself (n4 is catching up, 50 %, about 60 s left)",
       },
     });
     await expect(play(new Script([VOTERS]), 20).change.waitForJoin("n4")).rejects.toMatchObject({
-      name: "GaveUp",
+      name: "CommandFailure",
     });
   });
 });
