@@ -42,7 +42,7 @@ export interface Copying {
 
 /**
  * The host and password of a Redis URL, as ioredis reads them. Its own errors for a malformed URL contain the password.
- * @throws {GaveUp} if the URL is malformed.
+ * @throws {CommandFailure} if the URL is malformed.
  */
 function parseRedisUrl(text: string): { readonly host: string; readonly password: string } {
   try {
@@ -66,7 +66,7 @@ function parseRedisUrl(text: string): { readonly host: string; readonly password
 
 /**
  * Connects to Redis, runs `use`, and disconnects.
- * @throws {GaveUp} if it cannot connect.
+ * @throws {CommandFailure} if it cannot connect.
  */
 export async function withRedis<T>(
   url: string,
