@@ -285,7 +285,7 @@ export function packOperation(operation: Operation): Uint8Array {
 /** @throws {MalformedBytes} unless the bytes are a valid operation that this version knows. */
 export function unpackOperation(bytes: Uint8Array): Operation {
   const fault = plainFault(bytes);
-  if (fault !== undefined) throw new MalformedBytes(`the bytes hold ${fault}`);
+  if (fault !== undefined) throw new MalformedBytes(`invalid MessagePack: ${fault}`);
   return decodeOperation(wire.unpackArray(bytes));
 }
 

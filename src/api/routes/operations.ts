@@ -31,7 +31,7 @@ export const carryOutOperation = route({
   summary: "Carry out what another node passes on",
   description:
     "For nodes, which pass the commands of their Redis clients on to the leader. Programs use the routes above: the form of " +
-    "`operation` changes with the version. It holds at most 10,000 operations with 700 KB of keys; each change of a batch counts.",
+    "`operation` changes with the version. It holds at most 10,000 operations with 700 KB of keys; each add of a batch counts.",
   help: false,
   headers: IDEMPOTENT,
   body: jsonBody({
