@@ -1,7 +1,7 @@
 /** Turns every error into an RFC 9457 problem document. */
 
 import { ERRORS, type ErrorCode } from "../base/index.ts";
-import { formatTimestamp } from "./answers.ts";
+import { formatTimestamp } from "./response-bodies.ts";
 
 /** The details of one error, beyond its row in the error table. */
 interface ProblemDetails {

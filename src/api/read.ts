@@ -5,10 +5,10 @@ import { assert, type ErrorCode } from "../base/index.ts";
 import { KEY_BYTES_MAX } from "../counter/index.ts";
 import type { Consistency, NodeService, ReadResult } from "../service/index.ts";
 import { requirePermissions } from "./access.ts";
-import type { Position } from "./answers.ts";
 import type { Call } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 import { choice, limitedText, wholeNumber } from "./request/query.ts";
+import type { Position } from "./response-bodies.ts";
 
 /** The maximum number of counters in one page of a listing, and in the response to an expression. */
 export const PAGE_MAX = 1_000;

@@ -12,11 +12,11 @@ import {
 } from "../counter/index.ts";
 import type { NodeRefusal, NodeService, WriteResult } from "../service/index.ts";
 import { requirePermissions, requireSessionToken } from "./access.ts";
-import { changedText, type DoneOutcome, type Position } from "./answers.ts";
 import type { Call } from "./call.ts";
 import type { LeaderRedirect, NodeAccess } from "./forward.ts";
 import { prefersText } from "./headers.ts";
 import { problemResponse } from "./problem.ts";
+import { changedText, type DoneOutcome, type Position } from "./response-bodies.ts";
 
 /** Builds the response to one kind of write. */
 export interface WriteResponder {

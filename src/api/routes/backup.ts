@@ -2,13 +2,13 @@
 
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";
-import { formatTimestamp } from "../answers.ts";
 import { BACKUP_SETTING, streamBackup } from "../backup.ts";
 import type { Call } from "../call.ts";
 import { problemResponse } from "../problem.ts";
 import { jsonBody } from "../request/body.ts";
 import { expiry } from "../request/fields.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
+import { formatTimestamp } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { performWrite, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent } from "./content.ts";

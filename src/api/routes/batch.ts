@@ -2,12 +2,12 @@
 
 import { z } from "zod";
 import { type Add, BATCH_MAX, type Batch, type Change, type ExpectedRevision } from "../../counter/index.ts";
-import { batchText } from "../answers.ts";
 import { describeJson, ownProperty, parseJson } from "../json.ts";
 import { ProblemError } from "../problem.ts";
 import { check, customBody } from "../request/body.ts";
 import { counterKey, exactInteger } from "../request/fields.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
+import { batchText } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";

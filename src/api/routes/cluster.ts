@@ -16,7 +16,6 @@ import {
 } from "../../service/index.ts";
 import { mayReadAll } from "../access.ts";
 import { NODE_ID_FORM, parseBaseUrl, parsePeerAddress } from "../address.ts";
-import { changeText, membersText, planText, statusText, transferText } from "../answers.ts";
 import type { Call } from "../call.ts";
 import type { LeaderRedirect, NodeAccess } from "../forward.ts";
 import { refuseConditions } from "../headers.ts";
@@ -25,6 +24,7 @@ import { readResponse } from "../read.ts";
 import { jsonBody, noJsonBody } from "../request/body.ts";
 import { parsedString } from "../request/fields.ts";
 import { choice, query } from "../request/query.ts";
+import { changeText, membersText, planText, statusText, transferText } from "../response-bodies.ts";
 import { type Input, type PathInput, type RouteDeclaration, route } from "../route.ts";
 import { decodeStrictly, pathOf } from "../target.ts";
 import { jsonContent } from "./content.ts";

@@ -1,9 +1,9 @@
 /** The route that opens a client session. */
 
 import { defined } from "../../base/index.ts";
-import { sessionText } from "../answers.ts";
 import { noJsonBody } from "../request/body.ts";
 import { IDEMPOTENT_BY_KEY } from "../request/parameters.ts";
+import { sessionText } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION } from "./content.ts";

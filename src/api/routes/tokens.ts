@@ -15,13 +15,13 @@ import {
 } from "../../access/index.ts";
 import { KEY_BYTES_MAX } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
-import { formatTimestamp } from "../answers.ts";
 import type { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
 import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { checkedString, expiry } from "../request/fields.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
+import { formatTimestamp } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { decodeStrictly, pathOf } from "../target.ts";
 import { performWrite, type WriteResponder, writeHeaders } from "../write.ts";

@@ -9,10 +9,10 @@ import type {
   SetExpiry,
   SetValue,
 } from "../../counter/index.ts";
-import { allocatedText, changedText } from "../answers.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { expiry, int64, integer, onceId } from "../request/fields.ts";
 import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { allocatedText, changedText } from "../response-bodies.ts";
 import { type ParsedRequest, type RouteServices, route } from "../route.ts";
 import {
   CHANGE_RESPONDER,
