@@ -28,41 +28,41 @@ export function validTokenName(caller: Identified): string | undefined {
 }
 
 /** `latest`: what this node knew last will do, as for stale reads. `current`: it must be what the cluster knew a second ago. */
-export type Knowledge = "latest" | "current";
+export type Freshness = "latest" | "current";
 
 /** What is known is used as it is for so long, ms; then it is looked at again while requests go on. */
 const FRESH_MS = 250;
 /** What is known is not used any longer: a revoked token has to be refused within a second. */
 const STALE_MS = 750;
 /** What the cluster knows may be so much ahead of what is known here, ms. A node that was cut off is further behind. */
-const BEHIND_MS = 1_000;
+const LAG_MS_MAX = 1_000;
 /** An unknown token may have been made a moment ago. The cluster is asked for those no more often than this, ms. */
-const ASK_MS = 100;
+const QUERY_INTERVAL_MS = 100;
 /** Tokens that are recognised without their hash. */
-const RECOGNISED_MAX = 10_000;
+const VERIFIED_MAX = 10_000;
 
 /** When tokens were last used, by name; Unix ms. */
-export type Uses = ReadonlyMap<string, number>;
+export type TokenUses = ReadonlyMap<string, number>;
 
 export class Authenticator {
   readonly #service: Pick<NodeService, "cluster" | "status" | "read">;
   /** By the hashes of the tokens that are derived from a secret. */
-  #own: ReadonlyMap<string, Caller>;
+  #derived: ReadonlyMap<string, Caller>;
   #list: AccessList = { anyone: undefined, tokens: new Map() };
-  #anyone: Caller = callerOf({}, this.#list);
+  #anonymous: Caller = makeCaller({}, this.#list);
   /** By the token itself. */
-  #recognised: Map<string, Recognised> = new Map();
+  #verified: Map<string, VerifiedToken> = new Map();
   /** `settingsChanged` of the state that the list is from. */
-  #changes: number | undefined;
-  #lookedMs = Number.NEGATIVE_INFINITY;
-  #looking: Promise<NodeRefusal | undefined> | undefined;
+  #settingsRevision: number | undefined;
+  #refreshedMs = Number.NEGATIVE_INFINITY;
+  #refreshing: Promise<NodeRefusal | undefined> | undefined;
   /** The list has every change that was made before. */
   #completeMs = Number.NEGATIVE_INFINITY;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #queriedMs = Number.NEGATIVE_INFINITY;
   /** The next question to the cluster, which has not left yet. */
-  #nextAnswer: Promise<NodeRefusal | undefined> | undefined;
+  #nextQuery: Promise<NodeRefusal | undefined> | undefined;
   readonly #uses: Map<string, LastUse> = new Map();
-  readonly #others: () => Promise<readonly Uses[]>;
+  readonly #others: () => Promise<readonly TokenUses[]>;
 
   /** Of the node, for its log. */
   readonly refusals: Refusals;
@@ -75,12 +75,12 @@ export class Authenticator {
     service: Pick<NodeService, "cluster" | "status" | "read">,
     operators: readonly string[],
     onRefused?: (counts: RefusalCounts) => void,
-    others: () => Promise<readonly Uses[]> = async () => [],
+    others: () => Promise<readonly TokenUses[]> = async () => [],
   ) {
     this.#others = others;
     this.refusals = new Refusals(onRefused);
     this.#service = service;
-    this.#own = ownTokens(operators);
+    this.#derived = derivedTokens(operators);
   }
 
   /** Whether everybody may do everything. */
@@ -90,12 +90,12 @@ export class Authenticator {
 
   /** The secrets of the cluster have changed, and with them the tokens that are derived from them. */
   trust(operators: readonly string[]): void {
-    this.#own = ownTokens(operators);
-    this.#recognised = new Map();
+    this.#derived = derivedTokens(operators);
+    this.#verified = new Map();
   }
 
   /** When each token was last used at this node. */
-  async usedAtNode(): Promise<Uses> {
+  async usedAtNode(): Promise<TokenUses> {
     const latest = new Map(this.used);
     for (const uses of await this.#others())
       for (const [name, atMs] of uses) latest.set(name, Math.max(atMs, latest.get(name) ?? 0));
@@ -103,47 +103,49 @@ export class Authenticator {
   }
 
   /** The same in this thread. */
-  get used(): Uses {
+  get used(): TokenUses {
     return new Map([...this.#uses].map(([name, { atMs }]) => [name, atMs]));
   }
 
   /** The settings have just changed at this node. */
   renew(): void {
-    this.#lookedMs = Number.NEGATIVE_INFINITY;
+    this.#refreshedMs = Number.NEGATIVE_INFINITY;
   }
 
   /** A promise only when something has to be asked for, because every request comes by here. */
-  identify(token: string | undefined, knowledge: Knowledge = "current"): Identified | Promise<Identified> {
+  identify(token: string | undefined, freshness: Freshness = "current"): Identified | Promise<Identified> {
     const nowMs = performance.now();
-    const ageMs = nowMs - this.#lookedMs;
-    if (ageMs > STALE_MS || this.#service.cluster.view.settingsChanged !== this.#changes)
-      return this.#look().then((refusal) => refusal ?? this.#identify(token, knowledge, performance.now()));
-    if (ageMs > FRESH_MS) void this.#look();
-    return this.#identify(token, knowledge, nowMs);
+    const ageMs = nowMs - this.#refreshedMs;
+    if (ageMs > STALE_MS || this.#service.cluster.view.settingsChanged !== this.#settingsRevision)
+      return this.#refresh().then(
+        (refusal) => refusal ?? this.#identify(token, freshness, performance.now()),
+      );
+    if (ageMs > FRESH_MS) void this.#refresh();
+    return this.#identify(token, freshness, nowMs);
   }
 
   /** As {@link identify}. Also while access is open, the cluster is asked for a token that this node does not know. */
   async find(token: string): Promise<Identified> {
     const caller = await this.identify(token, "latest");
     if (caller === "unknown" || "kind" in caller || caller.token !== undefined) return caller;
-    await this.#askCluster();
-    return this.#known(token) ?? this.#anyone;
+    await this.#queryCluster();
+    return this.#lookUp(token) ?? this.#anonymous;
   }
 
   #identify(
     token: string | undefined,
-    knowledge: Knowledge,
+    freshness: Freshness,
     nowMs: number,
   ): Identified | Promise<Identified> {
-    if (knowledge === "current" && nowMs - this.#completeMs > BEHIND_MS)
-      return this.#askCluster().then((refusal) => refusal ?? this.#known(token) ?? this.#stranger());
-    return this.#known(token) ?? this.#ask(token);
+    if (freshness === "current" && nowMs - this.#completeMs > LAG_MS_MAX)
+      return this.#queryCluster().then((refusal) => refusal ?? this.#lookUp(token) ?? this.#unknownCaller());
+    return this.#lookUp(token) ?? this.#identifyUnknown(token);
   }
 
   /** Undefined for a token that is not known. */
-  #known(token: string | undefined): Caller | undefined {
-    if (token === undefined) return this.#anyone;
-    const found = this.#recognised.get(token) ?? this.#recognise(token);
+  #lookUp(token: string | undefined): Caller | undefined {
+    if (token === undefined) return this.#anonymous;
+    const found = this.#verified.get(token) ?? this.#verify(token);
     if (found === undefined) return undefined;
     const { caller, lastUse } = found;
     const now = Date.now();
@@ -152,65 +154,65 @@ export class Authenticator {
     return caller;
   }
 
-  #recognise(token: string): Recognised | undefined {
+  #verify(token: string): VerifiedToken | undefined {
     const hash = hashOfToken(token);
-    const caller = this.#own.get(hash) ?? this.#holderOf(hash);
+    const caller = this.#derived.get(hash) ?? this.#findByHash(hash);
     if (caller === undefined) return undefined;
-    if (this.#recognised.size >= RECOGNISED_MAX) this.#recognised.clear();
+    if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
     const name = caller.token ?? "";
     const lastUse = this.#uses.get(name) ?? { atMs: 0 };
     this.#uses.set(name, lastUse);
     const found = { caller, lastUse };
-    this.#recognised.set(token, found);
+    this.#verified.set(token, found);
     return found;
   }
 
-  #holderOf(hash: string): Caller | undefined {
+  #findByHash(hash: string): Caller | undefined {
     const token = this.#list.tokens.get(hash);
-    return token === undefined ? undefined : callerOf(token, this.#list);
+    return token === undefined ? undefined : makeCaller(token, this.#list);
   }
 
   /** Whether the cluster knows a token that this node does not. */
-  #ask(token: string | undefined): Identified | Promise<Identified> {
-    if (this.isOpen) return this.#anyone;
-    return this.#askCluster().then((refusal) => refusal ?? this.#known(token) ?? this.#stranger());
+  #identifyUnknown(token: string | undefined): Identified | Promise<Identified> {
+    if (this.isOpen) return this.#anonymous;
+    return this.#queryCluster().then((refusal) => refusal ?? this.#lookUp(token) ?? this.#unknownCaller());
   }
 
   /** Until access is required, unknown tokens mean nothing: programs may send them for a proxy in front. */
-  #stranger(): Identified {
-    return this.isOpen ? this.#anyone : "unknown";
+  #unknownCaller(): Identified {
+    return this.isOpen ? this.#anonymous : "unknown";
   }
 
   /** Then the list has everything up to now, unless the cluster does not answer. */
-  #askCluster(): Promise<NodeRefusal | undefined> {
-    const ask = async (): Promise<NodeRefusal | undefined> => {
-      const waitMs = Math.max(0, this.#askedMs + ASK_MS - performance.now());
+  #queryCluster(): Promise<NodeRefusal | undefined> {
+    const query = async (): Promise<NodeRefusal | undefined> => {
+      const waitMs = Math.max(0, this.#queriedMs + QUERY_INTERVAL_MS - performance.now());
       await new Promise((resolve) => setTimeout(resolve, waitMs));
-      this.#nextAnswer = undefined;
-      this.#askedMs = performance.now();
+      this.#nextQuery = undefined;
+      this.#queriedMs = performance.now();
       return await this.#read("linearizable");
     };
-    this.#nextAnswer ??= ask();
-    return this.#nextAnswer;
+    this.#nextQuery ??= query();
+    return this.#nextQuery;
   }
 
   /** A refusal if this node has never known who may do what. */
-  #look(): Promise<NodeRefusal | undefined> {
-    this.#looking ??= this.#lookOnce().finally(() => {
-      this.#looking = undefined;
+  #refresh(): Promise<NodeRefusal | undefined> {
+    this.#refreshing ??= this.#refreshOnce().finally(() => {
+      this.#refreshing = undefined;
     });
-    return this.#looking;
+    return this.#refreshing;
   }
 
-  async #lookOnce(): Promise<NodeRefusal | undefined> {
+  async #refreshOnce(): Promise<NodeRefusal | undefined> {
     const beganMs = performance.now();
     // The age of the state changes all the time, so the cluster view does not have it.
     const { settingsChanged, ageMs = Number.POSITIVE_INFINITY } = await this.#service.status();
-    const refusal = settingsChanged === this.#changes ? undefined : await this.#read("stale");
+    const refusal = settingsChanged === this.#settingsRevision ? undefined : await this.#read("stale");
     // A node that cannot say goes on with what it knew last.
-    if (refusal !== undefined) return this.#changes === undefined ? refusal : undefined;
-    this.#changes = settingsChanged;
-    this.#lookedMs = performance.now();
+    if (refusal !== undefined) return this.#settingsRevision === undefined ? refusal : undefined;
+    this.#settingsRevision = settingsChanged;
+    this.#refreshedMs = performance.now();
     this.#completeMs = Math.max(this.#completeMs, beganMs - ageMs);
     return undefined;
   }
@@ -221,8 +223,8 @@ export class Authenticator {
     if (result.kind === "failed") return result;
     assert(result.answer.kind === "settings", "access: settings are answered by settings");
     this.#list = accessOf(result.answer.settings);
-    this.#anyone = callerOf({}, this.#list);
-    this.#recognised = new Map();
+    this.#anonymous = makeCaller({}, this.#list);
+    this.#verified = new Map();
     if (consistency === "linearizable") this.#completeMs = Math.max(this.#completeMs, beganMs);
     return undefined;
   }
@@ -234,7 +236,7 @@ interface LastUse {
   atMs: number;
 }
 
-interface Recognised {
+interface VerifiedToken {
   readonly caller: Caller;
   readonly lastUse: LastUse;
 }
@@ -254,7 +256,7 @@ const MEMBER: Caller = {
   expiresMs: Number.POSITIVE_INFINITY,
 };
 
-function ownTokens(operators: readonly string[]): ReadonlyMap<string, Caller> {
+function derivedTokens(operators: readonly string[]): ReadonlyMap<string, Caller> {
   return new Map(
     operators.flatMap((operator) => [
       [hashOfToken(operator), OPERATOR],
@@ -270,15 +272,15 @@ interface Holder {
 }
 
 /** What anybody may, everyone may who has a token. */
-function callerOf(
+function makeCaller(
   { name, may = {}, expiresMs = Number.POSITIVE_INFINITY }: Holder,
   { anyone }: AccessList,
 ): Caller {
-  const permissions = anyone === undefined ? EVERYTHING : both(may, anyone);
+  const permissions = anyone === undefined ? EVERYTHING : mergePermissions(may, anyone);
   return { permissions, token: name, isOperator: (may.operate ?? []).length > 0, expiresMs };
 }
 
-function both(a: Permissions, b: Permissions): Permissions {
+function mergePermissions(a: Permissions, b: Permissions): Permissions {
   return Object.fromEntries(
     PERMISSIONS.map((permission) => [
       permission,

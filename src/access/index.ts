@@ -13,9 +13,9 @@
 export {
   Authenticator,
   type Caller,
+  type Freshness,
   type Identified,
-  type Knowledge,
-  type Uses,
+  type TokenUses,
   validTokenName,
 } from "./authenticator.ts";
 export {

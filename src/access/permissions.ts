@@ -114,11 +114,11 @@ function needOf({ kind, key }: Change): Need {
 
 export function needsOfQuery(query: Query): readonly Need[] {
   if (query.kind === "settings") return [{ permission: "operate", start: undefined }];
-  const starts = startsOf(query);
+  const starts = queryPrefixes(query);
   return starts.length === 0 ? [READ_ANY_KEY] : starts.map((start) => ({ permission: "read", start }));
 }
 
-function startsOf(query: Query): readonly string[] {
+function queryPrefixes(query: Query): readonly string[] {
   switch (query.kind) {
     case "get":
       return [query.key];

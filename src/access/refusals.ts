@@ -22,13 +22,13 @@ export class Refusals {
 
   count(why: keyof RefusalCounts): void {
     this.#counts = { ...this.#counts, [why]: this.#counts[why] + 1 };
-    if (this.#timer === undefined) this.#tell();
+    if (this.#timer === undefined) this.#flush();
   }
 
-  #tell(): void {
+  #flush(): void {
     const isQuiet = this.#counts === NONE;
     if (!isQuiet) this.#report(this.#counts);
     this.#counts = NONE;
-    this.#timer = isQuiet ? undefined : setTimeout(() => this.#tell(), REPORT_MS).unref();
+    this.#timer = isQuiet ? undefined : setTimeout(() => this.#flush(), REPORT_MS).unref();
   }
 }

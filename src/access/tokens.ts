@@ -80,20 +80,20 @@ export function accessOf(settings: ReadonlyMap<string, string>): AccessList {
   const tokens = new Map<string, Token>();
   for (const [name, text] of settings) {
     if (!name.startsWith(TOKEN_SETTING)) continue;
-    const { hash, may, created, ends } = fieldsOf(text);
+    const { hash, may, created, ends } = parseObject(text);
     if (typeof hash !== "string") continue;
     const createdMs = typeof created === "number" ? created : 0;
-    const token = { name: name.slice(TOKEN_SETTING.length), hash, may: rightsOf(may), createdMs };
+    const token = { name: name.slice(TOKEN_SETTING.length), hash, may: parsePermissions(may), createdMs };
     tokens.set(
       hash,
       ends === undefined ? token : { ...token, expiresMs: typeof ends === "number" ? ends : 0 },
     );
   }
   const anyone = settings.get(ACCESS_SETTING);
-  return { anyone: anyone === undefined ? undefined : rightsOf(fieldsOf(anyone)["may"]), tokens };
+  return { anyone: anyone === undefined ? undefined : parsePermissions(parseObject(anyone)["may"]), tokens };
 }
 
-function fieldsOf(text: string): Record<string, unknown> {
+function parseObject(text: string): Record<string, unknown> {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
@@ -102,12 +102,12 @@ function fieldsOf(text: string): Record<string, unknown> {
   }
 }
 
-function rightsOf(value: unknown): Permissions {
+function parsePermissions(value: unknown): Permissions {
   const given = typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
   const known = PERMISSIONS.flatMap((permission) => {
     const prefixes = given[permission];
-    const areTexts = Array.isArray(prefixes) && prefixes.every((prefix) => typeof prefix === "string");
-    return areTexts ? [[permission, prefixes as string[]] as const] : [];
+    const areStrings = Array.isArray(prefixes) && prefixes.every((prefix) => typeof prefix === "string");
+    return areStrings ? [[permission, prefixes as string[]] as const] : [];
   });
   return Object.fromEntries(known);
 }

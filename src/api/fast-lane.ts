@@ -80,20 +80,20 @@ export class FastLane {
 class LaneConnection {
   readonly socket: Socket;
   readonly #options: LaneOptions;
-  readonly #onLeft: () => void;
+  readonly #onDetach: () => void;
   /** Due. */
-  #answer: LaneAnswer | undefined;
+  #response: LaneResponse | undefined;
   /** Whether more has come before the answer that is due. */
-  #isFollowed = false;
+  #hasMoreInput = false;
   #hasEnded = false;
-  #hasAsked = false;
+  #hasHadRequest = false;
   /** Most clients send the same headers again and again. */
   #latest: Headers | undefined;
 
-  constructor(socket: Socket, options: LaneOptions, onLeft: () => void) {
+  constructor(socket: Socket, options: LaneOptions, onDetach: () => void) {
     this.socket = socket;
     this.#options = options;
-    this.#onLeft = onLeft;
+    this.#onDetach = onDetach;
     socket.on("data", this.#onData);
     socket.on("end", this.#onEnd);
     socket.on("close", this.#onClose);
@@ -103,30 +103,30 @@ class LaneConnection {
   }
 
   get isIdle(): boolean {
-    return this.#hasAsked && this.#answer === undefined;
+    return this.#hasHadRequest && this.#response === undefined;
   }
 
   readonly #onData = (bytes: Buffer): void => {
-    if (this.#answer !== undefined) {
-      this.#isFollowed = true;
+    if (this.#response !== undefined) {
+      this.#hasMoreInput = true;
       return this.#putBack(bytes);
     }
     const request = this.#read(bytes);
     if (request === undefined) {
       this.#putBack(bytes);
-      return this.#leave();
+      return this.#handOver();
     }
-    if (!this.#hasAsked) {
-      this.#hasAsked = true;
+    if (!this.#hasHadRequest) {
+      this.#hasHadRequest = true;
       this.socket.setTimeout(this.#options.idleMs + GRACE_MS);
     }
-    const answer = new LaneAnswer(request, this.#options.idleMs, {
+    const response = new LaneResponse(request, this.#options.idleMs, {
       // Whoever stops the server wants this to be the last answer, and that is for the one to the latest request to say.
-      isFollowed: () => this.#isFollowed,
-      onAnswered: this.#onAnswered,
+      hasMoreInput: () => this.#hasMoreInput,
+      onResponded: this.#onResponded,
     });
-    this.#answer = answer;
-    this.#options.serve(request as unknown as IncomingMessage, answer as unknown as ServerResponse);
+    this.#response = response;
+    this.#options.serve(request as unknown as IncomingMessage, response as unknown as ServerResponse);
   };
 
   /** Undefined if it is none for the lane. */
@@ -139,7 +139,7 @@ class LaneConnection {
     const end = text.indexOf("\r\n\r\n", begin - 2) + 2;
     if (end < begin) return undefined;
     const lines = text.slice(begin, end);
-    if (this.#latest?.lines !== lines) this.#latest = headersIn(lines);
+    if (this.#latest?.lines !== lines) this.#latest = parseHeaders(lines);
     if (this.#latest === undefined || end + 2 + this.#latest.bodyBytes !== bytes.length) return undefined;
     const { headers, rawHeaders } = this.#latest;
     return new LaneRequest(
@@ -149,11 +149,11 @@ class LaneConnection {
   }
 
   /** The answer to the latest request is on its way. */
-  readonly #onAnswered = (isLast: boolean): void => {
-    this.#answer = undefined;
+  readonly #onResponded = (isLast: boolean): void => {
+    this.#response = undefined;
     const { socket } = this;
     if (isLast) socket.destroySoon();
-    else if (this.#isFollowed) this.#leave();
+    else if (this.#hasMoreInput) this.#handOver();
     else if (this.#hasEnded) socket.end();
     else if (socket.writableNeedDrain) {
       // A client that reads no answers gets no more of them.
@@ -168,9 +168,9 @@ class LaneConnection {
     this.socket.unshift(bytes);
   }
 
-  #leave(): void {
+  #handOver(): void {
     const { socket } = this;
-    this.#onLeft();
+    this.#onDetach();
     socket.off("data", this.#onData);
     socket.off("end", this.#onEnd);
     socket.off("close", this.#onClose);
@@ -184,17 +184,17 @@ class LaneConnection {
   /** A client that has sent its last byte may still wait for an answer. */
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
-    if (this.#answer === undefined) this.socket.end();
+    if (this.#response === undefined) this.socket.end();
   };
 
   readonly #onClose = (): void => {
-    this.#onLeft();
-    this.#answer?.abandon();
+    this.#onDetach();
+    this.#response?.abandon();
   };
 
   readonly #onTimeout = (): void => {
-    if (this.#answer !== undefined) return;
-    if (this.#hasAsked) this.socket.destroy();
+    if (this.#response !== undefined) return;
+    if (this.#hasHadRequest) this.socket.destroy();
     else this.#options.onSilence(this.socket);
   };
 }
@@ -207,7 +207,7 @@ interface Headers {
 }
 
 /** Undefined if one of them is for Node's server. */
-function headersIn(lines: string): Headers | undefined {
+function parseHeaders(lines: string): Headers | undefined {
   const headers: IncomingHttpHeaders = {};
   const rawHeaders: string[] = [];
   for (HEADER.lastIndex = 0; HEADER.lastIndex < lines.length; ) {
@@ -250,9 +250,9 @@ class LaneRequest {
     this.#body = body;
   }
 
-  on(event: string, hear: (chunk?: Buffer) => void): void {
-    if (event === "data" && this.#body.length > 0) queueMicrotask(() => hear(this.#body));
-    if (event === "end") queueMicrotask(hear);
+  on(event: string, listener: (chunk?: Buffer) => void): void {
+    if (event === "data" && this.#body.length > 0) queueMicrotask(() => listener(this.#body));
+    if (event === "end") queueMicrotask(listener);
   }
 
   off(): void {
@@ -264,31 +264,31 @@ class LaneRequest {
   }
 }
 
-interface Course {
+interface ResponseHooks {
   /** Whether the client has sent more since. */
-  readonly isFollowed: () => boolean;
-  readonly onAnswered: (isLast: boolean) => void;
+  readonly hasMoreInput: () => boolean;
+  readonly onResponded: (isLast: boolean) => void;
 }
 
 /** What the API and `@hono/node-server` use of a `ServerResponse`, for short answers. */
-class LaneAnswer {
+class LaneResponse {
   readonly req: LaneRequest;
   readonly socket: Socket;
   shouldKeepAlive: boolean = true;
   headersSent: boolean = false;
   writableFinished: boolean = false;
   readonly #idleMs: number;
-  readonly #course: Course;
+  readonly #hooks: ResponseHooks;
   #onAbandoned: (() => void) | undefined;
   #status: number = 200;
   #headers: OutgoingHttpHeaders = {};
   readonly #written: Uint8Array[] = [];
 
-  constructor(request: LaneRequest, idleMs: number, course: Course) {
+  constructor(request: LaneRequest, idleMs: number, hooks: ResponseHooks) {
     this.req = request;
     this.socket = request.socket;
     this.#idleMs = idleMs;
-    this.#course = course;
+    this.#hooks = hooks;
   }
 
   get destroyed(): boolean {
@@ -296,8 +296,8 @@ class LaneAnswer {
   }
 
   /** Tells of one event: that the client has gone before it was answered. */
-  on(event: string, hear: () => void): void {
-    if (event === "close") this.#onAbandoned = hear;
+  on(event: string, listener: () => void): void {
+    if (event === "close") this.#onAbandoned = listener;
   }
 
   off(): void {
@@ -321,7 +321,7 @@ class LaneAnswer {
   end(body: string | Uint8Array = ""): void {
     if (this.headersSent || this.socket.destroyed) return;
     this.headersSent = true;
-    if (this.#course.isFollowed()) this.shouldKeepAlive = true;
+    if (this.#hooks.hasMoreInput()) this.shouldKeepAlive = true;
     const { socket } = this;
     if (typeof body === "string" && this.#written.length === 0) {
       const bytes = Buffer.byteLength(body);
@@ -335,7 +335,7 @@ class LaneAnswer {
       socket.uncork();
     }
     this.writableFinished = true;
-    this.#course.onAnswered(!this.shouldKeepAlive);
+    this.#hooks.onResponded(!this.shouldKeepAlive);
   }
 
   destroy(): void {
@@ -354,8 +354,8 @@ class LaneAnswer {
       if (name.length === 14 && name.toLowerCase() === "content-length") hasLength = true;
     }
     if (!hasLength) head += `Content-Length: ${bytes}\r\n`;
-    const goesOn = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(this.#idleMs / 1_000)}\r\n`;
-    return `${head}Date: ${dateNow()}\r\n${this.shouldKeepAlive ? goesOn : "Connection: close\r\n"}\r\n`;
+    const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(this.#idleMs / 1_000)}\r\n`;
+    return `${head}Date: ${dateNow()}\r\n${this.shouldKeepAlive ? keepAlive : "Connection: close\r\n"}\r\n`;
   }
 }
 

@@ -58,7 +58,7 @@ export const SCHEME = "raftally-scheme";
  * Redirects, unless that would lead from https to http or the other way: then it forwards. While a cluster changes to
  * https, clients that do not know its authority keep working, and what came encrypted is not sent again in plain text.
  */
-export function redirectWithinScheme(passOn: ToLeader): ToLeader {
+export function redirectWithinScheme(forward: ToLeader): ToLeader {
   return async (request) => {
     const { call, ask, answer } = request;
     const scheme = call.header(SCHEME);
@@ -68,7 +68,7 @@ export function redirectWithinScheme(passOn: ToLeader): ToLeader {
     const staysWithin = result.url.startsWith(`${scheme}:`);
     return staysWithin || call.header(FORWARDED_BY.toLowerCase()) !== undefined
       ? redirectResponse(call, result)
-      : passOn(request);
+      : forward(request);
   };
 }
 
@@ -88,8 +88,8 @@ export async function redirectToLeader<T extends LeaderResult>({
  * that. A token is not sent on to another port by curl (`--location`) and fetch (Fetch, "HTTP-redirect fetch"), so its requests are
  * only redirected if the client says that it follows redirects itself.
  */
-export function passOnForPages(passOn: ToLeader, otherwise: ToLeader): ToLeader {
-  return (request) => (isHarmedByRedirects(request.call) ? passOn(request) : otherwise(request));
+export function passOnForPages(forward: ToLeader, otherwise: ToLeader): ToLeader {
+  return (request) => (isHarmedByRedirects(request.call) ? forward(request) : otherwise(request));
 }
 
 function isHarmedByRedirects(call: Call): boolean {
@@ -121,13 +121,13 @@ interface ForwardOptions {
   /** How long to look for a leader that takes the request, ms. */
   readonly holdMs: number;
   /** How long the leader may take for its answer, ms: a little more than nodes take for a write at most. */
-  readonly answerMs: number;
+  readonly responseMs: number;
   /** Whether a caller is redirected to a leader that this node cannot reach, instead of being held. */
   readonly orRedirect?: boolean;
 }
 
 /** Headers of a request that mean something to the leader. */
-const PASSED_ON = [
+const FORWARDED_HEADERS = [
   "accept",
   "authorization",
   "idempotency-key",
@@ -144,7 +144,7 @@ const LEADER_GONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["NOT_LEADER", "N
 const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 160;
 /** How often it is looked whether another node leads by now, for an answer that does not come, ms. */
-const WATCH_MS = 250;
+const CHECK_MS = 250;
 
 /** What is known of one request while it is being passed on. */
 interface ForwardProgress {
@@ -167,8 +167,8 @@ export function forwarding(
   orRedirect: boolean,
 ): ToLeader {
   const leader = (): NodeId | undefined => service.cluster.view.leader?.id;
-  const { forwardAnswerMs: answerMs = 6_000, forwardHoldMs: holdMs = 3_000 } = options;
-  return new Forwarder({ self: service.id, leader, answerMs, holdMs, orRedirect }).serve;
+  const { forwardAnswerMs: responseMs = 6_000, forwardHoldMs: holdMs = 3_000 } = options;
+  return new Forwarder({ self: service.id, leader, responseMs, holdMs, orRedirect }).serve;
 }
 
 export class Forwarder {
@@ -177,7 +177,7 @@ export class Forwarder {
   /** Whether a leader was ever reached by its URL: if so, one that is not is gone, and the next one will be. */
   #hasReached = false;
   /** Whether what was passed on came back here, as within a container where another node's URL is this one's. */
-  #comesBack = false;
+  #hasLooped = false;
 
   constructor(options: ForwardOptions) {
     this.#options = options;
@@ -188,7 +188,7 @@ export class Forwarder {
   readonly serve: ToLeader = async (request) => {
     // Where it came from is another node that held this one for the leader: in a circle nobody is served.
     const sender = request.call.header(FORWARDED_BY.toLowerCase());
-    if (sender === this.#options.self) this.#comesBack = true;
+    if (sender === this.#options.self) this.#hasLooped = true;
     if (sender !== undefined) return redirectToLeader(request);
     const startedMs = performance.now();
     const progress: ForwardProgress = {
@@ -205,7 +205,7 @@ export class Forwarder {
       if (answer !== undefined) return answer;
       const { unreached } = progress;
       const mayRedirect = this.#options.orRedirect === true && !progress.unknown;
-      if (mayRedirect && unreached !== undefined && (this.#comesBack || !this.#hasReached)) {
+      if (mayRedirect && unreached !== undefined && (this.#hasLooped || !this.#hasReached)) {
         return redirectResponse(request.call, unreached);
       }
       if (performance.now() - startedMs >= this.#options.holdMs) return this.#failure(request.call, progress);
@@ -221,15 +221,15 @@ export class Forwarder {
   ): Promise<Response | undefined> {
     // Asked anew each time: this node may lead by now, and while nobody does it holds the request.
     const result = await ask();
-    if (!isRedirect(result)) return this.#judged(answer(result), progress);
+    if (!isRedirect(result)) return this.#finalResponse(answer(result), progress);
     let target: LeaderRedirect | undefined = result;
     // The node that was thought to lead may know better. More than once would be chasing rumours.
     for (let hops = 0; target !== undefined && hops < 2; hops++) {
       const sent: RelayResult = await this.#send(call, target, { repeatable, startedMs: progress.startedMs });
       if (sent.kind === "answer") {
-        const hint = sent.status === 307 ? hintOf(sent, call) : undefined;
+        const hint = sent.status === 307 ? parseRedirect(sent, call) : undefined;
         if (hint === undefined) this.#hasReached = true;
-        if (hint === undefined) return this.#judgedAnswer(sent, { call, repeatable, progress });
+        if (hint === undefined) return this.#finalRelayedResponse(sent, { call, repeatable, progress });
         progress.reason = `${target.leader} does not lead any more`;
         target = hint;
         continue;
@@ -247,14 +247,14 @@ export class Forwarder {
     return undefined;
   }
 
-  #judgedAnswer(
-    sent: RelayAnswer,
+  #finalRelayedResponse(
+    sent: RelayResponse,
     about: { readonly call: Call; readonly repeatable: boolean; readonly progress: ForwardProgress },
   ): Promise<Response | undefined> | Response | undefined {
     sent.headers.set(FORWARDED_BY, this.#options.self);
     const response = new Response(sent.body, { status: sent.status, headers: sent.headers });
     if (sent.status < 300) return response;
-    const code = codeOf(sent.body);
+    const code = parseErrorCode(sent.body);
     if (code !== undefined && LEADER_GONE.has(code)) {
       about.progress.reason = "the leader is handing over";
       // A redirect would lead a caller out of a network that it cannot leave.
@@ -266,13 +266,13 @@ export class Forwarder {
       about.progress.reason = "the leader could not say whether it was done";
       return undefined;
     }
-    return this.#judged(response, about.progress);
+    return this.#finalResponse(response, about.progress);
   }
 
   /** After an attempt that may have been done, only an answer that holds for every attempt is one. */
-  async #judged(response: Response, progress: ForwardProgress): Promise<Response | undefined> {
+  async #finalResponse(response: Response, progress: ForwardProgress): Promise<Response | undefined> {
     if (!progress.unknown || response.status < 400) return response;
-    const code = codeOf(await response.clone().text());
+    const code = parseErrorCode(await response.clone().text());
     if (code !== undefined && ERRORS[code].byState) return response;
     progress.reason = "an earlier attempt got no answer, and this one was refused";
     return undefined;
@@ -283,17 +283,17 @@ export class Forwarder {
     { leader, url }: LeaderRedirect,
     { repeatable, startedMs }: { readonly repeatable: boolean; readonly startedMs: number },
   ): Promise<RelayResult> {
-    const { answerMs, holdMs } = this.#options;
+    const { responseMs, holdMs } = this.#options;
     const stop = new AbortController();
-    const look = (): void => {
+    const checkAbort = (): void => {
       const passedMs = performance.now() - startedMs;
       const now = this.#options.leader();
-      if (passedMs >= answerMs) stop.abort(new Error(`it took longer than ${answerMs} ms`));
+      if (passedMs >= responseMs) stop.abort(new Error(`it took longer than ${responseMs} ms`));
       else if (repeatable && now !== undefined && now !== leader && passedMs < holdMs) {
         stop.abort(new Error(`${now} leads by now`));
       }
     };
-    const watch = setInterval(look, Math.min(WATCH_MS, answerMs));
+    const watch = setInterval(checkAbort, Math.min(CHECK_MS, responseMs));
     try {
       const method = call.method === "HEAD" ? "GET" : call.method;
       const headers = this.#headersFor(call);
@@ -309,7 +309,7 @@ export class Forwarder {
       "x-request-id": call.requestId(),
       [FORWARDED_BY.toLowerCase()]: this.#options.self,
     };
-    for (const name of PASSED_ON) {
+    for (const name of FORWARDED_HEADERS) {
       const value = call.header(name);
       if (value !== undefined) headers[name] = value;
     }
@@ -331,21 +331,21 @@ export class Forwarder {
 }
 
 /** Where a node that does not lead sends a request. */
-function hintOf({ headers, body }: RelayAnswer, call: Call): LeaderRedirect | undefined {
+function parseRedirect({ headers, body }: RelayResponse, call: Call): LeaderRedirect | undefined {
   const location = headers.get("location");
   if (location?.endsWith(call.target) !== true) return undefined;
   const url = location.slice(0, location.length - call.target.length);
   if (!URL.canParse(url)) return undefined;
-  const { leader } = problemOf(body);
+  const { leader } = parseProblem(body);
   return leader === undefined ? undefined : { kind: "redirect", leader, url };
 }
 
-function codeOf(text: string): ErrorCode | undefined {
-  return problemOf(text).code;
+function parseErrorCode(text: string): ErrorCode | undefined {
+  return parseProblem(text).code;
 }
 
 /** What matters here of a problem document; nothing if it is none. */
-function problemOf(text: string): {
+function parseProblem(text: string): {
   readonly code?: ErrorCode;
   readonly leader?: NodeId;
 } {
@@ -377,7 +377,7 @@ interface RelayRequest {
 }
 
 /** A whole answer. */
-interface RelayAnswer {
+interface RelayResponse {
   readonly kind: "answer";
   readonly status: number;
   readonly headers: Headers;
@@ -386,7 +386,7 @@ interface RelayAnswer {
 }
 
 type RelayResult =
-  | RelayAnswer
+  | RelayResponse
   /** No byte of the request has left this node. */
   | { readonly kind: "notSent"; readonly reason: string }
   /** The other node may have acted, and its answer did not come, or not whole. */
@@ -404,7 +404,7 @@ const CONNECTIONS_MAX = 256;
 /** A node that does not even take the connection by then is as good as gone, ms. */
 const CONNECT_MS = 1_000;
 /** No answer of a node that is passed on is longer: a batch of 1,000 results with keys of 512 bytes. */
-const ANSWER_BYTES_MAX = 8_388_608;
+const RESPONSE_BYTES_MAX = 8_388_608;
 
 /** Belongs to one hop, not to the answer (RFC 9110, section 7.6.1), or is made anew for the next one. */
 const HOP_HEADERS: ReadonlySet<string> = new Set([
@@ -443,7 +443,7 @@ class Relay {
     return await new Promise((resolve) => {
       const exchange = new RelayExchange(signal, resolve);
       try {
-        agent.dispatch(optionsOf(request, base), exchange);
+        agent.dispatch(dispatchOptions(request, base), exchange);
       } catch (error) {
         // What undici refuses to send, such as a URL that is none, it throws.
         exchange.onResponseError(undefined, error instanceof Error ? error : new Error(String(error)));
@@ -457,7 +457,10 @@ async function newAgent(): Promise<Agent> {
   return new Agent({ connections: CONNECTIONS_MAX, connect: { timeout: CONNECT_MS } });
 }
 
-function optionsOf({ method, target, headers, body }: RelayRequest, base: string): Agent.DispatchOptions {
+function dispatchOptions(
+  { method, target, headers, body }: RelayRequest,
+  base: string,
+): Agent.DispatchOptions {
   const { origin, pathname } = new URL(base);
   return {
     origin,
@@ -501,13 +504,13 @@ class RelayExchange implements Dispatcher.DispatchHandler {
     headers: Readonly<Record<string, string | string[] | undefined>>,
   ): void {
     this.#status = status;
-    this.#headers = headersOf(headers);
+    this.#headers = relayedHeaders(headers);
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
     this.#bytes += chunk.length;
     this.#chunks.push(chunk);
-    if (this.#bytes > ANSWER_BYTES_MAX) this.#stop("its answer is longer than any that a node gives");
+    if (this.#bytes > RESPONSE_BYTES_MAX) this.#stop("its answer is longer than any that a node gives");
   }
 
   onResponseEnd(): void {
@@ -516,7 +519,7 @@ class RelayExchange implements Dispatcher.DispatchHandler {
   }
 
   onResponseError(_controller: unknown, error: Error): void {
-    this.#stop(reasonOf(error));
+    this.#stop(describeError(error));
   }
 
   readonly #giveUp = (): void => {
@@ -538,7 +541,7 @@ class RelayExchange implements Dispatcher.DispatchHandler {
   }
 }
 
-function headersOf(raw: Readonly<Record<string, string | string[] | undefined>>): Headers {
+function relayedHeaders(raw: Readonly<Record<string, string | string[] | undefined>>): Headers {
   const headers = new Headers();
   for (const [name, value] of Object.entries(raw)) {
     if (value === undefined || HOP_HEADERS.has(name)) continue;
@@ -559,7 +562,7 @@ const REASONS: Readonly<Record<string, string>> = {
   UND_ERR_SOCKET: "the connection broke",
 };
 
-function reasonOf(error: Error & { readonly code?: unknown }): string {
+function describeError(error: Error & { readonly code?: unknown }): string {
   const code = typeof error.code === "string" ? error.code : "";
   return REASONS[code] ?? certificateReason(code) ?? error.message;
 }

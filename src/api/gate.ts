@@ -23,7 +23,8 @@ export class Gate {
   /** The route's handler behind the gate. What nobody's page sent, with no limit, costs the look at one header. */
   guard({ handler, unlimited }: Route): ApiHandler {
     if (this.#limiter === undefined || unlimited === true) {
-      return (context) => (originOf(context) === undefined ? handler(context) : this.#pass(context, handler));
+      return (context) =>
+        requestOrigin(context) === undefined ? handler(context) : this.#pass(context, handler);
     }
     return async (context) => {
       await this.#limiter?.admit(context);
@@ -32,7 +33,7 @@ export class Gate {
   }
 
   async #pass(context: ApiContext, handler: ApiHandler): Promise<Response> {
-    const origin = originOf(context);
+    const origin = requestOrigin(context);
     if (
       origin !== undefined &&
       changesSomething(context.req.method) &&
@@ -52,13 +53,13 @@ export class Gate {
 
   /** Whether the page that sent the request may know more than that it was refused. */
   knows(context: ApiContext): boolean {
-    const origin = originOf(context);
+    const origin = requestOrigin(context);
     return origin !== undefined && this.#origins.allows(origin, context);
   }
 
   /** An answer on its way out. */
   leave(context: ApiContext, response: Response): Response {
-    const origin = originOf(context);
+    const origin = requestOrigin(context);
     if (origin !== undefined) this.#origins.mark(response, origin, context);
     return this.#limiter?.mark(response, context) ?? response;
   }
@@ -103,12 +104,12 @@ const PREFLIGHT_S = 600;
 const ORIGIN_CHARACTERS_MAX = 300;
 
 /** The page that a browser says the request comes from; undefined if it says nothing, as other clients do. */
-function originOf(context: ApiContext): string | undefined {
-  return headerOf(context, "origin");
+function requestOrigin(context: ApiContext): string | undefined {
+  return singleHeader(context, "origin");
 }
 
 /** A header of which there is but one. */
-function headerOf(context: ApiContext, name: "origin" | "host"): string | undefined {
+function singleHeader(context: ApiContext, name: "origin" | "host"): string | undefined {
   const incoming = context.env?.incoming;
   if (incoming === undefined) return context.req.raw.headers.get(name) ?? undefined;
   return incoming.headers[name];
@@ -118,7 +119,7 @@ function headerOf(context: ApiContext, name: "origin" | "host"): string | undefi
 export class Origins {
   readonly #service: NodeService;
   readonly #others: readonly string[];
-  #known: ReadonlySet<string> = new Set();
+  #allowed: ReadonlySet<string> = new Set();
   /** The view from which `#known` was computed. */
   #view: ClusterView | undefined;
 
@@ -131,17 +132,17 @@ export class Origins {
   /** Whether `origin` is that of a member's URL, or the request came to the very address that the page came from. */
   allows(origin: string, context: ApiContext): boolean {
     if (origin.length > ORIGIN_CHARACTERS_MAX) return false;
-    return this.#members().has(origin) || isOwnAddress(origin, headerOf(context, "host"));
+    return this.#members().has(origin) || isOwnAddress(origin, singleHeader(context, "host"));
   }
 
   #members(): ReadonlySet<string> {
     const { view } = this.#service.cluster;
-    if (view === this.#view) return this.#known;
+    if (view === this.#view) return this.#allowed;
     const { apiUrl, configuration } = view;
     const urls = [...this.#others, apiUrl, ...configuration.members.map(({ api }) => api)];
-    this.#known = new Set(urls.flatMap(originsOf));
+    this.#allowed = new Set(urls.flatMap(equivalentOrigins));
     this.#view = view;
-    return this.#known;
+    return this.#allowed;
   }
 
   /** Tells the browser of `origin` whether its page may see the answer. */
@@ -157,7 +158,7 @@ export class Origins {
 const LOOPBACK: readonly string[] = ["localhost", "127.0.0.1", "[::1]"];
 
 /** The origins of pages at a member's URL. */
-function originsOf(text: string): readonly string[] {
+function equivalentOrigins(text: string): readonly string[] {
   if (!URL.canParse(text)) return [];
   const url = new URL(text);
   if (!LOOPBACK.includes(url.hostname)) return [url.origin];

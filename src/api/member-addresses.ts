@@ -21,15 +21,15 @@ export class MemberAddresses {
     const now = performance.now();
     if (now - this.#readMs >= LOOKUP_MS) {
       this.#readMs = now;
-      this.#known = addressesOf(this.#service);
+      this.#known = resolveMembers(this.#service);
     }
-    return (await this.#known).has(plain(address));
+    return (await this.#known).has(unmapIPv4(address));
   }
 }
 
-async function addressesOf(service: NodeService): Promise<ReadonlySet<string>> {
+async function resolveMembers(service: NodeService): Promise<ReadonlySet<string>> {
   const { members } = service.cluster.view.configuration;
-  const hosts = members.flatMap(({ peer, api }) => [hostOf(`http://${peer}`), hostOf(api)]);
+  const hosts = members.flatMap(({ peer, api }) => [parseHost(`http://${peer}`), parseHost(api)]);
   const found = await Promise.all([...new Set(hosts)].map(resolve));
   return new Set(found.flat());
 }
@@ -44,12 +44,12 @@ async function resolve(host: string): Promise<readonly string[]> {
   }
 }
 
-function hostOf(url: string): string {
+function parseHost(url: string): string {
   if (!URL.canParse(url)) return "";
   return new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
 /** An IPv4 address as it is, also from a socket that speaks IPv6. */
-function plain(address: string): string {
+function unmapIPv4(address: string): string {
   return /^::ffff:([0-9.]+)$/i.exec(address)?.[1] ?? address;
 }

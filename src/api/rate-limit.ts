@@ -19,7 +19,7 @@ export class RateLimiter {
   readonly #limits: NodeLimits;
   readonly #peers: MemberAddresses;
   readonly #access: Pick<Authenticator, "identify">;
-  readonly #allowances = new WeakMap<ApiContext, Charge>();
+  readonly #charges = new WeakMap<ApiContext, Charge>();
 
   /** @param limits where requests are counted. */
   constructor(
@@ -43,13 +43,13 @@ export class RateLimiter {
     const address = incoming?.socket.remoteAddress;
     const headers = incoming?.headers;
     // The member that forwarded the request has counted it.
-    const isPassedOn = headers?.[FORWARDED_BY.toLowerCase()] !== undefined;
-    if (isPassedOn && address !== undefined && (await this.#peers.has(address))) return;
+    const isForwarded = headers?.[FORWARDED_BY.toLowerCase()] !== undefined;
+    if (isForwarded && address !== undefined && (await this.#peers.has(address))) return;
     const token = tokenOf(context);
     const name =
       token === undefined ? undefined : validTokenName(await this.#access.identify(token, "latest"));
     const charge = await this.#limits.charge(networkOf(address), name);
-    this.#allowances.set(context, charge);
+    this.#charges.set(context, charge);
     if (!charge.isRefused) return;
     const { requests, seconds } = this.#limit;
     const detail = `more than ${requests} requests in ${seconds} s with this ${charge.of}`;
@@ -58,12 +58,12 @@ export class RateLimiter {
 
   /** Adds the headers of draft-ietf-httpapi-ratelimit-headers. */
   mark(response: Response, context: ApiContext): Response {
-    const allowance = this.#allowances.get(context);
-    if (allowance === undefined) return response;
+    const charge = this.#charges.get(context);
+    if (charge === undefined) return response;
     const { requests, seconds } = this.#limit;
     response.headers.set("RateLimit-Policy", `"default";q=${requests};w=${seconds}`);
-    const wait = Math.ceil(allowance.resetMs / 1_000);
-    response.headers.set("RateLimit", `"default";r=${allowance.remaining};t=${wait}`);
+    const wait = Math.ceil(charge.resetMs / 1_000);
+    response.headers.set("RateLimit", `"default";r=${charge.remaining};t=${wait}`);
     return response;
   }
 }

@@ -120,11 +120,11 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
   const lane = new FastLane({
     serve,
     toNode,
-    onSilence: (socket) => answerClientError(SILENCE, socket, latest),
+    onSilence: (socket) => handleClientError(SILENCE, socket, latest),
     silenceMs: settings.headersTimeout,
     idleMs: settings.keepAliveTimeout,
   });
-  const take = (socket: Socket): void => {
+  const accept = (socket: Socket): void => {
     socket.once("close", () => latest.delete(socket));
     // Those who have to come back by https are told so by Node's server.
     if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
@@ -137,10 +137,10 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
       : new SecurePort({
           certificate: tls.certificate,
           handshakeMs: settings.headersTimeout,
-          onPlain: take,
-          onSecure: take,
+          onPlain: accept,
+          onSecure: accept,
         });
-  server.on("connection", secure?.accept ?? take);
+  server.on("connection", secure?.accept ?? accept);
   await listen(server, options);
   server.on("error", (error) => options.onError?.(error));
   let closed: Promise<void> | undefined;
@@ -162,13 +162,13 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
 
 /** Checks the head of a request, and passes the request to `api`. */
 function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
-  const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: answerOutside });
+  const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
   const slices = new Slices();
   return (incoming, outgoing) => {
     const host = hostProblem(incoming);
     if (host !== undefined) return refuseEarly(outgoing, host);
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
-    if (tls !== undefined && !noteScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
+    if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
     slices.run(() => {
       // The client has gone, and nothing has been done for it yet.
       if (incoming.socket.destroyed) return;
@@ -199,7 +199,7 @@ function connectionListener(server: Server): (socket: Socket) => void {
 const PROBES = /^\/(?:livez|readyz)(?:\?|$)/;
 
 /** Tells the routes how the request came. False if it should have come by https. */
-function noteScheme(incoming: IncomingMessage, { only }: ServerTls): boolean {
+function recordScheme(incoming: IncomingMessage, { only }: ServerTls): boolean {
   const isSecure = incoming.socket instanceof TLSSocket;
   incoming.headers[SCHEME] = isSecure ? "https" : "http";
   return isSecure || !only || PROBES.test(incoming.url ?? "");
@@ -286,7 +286,7 @@ function refuseEarly(outgoing: ServerResponse, refusal: EarlyRefusal): void {
 }
 
 /** Errors from outside the application: a `Host` that is none, or something thrown that is no `Error`. */
-function answerOutside(error: unknown): Response {
+function adapterErrorResponse(error: unknown): Response {
   const requestId = makeRequestId();
   if (error instanceof RequestError) {
     return problemResponse("INVALID_HEADER", { detail: "the Host header is not valid" }, requestId);
@@ -328,7 +328,7 @@ const HEADER_ERRORS: ReadonlySet<string> = new Set([
 /** An error of Node's server; `reason` is the parser's own fixed phrase, without a byte of the request. */
 type ClientError = Error & { readonly code?: string; readonly reason?: string };
 
-function refusalOf({ code = "", reason }: ClientError): EarlyRefusal {
+function toEarlyRefusal({ code = "", reason }: ClientError): EarlyRefusal {
   const known = CLIENT_ERRORS[code];
   if (known !== undefined) return known;
   const why = reason === undefined || reason === "" ? "" : `: ${reason}`;
@@ -361,7 +361,7 @@ function clientErrorListener(
 ): (error: ClientError, socket: Duplex) => void {
   const onError = (error: ClientError, socket: Duplex): void => {
     if (error.code === "ERR_HTTP_REQUEST_TIMEOUT" && hasQueuedRequests(socket)) extend(error, socket);
-    else answerClientError(error, socket, latest);
+    else handleClientError(error, socket, latest);
   };
   // Node reports the timeout of a request only once.
   const extend = (error: ClientError, socket: Duplex): void => {
@@ -382,7 +382,7 @@ function clientErrorListener(
  * Answers what is no request, if the client will take the answer for that: while an earlier request is under
  * way, the next answer on the connection would pass for the outcome of that one.
  */
-function answerClientError(error: ClientError, socket: Duplex, latest: LatestRequests): void {
+function handleClientError(error: ClientError, socket: Duplex, latest: LatestRequests): void {
   const pending = latest.get(socket);
   if (error.code === "ECONNRESET" || !socket.writable) {
     socket.destroy();
@@ -390,18 +390,18 @@ function answerClientError(error: ClientError, socket: Duplex, latest: LatestReq
     // A request that was only late may still come, and must not be carried out after it was refused.
     if (pending === undefined) REFUSED.add(socket);
     else pending.shouldKeepAlive = false;
-    refuseBytes(refusalOf(error), socket);
+    refuseBytes(toEarlyRefusal(error), socket);
   } else if (pending.req.complete) {
     // It has arrived whole and may be done by now: its own answer is the last on this connection.
     pending.shouldKeepAlive = false;
   } else if (isQueued(pending)) {
-    BROKEN_WHILE_QUEUED.set(pending, refusalOf(error));
+    BROKEN_WHILE_QUEUED.set(pending, toEarlyRefusal(error));
   } else if (!pending.headersSent) {
     // Broken inside its body, so it has not been acted upon, and no other answer is due before its own. If it was only
     // late, its handler does not get to see the rest.
     pending.req.pause();
     pending.shouldKeepAlive = false;
-    refuseBytes(refusalOf(error), socket);
+    refuseBytes(toEarlyRefusal(error), socket);
   } else {
     socket.destroy();
   }
@@ -460,7 +460,7 @@ async function closeServer(
   graceMs: number,
   { latest, lane, secure }: Connections,
 ): Promise<void> {
-  const endWhatLasts = (): void => {
+  const closeIdleAndStreams = (): void => {
     for (const outgoing of latest.values()) endStreamOf(outgoing);
     server.closeIdleConnections();
     lane.closeIdle();
@@ -469,7 +469,7 @@ async function closeServer(
   // A connection counts as idle while its request has arrived but was not read. After two turns it was.
   for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
   await new Promise<void>((resolve) => {
-    const idle = setInterval(endWhatLasts, IDLE_CHECK_MS);
+    const idle = setInterval(closeIdleAndStreams, IDLE_CHECK_MS);
     const cut = setTimeout(() => {
       server.closeAllConnections();
       lane.closeAll();
@@ -479,6 +479,6 @@ async function closeServer(
       clearTimeout(cut);
       resolve();
     });
-    endWhatLasts();
+    closeIdleAndStreams();
   });
 }

@@ -36,7 +36,7 @@ interface SseEvent {
 export const HEARTBEAT_MS = 10_000;
 const BUFFER_BYTES_MAX = 1_048_576;
 /** Clients reconnect after this time. */
-const BEGINNING = Buffer.from("retry: 1000\n\n");
+const PREAMBLE = Buffer.from("retry: 1000\n\n");
 const HEARTBEAT = Buffer.from(": heartbeat\n\n");
 const LINE_BREAK = /\r\n|\r|\n/;
 
@@ -110,7 +110,7 @@ export class SseStream {
       this.#held = [];
       setImmediate(() => this.#release());
     }
-    this.#write(BEGINNING);
+    this.#write(PREAMBLE);
     if (this.#outgoing?.destroyed === true) this.#finish();
   }
 
@@ -152,11 +152,11 @@ export class SseStream {
     else if (this.#outgoing.destroyed) return;
     else if (this.#held === undefined) this.#outgoing.write(bytes);
     else this.#held.push(bytes);
-    if (this.bufferedBytes > this.#bufferBytesMax) this.#cut();
+    if (this.bufferedBytes > this.#bufferBytesMax) this.#abort();
   }
 
   /** Ends the connection at once; what waits is forgotten. */
-  #cut(): void {
+  #abort(): void {
     this.#finish();
     this.#outgoing?.destroy();
   }

@@ -1,6 +1,6 @@
 /** What the main thread and the thread that serves HTTP do for each other. */
 
-import type { RefusalCounts, Uses } from "../access/index.ts";
+import type { RefusalCounts, TokenUses } from "../access/index.ts";
 import type {
   AnsweredRequest,
   ApiOptions,
@@ -53,11 +53,11 @@ export interface FrontEndSettings {
   /** The authorities whose certificates are trusted when a request is passed on, in PEM form; those that Node.js knows, if left out. */
   readonly authorities?: string | undefined;
   /** Its place among the threads that serve HTTP, from 0. */
-  readonly place: number;
+  readonly threadIndex: number;
   /** Whether there is more than one, so that what holds for the node is counted in the main thread. */
-  readonly isOneOfSeveral: boolean;
+  readonly hasSeveralThreads: boolean;
   /** Whether to report every request. */
-  readonly tellsRequests: boolean;
+  readonly reportsRequests: boolean;
 }
 
 /** A backup that the main thread holds until it is released. */
@@ -87,18 +87,18 @@ export interface NodeCalls extends ForwardedMethods {
   /** Of the other threads that serve HTTP. */
   readonly otherUses: () => Promise<readonly HttpUse[]>;
   /** As the other threads know it. */
-  readonly otherTokenUses: () => Promise<readonly Uses[]>;
+  readonly otherTokenUses: () => Promise<readonly TokenUses[]>;
   /** As the first thread writes it. */
   readonly metrics: (withCounters: boolean) => Promise<string>;
   readonly droppedLogLines: () => number;
-  readonly leftOut: (counters: number) => void;
-  readonly answered: (request: AnsweredRequest) => void;
-  readonly operated: (request: OperatorRequest) => void;
-  readonly refused: (counts: RefusalCounts) => void;
+  readonly logOmittedCounters: (counters: number) => void;
+  readonly logRequest: (request: AnsweredRequest) => void;
+  readonly logOperation: (request: OperatorRequest) => void;
+  readonly logRefusals: (counts: RefusalCounts) => void;
   /** An error while a request was served, or while listening. */
-  readonly failed: (error: Error, requestId?: string) => void;
+  readonly reportError: (error: Error, requestId?: string) => void;
   /** An invariant was violated. */
-  readonly broken: (error: Error) => void;
+  readonly reportViolation: (error: Error) => void;
 }
 
 export interface ListenFailure {
@@ -117,10 +117,10 @@ export interface FrontEndCalls {
   readonly setView: (view: ClusterView) => void;
   readonly ping: () => void;
   readonly use: () => HttpUse;
-  readonly tokenUses: () => Uses;
+  readonly tokenUses: () => TokenUses;
   readonly metrics: (withCounters: boolean) => Promise<string>;
-  readonly wrote: (id: number, result: PackedResult) => void;
-  readonly news: (id: number, news: TelemetryUpdate) => void;
+  readonly writeResult: (id: number, result: PackedResult) => void;
+  readonly telemetryUpdate: (id: number, update: TelemetryUpdate) => void;
   readonly close: (graceMs: number) => Promise<void>;
 }
 

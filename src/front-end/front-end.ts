@@ -46,7 +46,7 @@ export interface FrontEnd extends ApiServer {
 }
 
 /** What the threads of a door have in common. */
-interface Common {
+interface SharedState {
   readonly limits: NodeLimits;
   readonly links: Link<FrontEndCalls>[];
 }
@@ -58,42 +58,53 @@ interface Common {
 export async function startFrontEnd(service: LocalService, options: FrontEndOptions): Promise<FrontEnd> {
   const { api, hooks, operatorTokens = [], threads = 1, tls, authorities } = options;
   const { id, version } = service;
-  const isOneOfSeveral = threads > 1;
-  const server = isOneOfSeveral
+  const hasSeveralThreads = threads > 1;
+  const server = hasSeveralThreads
     ? { ...options.server, port: await unusedPort(options.server), reusePort: true }
     : options.server;
-  const redis = options.redis && { ...options.redis, reusePort: isOneOfSeveral };
-  const common = { limits: new OwnLimits(isOneOfSeveral ? api.rateLimit : undefined), links: [] };
-  const opening = Array.from({ length: threads }, (_, place) => {
-    const tellsRequests = hooks.onRequest !== undefined;
+  const redis = options.redis && { ...options.redis, reusePort: hasSeveralThreads };
+  const shared = { limits: new OwnLimits(hasSeveralThreads ? api.rateLimit : undefined), links: [] };
+  const opening = Array.from({ length: threads }, (_, threadIndex) => {
+    const reportsRequests = hooks.onRequest !== undefined;
     const settings: FrontEndSettings = {
-      ...{ id, version, api, server, redis, tls, authorities, place, isOneOfSeveral, tellsRequests },
+      ...{
+        id,
+        version,
+        api,
+        server,
+        redis,
+        tls,
+        authorities,
+        threadIndex,
+        hasSeveralThreads,
+        reportsRequests,
+      },
       operatorTokens,
       view: service.cluster.view,
     };
-    return attend(newThread(settings), service, { server, redis, hooks }, common);
+    return connectThread(newThread(settings), service, { server, redis, hooks }, shared);
   });
   const opened = await Promise.allSettled(opening);
-  const doors = opened.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
+  const frontEnds = opened.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
   const close = async (graceMs: number): Promise<void> => {
-    await Promise.all(doors.map((frontEnd) => frontEnd.close(graceMs)));
+    await Promise.all(frontEnds.map((frontEnd) => frontEnd.close(graceMs)));
   };
   const failure = opened.find((one) => one.status === "rejected");
   if (failure !== undefined) {
     await close(0);
     throw failure.reason;
   }
-  const [{ port } = server] = doors;
+  const [{ port } = server] = frontEnds;
   return {
     port,
     renew: (certificate) => {
-      for (const frontEnd of doors) frontEnd.renew(certificate);
+      for (const frontEnd of frontEnds) frontEnd.renew(certificate);
     },
     trust: (tokens) => {
-      for (const frontEnd of doors) frontEnd.trust(tokens);
+      for (const frontEnd of frontEnds) frontEnd.trust(tokens);
     },
     close,
-    silentMs: () => Math.max(...doors.map((frontEnd) => frontEnd.silentMs())),
+    silentMs: () => Math.max(...frontEnds.map((frontEnd) => frontEnd.silentMs())),
   };
 }
 
@@ -101,7 +112,7 @@ function newThread(settings: FrontEndSettings): Worker {
   // TypeScript in the repository, JavaScript in an installed package.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   const module = new URL(`./thread.${extension}`, import.meta.url);
-  const name = settings.place === 0 ? "raftally-http" : `raftally-http-${settings.place + 1}`;
+  const name = settings.threadIndex === 0 ? "raftally-http" : `raftally-http-${settings.threadIndex + 1}`;
   return new Worker(module, { workerData: settings, name });
 }
 
@@ -122,14 +133,14 @@ function unusedPort({ host, port }: FrontEndSettings["server"]): Promise<number>
 }
 
 /** Answers one thread of a door, and lets it listen. */
-export async function attend(
+export async function connectThread(
   worker: Worker,
   service: LocalService,
   { server, redis, hooks }: Pick<FrontEndOptions, "server" | "redis" | "hooks">,
-  common: Common = { limits: new OwnLimits(undefined), links: [] },
+  shared: SharedState = { limits: new OwnLimits(undefined), links: [] },
 ): Promise<FrontEnd> {
   const frontEnd = new Link<FrontEndCalls>(worker, queueMicrotask);
-  const unsubscribe = service.cluster.subscribe((view) => frontEnd.tell("setView", view));
+  const unsubscribe = service.cluster.subscribe((view) => frontEnd.notify("setView", view));
   let isClosing = false;
   const exited = new Promise<void>((resolve) => {
     const lost = (why: string, cause?: unknown): void => {
@@ -145,8 +156,11 @@ export async function attend(
       resolve();
     });
   });
-  common.links.push(frontEnd);
-  frontEnd.answer<NodeCalls>({ ...answersOf(service, hooks, frontEnd), ...answersForAll(common, frontEnd) });
+  shared.links.push(frontEnd);
+  frontEnd.serve<NodeCalls>({
+    ...nodeHandlers(service, hooks, frontEnd),
+    ...sharedHandlers(shared, frontEnd),
+  });
   const listening = await frontEnd.call("listen");
   const end = async (graceMs: number): Promise<void> => {
     isClosing = true;
@@ -174,12 +188,12 @@ export async function attend(
       throw refusal;
     }
   }
-  let askedMs: number | undefined;
-  const ask = (): number => {
+  let pingSentMs: number | undefined;
+  const ping = (): number => {
     const nowMs = performance.now();
     void frontEnd.call("ping").then(
       () => {
-        askedMs = undefined;
+        pingSentMs = undefined;
       },
       () => undefined,
     );
@@ -187,20 +201,23 @@ export async function attend(
   };
   return {
     port: listening,
-    renew: (certificate) => frontEnd.tell("renew", certificate),
-    trust: (tokens) => frontEnd.tell("trust", tokens),
+    renew: (certificate) => frontEnd.notify("renew", certificate),
+    trust: (tokens) => frontEnd.notify("trust", tokens),
     close,
     silentMs: () => {
-      askedMs ??= ask();
-      return performance.now() - askedMs;
+      pingSentMs ??= ping();
+      return performance.now() - pingSentMs;
     },
   };
 }
 
-type ForAll = "charge" | "enter" | "leave" | "otherUses" | "otherTokenUses" | "metrics";
+type SharedCalls = "charge" | "enter" | "leave" | "otherUses" | "otherTokenUses" | "metrics";
 
 /** What a thread asks of the others, or of what they have in common. */
-function answersForAll({ limits, links }: Common, frontEnd: Link<FrontEndCalls>): Pick<NodeCalls, ForAll> {
+function sharedHandlers(
+  { limits, links }: SharedState,
+  frontEnd: Link<FrontEndCalls>,
+): Pick<NodeCalls, SharedCalls> {
   const others = (): readonly Link<FrontEndCalls>[] => links.filter((link) => link !== frontEnd);
   return {
     charge: (address, token) => limits.charge(address, token),
@@ -213,16 +230,16 @@ function answersForAll({ limits, links }: Common, frontEnd: Link<FrontEndCalls>)
   };
 }
 
-function answersOf(
+function nodeHandlers(
   service: LocalService,
   hooks: FrontEndHooks,
   frontEnd: Link<FrontEndCalls>,
-): Omit<NodeCalls, ForAll> {
-  const followers = new Map<number, () => void>();
+): Omit<NodeCalls, SharedCalls> {
+  const subscriptions = new Map<number, () => void>();
   const backups = new Map<number, () => void>();
-  let backupsMade = 0;
+  let lastBackupId = 0;
   // The other thread gets a copy of the error, which has lost its class.
-  const orEnd = <T>(result: T): T => {
+  const checkInvariants = <T>(result: T): T => {
     if (!(result instanceof Promise)) return result;
     result.catch((error: unknown) => {
       if (error instanceof InvariantViolation) hooks.onFatal(error);
@@ -231,14 +248,14 @@ function answersOf(
   };
   const forwarded = FORWARDED_METHODS.map((name) => [
     name,
-    (...args: unknown[]) => orEnd(Reflect.apply(service[name], service, args)),
+    (...args: unknown[]) => checkInvariants(Reflect.apply(service[name], service, args)),
   ]);
   return {
     ...(Object.fromEntries(forwarded) as ForwardedMethods),
     write: (id, commands, bytes, items, rest) => {
       const bundle = { ...rest, items: unpackBundle(items), commands, bytes };
       service.writeBundle(bundle, (result) => {
-        frontEnd.tell("wrote", id, packResult(result));
+        frontEnd.notify("writeResult", id, packResult(result));
         // The core has more to do in this turn, and callers are waiting.
         frontEnd.flush();
       });
@@ -248,7 +265,7 @@ function answersOf(
       const result = await service.backup();
       if (result.kind === "failed") return result;
       const { release, ...backup } = result;
-      const id = ++backupsMade;
+      const id = ++lastBackupId;
       backups.set(id, release);
       return { ...backup, id };
     },
@@ -256,24 +273,24 @@ function answersOf(
       backups.get(id)?.();
       backups.delete(id);
     },
-    measures: () => orEnd(service.telemetry.measures()),
+    measures: () => checkInvariants(service.telemetry.measures()),
     follow: (id, options) => {
-      followers.set(
+      subscriptions.set(
         id,
-        service.telemetry.follow(options, (news) => frontEnd.tell("news", id, news)),
+        service.telemetry.follow(options, (update) => frontEnd.notify("telemetryUpdate", id, update)),
       );
     },
     unfollow: (id) => {
-      followers.get(id)?.();
-      followers.delete(id);
+      subscriptions.get(id)?.();
+      subscriptions.delete(id);
     },
     droppedLogLines: hooks.droppedLogLines,
-    leftOut: hooks.onLeftOut,
-    answered: (request) => hooks.onRequest?.(request),
-    operated: (request) => hooks.onOperated?.(request),
-    refused: (counts) => hooks.onRefused?.(counts),
-    failed: hooks.onError,
-    broken: ({ message, stack }) => {
+    logOmittedCounters: hooks.onLeftOut,
+    logRequest: (request) => hooks.onRequest?.(request),
+    logOperation: (request) => hooks.onOperated?.(request),
+    logRefusals: (counts) => hooks.onRefused?.(counts),
+    reportError: hooks.onError,
+    reportViolation: ({ message, stack }) => {
       const violation = new InvariantViolation(message);
       if (stack !== undefined) violation.stack = stack;
       hooks.onFatal(violation);

@@ -10,7 +10,7 @@
  * | file | contents |
  * |---|---|
  * | front-end.ts | the main thread's side: starts the thread, and answers it |
- * | thread.ts, remote-service.ts, gets.ts | the thread, and the node as it sees it |
+ * | thread.ts, remote-service.ts, get-batcher.ts | the thread, and the node as it sees it |
  * | probes.ts | `/livez` and `/readyz` at an address that no client fills |
  * | calls.ts | the calls between the two sides |
  */

@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { ListenError } from "../base/index.ts";
 import type { LocalService } from "../node/index.ts";
-import { type Check, leadsCheck, type ProbeAnswer, probeAnswer } from "../service/index.ts";
+import { type Check, leadsCheck, type ProbeResult, probeAnswer } from "../service/index.ts";
 
 export interface ProbeOptions {
   readonly host: string;
@@ -22,7 +22,7 @@ export interface ProbeServer {
 }
 
 /** A thread that has been silent for longer hangs, ms. A wave of 20,000 requests keeps it busy for some seconds. */
-const HANGS_MS = 30_000;
+const HUNG_MS = 30_000;
 /** Probes need few connections. */
 const CONNECTIONS_MAX = 64;
 
@@ -34,7 +34,7 @@ export function listenForProbes(service: LocalService, options: ProbeOptions): P
   const { host, port } = options;
   const settings = { requestTimeout: 5_000, headersTimeout: 5_000 };
   const server = createServer(settings, (request, response) => {
-    const answer = answerTo(request, service, options.silentMs);
+    const answer = probeResponse(request, service, options.silentMs);
     const body = `${answer.text}\n`;
     response.writeHead(answer.status, {
       "Content-Type": "text/plain; charset=utf-8",
@@ -67,24 +67,28 @@ function end({ method }: IncomingMessage, response: ServerResponse, body: string
   else response.end(body);
 }
 
-type Answer = Omit<ProbeAnswer, "status"> & { readonly status: ProbeAnswer["status"] | 404 };
+type ProbeResponse = Omit<ProbeResult, "status"> & { readonly status: ProbeResult["status"] | 404 };
 
-function answerTo(request: IncomingMessage, service: LocalService, silentMs: () => number): Answer {
+function probeResponse(
+  request: IncomingMessage,
+  service: LocalService,
+  silentMs: () => number,
+): ProbeResponse {
   const [path, query = ""] = (request.url ?? "").split("?");
-  const asked = new URLSearchParams(query);
-  const verbose = asked.has("verbose");
+  const parameters = new URLSearchParams(query);
+  const verbose = parameters.has("verbose");
   if (path === "/livez") return probeAnswer("livez", [httpCheck(silentMs())], verbose);
   if (path !== "/readyz") return { status: 404, text: "this address answers /livez and /readyz only" };
   const checks = service.checks();
   return probeAnswer(
     "readyz",
-    asked.has("leader") ? [...checks, leadsCheck(service.status())] : checks,
+    parameters.has("leader") ? [...checks, leadsCheck(service.status())] : checks,
     verbose,
   );
 }
 
 function httpCheck(silentMs: number): Check {
-  const ok = silentMs < HANGS_MS;
+  const ok = silentMs < HUNG_MS;
   const detail = ok
     ? ""
     : `the thread that serves HTTP has not answered for ${Math.round(silentMs / 1_000)} s`;

@@ -13,11 +13,11 @@ import {
 } from "../service/index.ts";
 import type { Link } from "../threads/index.ts";
 import { type FrontEndCalls, type FrontEndSettings, type NodeCalls, unpackResult } from "./calls.ts";
-import { Gets } from "./gets.ts";
+import { GetBatcher } from "./get-batcher.ts";
 
 export interface RemoteService extends NodeService {
   /** Handles what the main thread sends to this service. */
-  readonly handlers: Pick<FrontEndCalls, "setView" | "wrote" | "news">;
+  readonly handlers: Pick<FrontEndCalls, "setView" | "writeResult" | "telemetryUpdate">;
 }
 
 export function remoteService(
@@ -30,8 +30,8 @@ export function remoteService(
     view = next;
     cluster.publish();
   };
-  const { write, writeNow, wrote } = remoteWrites(node);
-  const { telemetry, news } = remoteTelemetry(node);
+  const { write, writeNow, writeResult } = remoteWrites(node);
+  const { telemetry, telemetryUpdate } = remoteTelemetry(node);
   return {
     ...node.proxy(FORWARDED_METHODS),
     id: settings.id,
@@ -45,29 +45,29 @@ export function remoteService(
       const result = await node.call("backup");
       if (result.kind === "failed") return result;
       const { id, ...backup } = result;
-      return { ...backup, release: () => node.tell("release", id) };
+      return { ...backup, release: () => node.notify("release", id) };
     },
-    handlers: { setView, wrote, news },
+    handlers: { setView, writeResult, telemetryUpdate },
   };
 }
 
 interface PendingBundle {
   readonly items: Bundle["items"];
-  readonly answer: (result: BundleResult) => void;
+  readonly onResult: (result: BundleResult) => void;
 }
 
 function remoteWrites(
   node: Link<NodeCalls>,
-): Pick<NodeService, "write" | "writeNow"> & Pick<FrontEndCalls, "wrote"> {
+): Pick<NodeService, "write" | "writeNow"> & Pick<FrontEndCalls, "writeResult"> {
   const pending = new Map<number, PendingBundle>();
   let lastId = 0;
   const newBundler = (options: Pick<Bundle, "failFast">): Bundler =>
-    new Bundler(({ items, commands, bytes, periods }, answer, isFull) => {
-      pending.set(++lastId, { items, answer });
+    new Bundler(({ items, commands, bytes, periods }, onResult, isFull) => {
+      pending.set(++lastId, { items, onResult });
       const rest = periods === undefined ? options : { ...options, periods };
       const args = [lastId, commands, bytes, packBundle({ items }), rest] as const;
       // The reply to a call means that the main thread has accepted the bundle.
-      const accepted = isFull ? node.call("write", ...args) : node.tell("write", ...args);
+      const accepted = isFull ? node.call("write", ...args) : node.notify("write", ...args);
       node.flush();
       return accepted;
     });
@@ -75,20 +75,20 @@ function remoteWrites(
   return {
     write: (command) => bundler.write(command),
     writeNow: (bundle) => failFast.writeAll(bundle),
-    wrote: (id, result) => {
-      const { items, answer } = defined(pending.get(id), "front end: each bundle has one result");
+    writeResult: (id, result) => {
+      const { items, onResult } = defined(pending.get(id), "front end: each bundle has one result");
       pending.delete(id);
-      answer(unpackResult(result, items));
+      onResult(unpackResult(result, items));
     },
   };
 }
 
 function remoteRead(node: Link<NodeCalls>): NodeService["read"] {
   // All reads in one message are served from the same state. Watches rely on that.
-  const withNextMessage = (send: () => void): void => node.join(send);
+  const withNextMessage = (send: () => void): void => node.beforeFlush(send);
   const gets = {
-    linearizable: new Gets((query) => node.call("read", query, "linearizable"), withNextMessage),
-    stale: new Gets((query) => node.call("read", query, "stale"), withNextMessage),
+    linearizable: new GetBatcher((query) => node.call("read", query, "linearizable"), withNextMessage),
+    stale: new GetBatcher((query) => node.call("read", query, "stale"), withNextMessage),
   };
   return (query, consistency, minIndex = 0) =>
     query.kind === "get" && query.per === undefined && minIndex === 0
@@ -98,7 +98,7 @@ function remoteRead(node: Link<NodeCalls>): NodeService["read"] {
 
 function remoteTelemetry(
   node: Link<NodeCalls>,
-): Pick<NodeService, "telemetry"> & Pick<FrontEndCalls, "news"> {
+): Pick<NodeService, "telemetry"> & Pick<FrontEndCalls, "telemetryUpdate"> {
   const listeners = new Map<number, (update: TelemetryUpdate) => void>();
   let lastId = 0;
   return {
@@ -107,13 +107,13 @@ function remoteTelemetry(
       follow: (options, listener) => {
         const id = ++lastId;
         listeners.set(id, listener);
-        node.tell("follow", id, options);
+        node.notify("follow", id, options);
         return () => {
           listeners.delete(id);
-          node.tell("unfollow", id);
+          node.notify("unfollow", id);
         };
       },
     },
-    news: (id, update) => listeners.get(id)?.(update),
+    telemetryUpdate: (id, update) => listeners.get(id)?.(update),
   };
 }

@@ -6,7 +6,7 @@ import { type ApiServer, createApi, Metrics, serveApi } from "../api/index.ts";
 import { defined, ListenError } from "../base/index.ts";
 import type { RedisServer } from "../resp/index.ts";
 import { type NodeLimits, OwnLimits, trustOnly } from "../service/index.ts";
-import { errorOf, Link } from "../threads/index.ts";
+import { Link, toCloneableError } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, ListenFailure, NodeCalls } from "./calls.ts";
 import { remoteService } from "./remote-service.ts";
 
@@ -20,42 +20,42 @@ let certificateEndsMs = settings.tls?.certificate.expiresMs;
 const metrics = new Metrics(service, {
   certificateEndsMs: () => certificateEndsMs,
   exportCounters: settings.api.exportCounters,
-  onLeftOut: (counters) => node.tell("leftOut", counters),
+  onLeftOut: (counters) => node.notify("logOmittedCounters", counters),
   droppedLogLines: () => node.call("droppedLogLines"),
   others: () => node.call("otherUses"),
-  ...(settings.place === 0 ? {} : { elsewhere: (withCounters) => node.call("metrics", withCounters) }),
+  ...(settings.threadIndex === 0 ? {} : { elsewhere: (withCounters) => node.call("metrics", withCounters) }),
 });
 /** Of HTTP and of Redis clients together. */
-const limits: NodeLimits = settings.isOneOfSeveral
+const limits: NodeLimits = settings.hasSeveralThreads
   ? {
       charge: (address, token) => node.call("charge", address, token),
       enter: (kind, most) => node.call("enter", kind, most),
-      leave: (kind) => node.tell("leave", kind),
+      leave: (kind) => node.notify("leave", kind),
     }
   : new OwnLimits(settings.api.rateLimit);
 let { operatorTokens } = settings;
 const access = new Authenticator(
   service,
   operatorTokens,
-  (counts) => node.tell("refused", counts),
+  (counts) => node.notify("logRefusals", counts),
   () => node.call("otherTokenUses"),
 );
 const api = createApi(service, {
   ...settings.api,
   access,
-  onOperated: (request) => node.tell("operated", request),
+  onOperated: (request) => node.notify("logOperation", request),
   metrics,
   limits,
-  onFatal: (error) => node.tell("broken", errorOf(error)),
-  onError: (error, requestId) => node.tell("failed", errorOf(error), requestId),
-  ...(settings.tellsRequests ? { onRequest: (request) => node.tell("answered", request) } : {}),
+  onFatal: (error) => node.notify("reportViolation", toCloneableError(error)),
+  onError: (error, requestId) => node.notify("reportError", toCloneableError(error), requestId),
+  ...(settings.reportsRequests ? { onRequest: (request) => node.notify("logRequest", request) } : {}),
 });
 let server: ApiServer | undefined;
 let redis: RedisServer | undefined;
 /** How long a write of a Redis client may take at the leader if nobody has said, ms. */
 const WRITE_MS = 6_000;
 
-async function failureOf(listening: Promise<number>): Promise<number | ListenFailure> {
+async function portOrFailure(listening: Promise<number>): Promise<number | ListenFailure> {
   try {
     return await listening;
   } catch (error) {
@@ -64,14 +64,14 @@ async function failureOf(listening: Promise<number>): Promise<number | ListenFai
   }
 }
 
-node.answer<FrontEndCalls>({
+node.serve<FrontEndCalls>({
   ...service.handlers,
   listen: () =>
-    failureOf(
+    portOrFailure(
       serveApi(api, {
         ...settings.server,
         tls: settings.tls,
-        onError: (error) => node.tell("failed", errorOf(error)),
+        onError: (error) => node.notify("reportError", toCloneableError(error)),
       }).then((opened) => {
         server = opened;
         return opened.port;
@@ -88,9 +88,9 @@ node.answer<FrontEndCalls>({
       access,
       token: operatorTokens.length === 0 ? undefined : () => memberToken(operatorTokens[0] ?? ""),
       rateLimit: rateLimit === undefined ? undefined : { limit: rateLimit, limits },
-      onError: (error: Error) => node.tell("failed", errorOf(error)),
+      onError: (error: Error) => node.notify("reportError", toCloneableError(error)),
     };
-    return await failureOf(
+    return await portOrFailure(
       serveRedis(service, options).then((opened) => {
         redis = opened;
         metrics.alsoUse(() => opened.use());

@@ -3,11 +3,11 @@
  * published here.
  */
 
-import { type Asked, CommandError } from "./plan.ts";
+import { CommandError, type CommandInput } from "./plan.ts";
 import { array, bulk, integer, nil, type Protocol } from "./replies.ts";
 
 /** What a subscriber may still do with the older protocol, which has no other place for messages. */
-const OF_SUBSCRIBERS: ReadonlySet<string> = new Set([
+const SUBSCRIBER_COMMANDS: ReadonlySet<string> = new Set([
   ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe"],
   ...["ping", "quit", "reset"],
 ]);
@@ -25,8 +25,8 @@ export class Channels {
   }
 
   /** Why a command has to wait until nothing is subscribed; undefined if it need not. */
-  problemOf(command: string, protocol: Protocol): string | undefined {
-    if (protocol === 3 || this.#count === 0 || OF_SUBSCRIBERS.has(command)) return undefined;
+  checkCommand(command: string, protocol: Protocol): string | undefined {
+    if (protocol === 3 || this.#count === 0 || SUBSCRIBER_COMMANDS.has(command)) return undefined;
     const allowed =
       "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
     return `ERR Can't execute '${command}': ${allowed}`;
@@ -38,7 +38,7 @@ export class Channels {
   }
 
   /** @throws {CommandError} */
-  add(kind: Kind, { args, protocol }: Asked): string {
+  add(kind: Kind, { args, protocol }: CommandInput): string {
     if (this.#count + args.length > NAMES_MAX || args.some((name) => name.length > NAME_BYTES_MAX))
       throw new CommandError(`ERR at most ${NAMES_MAX} subscriptions of ${NAME_BYTES_MAX} bytes`);
     const word = kind === "channels" ? "subscribe" : "psubscribe";
@@ -50,7 +50,7 @@ export class Channels {
   }
 
   /** Without names it takes all. */
-  remove(kind: Kind, { args, protocol }: Asked): string {
+  remove(kind: Kind, { args, protocol }: CommandInput): string {
     const word = kind === "channels" ? "unsubscribe" : "punsubscribe";
     const names = args.length === 0 ? [...this.#names[kind]] : args;
     if (names.length === 0) return message(protocol, [bulk(word), nil(protocol), integer(this.#count)]);

@@ -5,9 +5,9 @@
 
 import type { Permission } from "../access/index.ts";
 import * as counting from "./counting.ts";
-import { type Asked, CommandError, type Plan, SHOWN_MAX, shown, unknownSubcommand } from "./plan.ts";
+import { CommandError, type CommandInput, type Plan, SHOWN_MAX, shown, unknownSubcommand } from "./plan.ts";
 import { array, bulk, bytesOf, integer, map, OK, type Protocol, simple } from "./replies.ts";
-import { isScript, runScript, shaOf } from "./scripts.ts";
+import { isScript, runScript, sha1 } from "./scripts.ts";
 import type { Session } from "./session.ts";
 
 export interface CommandRow {
@@ -20,8 +20,8 @@ export interface CommandRow {
   /** The rights to its keys that it needs once access is required; more with some options, as `SET` with `GET`. */
   readonly needs: readonly Permission[];
   /** For people. */
-  readonly does: string;
-  readonly plan: (asked: Asked, session: Session) => Plan;
+  readonly description: string;
+  readonly plan: (input: CommandInput, session: Session) => Plan;
 }
 
 type Group = "counting" | "keys" | "connection" | "transactions" | "server";
@@ -38,10 +38,10 @@ function row(
   name: string,
   arity: number,
   [flags, keys, ...needs]: readonly [CommandRow["flags"], CommandRow["keys"], ...CommandRow["needs"]],
-  does: string,
+  description: string,
   plan: CommandRow["plan"],
 ): CommandRow {
-  return { name, arity, flags, keys, needs, does, plan };
+  return { name, arity, flags, keys, needs, description, plan };
 }
 
 const count = [WRITE, ONE_KEY, "count"] as const;
@@ -82,10 +82,10 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
     row("exists", -2, [READ, ALL_KEYS, "read"], "how many exist", counting.existing),
     row("touch", -2, [READ, ALL_KEYS, "read"], "how many exist", counting.existing),
     row("type", 2, read, "`string` or `none`", counting.type),
-    row("expire", -3, write, "ends a counter in seconds: `NX XX GT LT`", counting.ending("EX", "expire")),
-    row("pexpire", -3, write, "the same in ms", counting.ending("PX", "pexpire")),
-    row("expireat", -3, write, "ends it at a moment", counting.ending("EXAT", "expireat")),
-    row("pexpireat", -3, write, "the same in ms", counting.ending("PXAT", "pexpireat")),
+    row("expire", -3, write, "ends a counter in seconds: `NX XX GT LT`", counting.expire("EX", "expire")),
+    row("pexpire", -3, write, "the same in ms", counting.expire("PX", "pexpire")),
+    row("expireat", -3, write, "ends it at a moment", counting.expire("EXAT", "expireat")),
+    row("pexpireat", -3, write, "the same in ms", counting.expire("PXAT", "pexpireat")),
     row("persist", 2, write, "takes the end away", counting.persist),
     row("ttl", 2, read, "seconds left", counting.ttl),
     row("pttl", 2, read, "ms left", counting.pttl),
@@ -96,10 +96,10 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       -2,
       [["readonly"], NO_KEYS, "read"],
       "keys, a page at a time: `MATCH COUNT TYPE`",
-      (asked, session) => session.keyspace.scan(asked, session.runner),
+      (input, session) => session.keyspace.scan(input, session.runner),
     ),
-    row("keys", 2, [["readonly"], NO_KEYS, "read"], "keys by a glob, 100,000 at most", (asked, session) =>
-      session.keyspace.keys(asked, session.runner),
+    row("keys", 2, [["readonly"], NO_KEYS, "read"], "keys by a glob, 100,000 at most", (input, session) =>
+      session.keyspace.keys(input, session.runner),
     ),
     row("dbsize", 1, [READ, NO_KEYS, "read"], "how many counters there are", (_, session) =>
       session.keyspace.size(session.runner),
@@ -107,14 +107,14 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
   ],
   transactions: [
     row("multi", 1, free, "begins a transaction", (_, session) => session.multi()),
-    row("exec", 1, free, "carries it out", (asked, session) => session.exec(asked)),
+    row("exec", 1, free, "carries it out", (input, session) => session.exec(input)),
     row("discard", 1, free, "forgets it", (_, session) => session.discard()),
     row(
       "watch",
       -2,
       [["fast"], ALL_KEYS, "read"],
       "`EXEC` does nothing if one of them [has changed](#transactions)",
-      (asked, session) => session.watch(asked),
+      (input, session) => session.watch(input),
     ),
     row("unwatch", 1, free, "watches no more", (_, session) => session.unwatch()),
     row(
@@ -124,7 +124,7 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       "only the scripts of those rate limiters",
       ({ args, protocol }, { runner }) => {
         const unknown = "ERR there is no Lua here, and this script is none of those that are known";
-        return runScript(shaOf(args[0] ?? ""), args.slice(1), { protocol, runner, unknown });
+        return runScript(sha1(args[0] ?? ""), args.slice(1), { protocol, runner, unknown });
       },
     ),
     row(
@@ -142,7 +142,7 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
     ),
   ],
   connection: [
-    row("hello", -1, free, "chooses the protocol, 2 or 3", (asked, session) => session.hello(asked)),
+    row("hello", -1, free, "chooses the protocol, 2 or 3", (input, session) => session.hello(input)),
     row("ping", -1, free, "answers", ({ args, protocol }, { channels }) => {
       if (args.length > 1) throw arityError("ping");
       const [text] = args;
@@ -153,28 +153,28 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       if (args[0] !== "0") throw new CommandError("ERR DB index is out of range");
       return OK;
     }),
-    row("auth", -2, free, "signs in with a token; the user name does not matter", (asked, session) =>
-      session.auth(asked),
+    row("auth", -2, free, "signs in with a token; the user name does not matter", (input, session) =>
+      session.auth(input),
     ),
-    row("client", -2, free, "`ID SETNAME GETNAME SETINFO`", (asked, session) => session.client(asked)),
-    row("subscribe", -2, free, "confirms, but nothing is ever published", (asked, { channels }) =>
-      channels.add("channels", asked),
+    row("client", -2, free, "`ID SETNAME GETNAME SETINFO`", (input, session) => session.client(input)),
+    row("subscribe", -2, free, "confirms, but nothing is ever published", (input, { channels }) =>
+      channels.add("channels", input),
     ),
-    row("unsubscribe", -1, free, "takes that back", (asked, { channels }) =>
-      channels.remove("channels", asked),
+    row("unsubscribe", -1, free, "takes that back", (input, { channels }) =>
+      channels.remove("channels", input),
     ),
-    row("psubscribe", -2, free, "the same for patterns", (asked, { channels }) =>
-      channels.add("patterns", asked),
+    row("psubscribe", -2, free, "the same for patterns", (input, { channels }) =>
+      channels.add("patterns", input),
     ),
-    row("punsubscribe", -1, free, "takes that back", (asked, { channels }) =>
-      channels.remove("patterns", asked),
+    row("punsubscribe", -1, free, "takes that back", (input, { channels }) =>
+      channels.remove("patterns", input),
     ),
     row("reset", 1, free, "as a new connection", (_, session) => session.reset()),
     row("quit", -1, free, "ends the connection", (_, session) => session.quit()),
   ],
   server: [
     row("command", -1, free, "this table", ({ args, protocol }) => commandInfo(args, protocol)),
-    row("info", -1, free, "what a node says of itself", (asked, session) => session.info(asked)),
+    row("info", -1, free, "what a node says of itself", (input, session) => session.info(input)),
     row("config", -2, free, "`GET` is empty", ({ args, protocol }) => {
       const [what = "", name = ""] = args;
       if (what.toLowerCase() === "get" && args.length > 1) return map(protocol, []);
@@ -200,7 +200,7 @@ function script([what = "", ...rest]: readonly string[]): string {
   const word = what.toLowerCase();
   if (word === "exists") return array(rest.map((sha) => integer(isScript(sha) ? 1 : 0)));
   if (word !== "load" || rest.length !== 1) throw unknownSubcommand("SCRIPT", what);
-  const sha = shaOf(rest[0] ?? "");
+  const sha = sha1(rest[0] ?? "");
   if (!isScript(sha))
     throw new CommandError("ERR there is no Lua here, and this script is none of those that are known");
   return bulk(sha);
@@ -214,7 +214,7 @@ function arityError(name: string): CommandError {
  * The row of a request.
  * @throws {CommandError} if there is no such command, or it has another number of arguments.
  */
-export function commandFor(request: readonly string[]): CommandRow {
+export function findCommand(request: readonly string[]): CommandRow {
   const [name = "", ...args] = request;
   const found = BY_NAME.get(name) ?? BY_NAME.get(name.toLowerCase());
   if (found === undefined) {
@@ -235,9 +235,9 @@ function commandInfo(args: readonly string[], protocol: Protocol): string {
   if (word === "docs") return map(protocol, []);
   if (word === "") return array([...BY_NAME.values()].map(describe));
   if (word !== "info") throw unknownSubcommand("COMMAND", what);
-  const asked = names.length === 0 ? [...BY_NAME.keys()] : names;
+  const input = names.length === 0 ? [...BY_NAME.keys()] : names;
   return array(
-    asked.map((name) => {
+    input.map((name) => {
       const found = BY_NAME.get(name.toLowerCase());
       return found === undefined ? (protocol === 3 ? "_\r\n" : "*-1\r\n") : describe(found);
     }),
@@ -246,13 +246,13 @@ function commandInfo(args: readonly string[], protocol: Protocol): string {
 
 function describe({ name, arity, flags, keys }: CommandRow): string {
   const [first, last, step] = keys;
-  const places = [integer(first), integer(last), integer(step)];
+  const positions = [integer(first), integer(last), integer(step)];
   const nothing = array([]);
   return array([
     bulk(bytesOf(name)),
     integer(arity),
     array(flags.map(simple)),
-    ...places,
+    ...positions,
     nothing,
     nothing,
     nothing,

@@ -4,16 +4,16 @@ import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
 import { LIST_BYTES_MAX, listBytes } from "../counter/index.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
-import { CommandError, type Counting, type Plan } from "./plan.ts";
+import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
 import type { Admit } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { isPlainAdd, type Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
 
 /** Operations that are carried out together. */
-const TOGETHER_MAX = 10_000;
+const BATCH_OPERATIONS_MAX = 10_000;
 /** Commands with an identity each that are under way at the same time. */
-const EACH_MAX = 256;
+const IDEMPOTENT_IN_FLIGHT_MAX = 256;
 /** Commands that wait. Then the client waits, too. */
 const WAITING_MAX = 20_000;
 /** Refusals that wait. The client is cut off that sends more. */
@@ -31,7 +31,7 @@ const UNAUTHENTICATED_REPLY_BYTES_MAX = 65_536;
 /** A client that needs to authenticate is disconnected if it has not done so after this many ms. */
 export const AUTH_TIMEOUT_MS = 10_000;
 /** How often a client that waits is looked at, ms. */
-const LOOK_MS = 100;
+const RESUME_CHECK_MS = 100;
 /** A client that reads no replies is not read either once so many bytes wait for it, and is cut off after a while. */
 const UNREAD_BYTES_MAX = 1_048_576;
 const UNREAD_MS = 30_000;
@@ -40,7 +40,7 @@ const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands wait for a leader. Nothing was changed");
 /** A web page can make a browser send these. */
-const OF_BROWSERS = /^(?:post|host:)$/i;
+const HTTP_LINE = /^(?:post|host:)$/i;
 /** The limits and permissions of later requests depend on the result of these commands. */
 const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
 
@@ -57,7 +57,7 @@ export interface ConnectionParts {
 }
 
 /** What can be carried out with others, or is a reply already. */
-type Together = string | Counting;
+type Batchable = string | OperationPlan;
 
 export class Connection {
   readonly #socket: Socket;
@@ -86,31 +86,31 @@ export class Connection {
   /** Whether no more bytes are accepted. Requests that were received are still answered. */
   #isEnding = false;
   /** The reply behind all others, if the client has sent what makes no sense. */
-  #farewell: string | undefined;
+  #finalError: string | undefined;
   #out = "";
   /** Whether the client has to read before anything else is done for it. */
   #isUnread = false;
-  #whenRead: (() => void) | undefined;
+  #onDrain: (() => void) | undefined;
   /** While the client waits for its commands. */
-  #look: NodeJS.Timeout | undefined;
+  #pauseTimer: NodeJS.Timeout | undefined;
 
   constructor(socket: Socket, parts: ConnectionParts) {
     this.#socket = socket;
     this.#parts = parts;
-    socket.on("data", (chunk: Buffer) => this.#take(chunk));
+    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("drain", () => {
       socket.setTimeout(0);
       this.#isUnread = false;
-      this.#whenRead?.();
-      this.#readOn();
+      this.#onDrain?.();
+      this.#resume();
     });
     // Node.js does not count the time while the client still takes something of a write.
     socket.on("timeout", () => socket.destroy());
     // It may still read.
     socket.on("end", () => this.end());
     socket.on("close", () => {
-      this.#whenRead?.();
-      clearInterval(this.#look);
+      this.#onDrain?.();
+      clearInterval(this.#pauseTimer);
       clearTimeout(this.#authTimer);
     });
     // What it says is told by `close`.
@@ -138,7 +138,7 @@ export class Connection {
     ).unref();
   }
 
-  #take(chunk: Buffer): void {
+  #receive(chunk: Buffer): void {
     if (this.#isEnding || this.#isOver) return;
     this.#parser.feed(chunk);
     this.#hasInput = true;
@@ -165,14 +165,14 @@ export class Connection {
       }
       if (admit === undefined) this.#planBuffered();
       else await this.#chargeBuffered(admit);
-      if (this.#waiting >= WAITING_MAX) this.#wait();
+      if (this.#waiting >= WAITING_MAX) this.#pause();
       this.#begin();
       if (this.#mustDrain || this.#receivedBytes >= RECEIVED_BYTES_MAX) await this.#drained;
     }
     this.#isParsing = false;
     if (this.#isBacklogged) {
       this.#isBacklogged = false;
-      this.#readOn();
+      this.#resume();
     }
     if (this.#isEnding || this.#isOver) this.end();
   }
@@ -212,11 +212,11 @@ export class Connection {
     try {
       const request = this.#parser.next(this.#parts.session.identity.needsAuth);
       if (request === undefined) this.#hasInput = false;
-      else if (OF_BROWSERS.test(request[0] ?? "")) this.#socket.destroy();
+      else if (HTTP_LINE.test(request[0] ?? "")) this.#socket.destroy();
       else return request;
     } catch (failure) {
       if (!(failure instanceof ProtocolError)) throw failure;
-      this.#farewell = error(`ERR Protocol error: ${failure.message}`);
+      this.#finalError = error(`ERR Protocol error: ${failure.message}`);
       this.#isOver = true;
     }
     return undefined;
@@ -240,9 +240,9 @@ export class Connection {
     const { name, plan } = session.plan(request);
     // One add for all that are equal.
     const combines = isPlainAdd(plan) && this.#parts.admit === undefined;
-    const times = combines ? 1 + this.#parser.repeats(TOGETHER_MAX - 1) : 1;
+    const times = combines ? 1 + this.#parser.repeats(BATCH_OPERATIONS_MAX - 1) : 1;
     this.#parts.count(name, times);
-    this.#push(times === 1 ? plan : { ...(plan as Counting), times });
+    this.#push(times === 1 ? plan : { ...(plan as OperationPlan), times });
     if (session.isOver) this.#isOver = true;
     if (CHANGES_IDENTITY.test(name)) this.#mustDrain = true;
   }
@@ -260,20 +260,20 @@ export class Connection {
   }
 
   /** Lets the client wait until most of its commands are carried out, or no leader is known. */
-  #wait(): void {
-    if (this.#look !== undefined || this.#parts.runner.waitsForLeader) return;
+  #pause(): void {
+    if (this.#pauseTimer !== undefined || this.#parts.runner.waitsForLeader) return;
     this.#socket.pause();
-    this.#look = setInterval(() => {
-      if (this.#waiting < WAITING_MAX / 2 || this.#parts.runner.waitsForLeader) this.#readOn();
-    }, LOOK_MS);
+    this.#pauseTimer = setInterval(() => {
+      if (this.#waiting < WAITING_MAX / 2 || this.#parts.runner.waitsForLeader) this.#resume();
+    }, RESUME_CHECK_MS);
   }
 
-  #readOn(): void {
+  #resume(): void {
     if (this.#waiting < WAITING_MAX || this.#parts.runner.waitsForLeader) {
-      clearInterval(this.#look);
-      this.#look = undefined;
+      clearInterval(this.#pauseTimer);
+      this.#pauseTimer = undefined;
     }
-    if (this.#look === undefined && !this.#isUnread && !this.#isBacklogged) this.#socket.resume();
+    if (this.#pauseTimer === undefined && !this.#isUnread && !this.#isBacklogged) this.#socket.resume();
   }
 
   #begin(): void {
@@ -284,17 +284,17 @@ export class Connection {
     this.#isBusy = true;
     try {
       while (this.#plans.length > 0 && !this.#socket.destroyed) {
-        const group = this.#together();
-        const once = group.length === 0 ? this.#withIdentity() : [];
-        if (group.length > 0) this.#out += await this.#carryOut(group);
-        else if (once.length > 0) this.#out += (await this.#parts.runner.runEach(once)).join("");
-        else this.#out += await this.#carryOutNext();
+        const group = this.#takeBatch();
+        const idempotent = group.length === 0 ? this.#takeIdempotent() : [];
+        if (group.length > 0) this.#out += await this.#runBatch(group);
+        else if (idempotent.length > 0) this.#out += (await this.#parts.runner.runEach(idempotent)).join("");
+        else this.#out += await this.#runNext();
         this.#flush();
         if (this.#isUnread && !this.#socket.destroyed)
           await new Promise<void>((resolve) => {
-            this.#whenRead = resolve;
+            this.#onDrain = resolve;
           });
-        if (this.#look !== undefined && this.#waiting < WAITING_MAX / 2) this.#readOn();
+        if (this.#pauseTimer !== undefined && this.#waiting < WAITING_MAX / 2) this.#resume();
       }
     } catch (failure) {
       this.#fail(failure);
@@ -309,11 +309,11 @@ export class Connection {
   }
 
   /** The first of the waiting plans that can be carried out together; none if the next one has to be alone. */
-  #together(): readonly Together[] {
-    const group: Together[] = [];
+  #takeBatch(): readonly Batchable[] {
+    const group: Batchable[] = [];
     let [size, bytes, replyBytes] = [0, 0, 0];
     for (const plan of this.#plans) {
-      if (!isShared(plan) || replyBytes >= QUEUED_REPLY_BYTES_MAX) break;
+      if (!isBatchable(plan) || replyBytes >= QUEUED_REPLY_BYTES_MAX) break;
       replyBytes += replyBytesOf(plan);
       const times = timesOf(plan);
       if (typeof plan === "object") {
@@ -321,7 +321,7 @@ export class Connection {
         bytes += listBytes(plan.operations) * times;
       }
       // A single command may have more.
-      if (group.length > 0 && (size > TOGETHER_MAX || bytes > LIST_BYTES_MAX)) break;
+      if (group.length > 0 && (size > BATCH_OPERATIONS_MAX || bytes > LIST_BYTES_MAX)) break;
       group.push(plan);
       this.#waiting -= weightOf(plan);
     }
@@ -330,11 +330,11 @@ export class Connection {
   }
 
   /** The first of the waiting plans that each have an identity of their own. */
-  #withIdentity(): readonly Counting[] {
-    const group: Counting[] = [];
+  #takeIdempotent(): readonly OperationPlan[] {
+    const group: OperationPlan[] = [];
     for (const plan of this.#plans) {
       if (typeof plan === "string" || plan.kind !== "count" || plan.idempotency === undefined) break;
-      if (group.length === EACH_MAX) break;
+      if (group.length === IDEMPOTENT_IN_FLIGHT_MAX) break;
       group.push(plan);
       this.#waiting -= weightOf(plan);
     }
@@ -342,7 +342,7 @@ export class Connection {
     return group;
   }
 
-  async #carryOut(group: readonly Together[]): Promise<string> {
+  async #runBatch(group: readonly Batchable[]): Promise<string> {
     const counting = group.filter((plan) => typeof plan === "object");
     const replies = counting.length === 0 ? [] : await this.#parts.runner.run(counting);
     let [text, at] = ["", 0];
@@ -350,7 +350,7 @@ export class Connection {
     return text;
   }
 
-  async #carryOutNext(): Promise<string> {
+  async #runNext(): Promise<string> {
     const plan = this.#plans.shift() ?? "";
     this.#waiting -= weightOf(plan);
     assert(typeof plan === "object" && plan.kind === "ask", "resp: all others are carried out together");
@@ -375,8 +375,8 @@ export class Connection {
   }
 
   #finish(): void {
-    this.#out += this.#farewell ?? "";
-    this.#farewell = undefined;
+    this.#out += this.#finalError ?? "";
+    this.#finalError = undefined;
     this.#flush();
     // Clients in a pool do not notice that it ends, and would keep the server from stopping.
     if (!this.#socket.destroyed)
@@ -399,6 +399,6 @@ function replyBytesOf(plan: Plan): number {
   return typeof plan === "string" ? plan.length : (plan.replyBytes ?? 0);
 }
 
-function isShared(plan: Plan): plan is Together {
+function isBatchable(plan: Plan): plan is Batchable {
   return typeof plan === "string" || (plan.kind === "count" && plan.idempotency === undefined);
 }

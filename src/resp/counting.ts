@@ -14,101 +14,110 @@ import {
   type SetValue,
 } from "../counter/index.ts";
 import { inSeconds, isUnit, leftMs, parseAnyExpiry, parseExpiry } from "./expiry.ts";
-import { type Asked, CommandError, type Counting, int64Of, keyOf, resultOf, SYNTAX } from "./plan.ts";
+import {
+  CommandError,
+  type CommandInput,
+  firstResult,
+  type OperationPlan,
+  parseInt64,
+  parseKey,
+  SYNTAX,
+} from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol, simple } from "./replies.ts";
 
 const OVERFLOW = error("ERR increment or decrement would overflow");
 
-function look(key: string): Read {
+function read(key: string): Read {
   return { kind: "read", key };
 }
 
 /** Why an operation was refused, where that is no part of the command's meaning. */
-function refusalOf(outcome: Outcome | undefined): string {
+function refusalReply(outcome: Outcome | undefined): string {
   if (outcome?.kind !== "refused") return error("ERR the operation gave nothing");
   return outcome.code === "COUNTER_OVERFLOW" ? OVERFLOW : error(`${outcome.code} ${outcome.detail}`);
 }
 
-function count(operations: readonly ListedOperation[], answer: Counting["answer"]): Counting {
-  return { kind: "count", operations, answer };
+function count(operations: readonly ListedOperation[], reply: OperationPlan["reply"]): OperationPlan {
+  return { kind: "count", operations, reply };
 }
 
 /* Adding. */
 
-export function addOf(key: string, by: bigint): Add {
+export function makeAdd(key: string, by: bigint): Add {
   const add = { kind: "add", key, by } as const;
   // Redis makes the counter then too.
   return by === 0n ? { ...add, strict: true } : add;
 }
 
-function adding(argument: string | undefined, by: bigint): Counting {
-  return count([addOf(keyOf(argument), by)], ([outcome]) => {
-    const result = resultOf(outcome);
-    return result === undefined ? refusalOf(outcome) : integer(result.value);
+function addCommand(argument: string | undefined, by: bigint): OperationPlan {
+  return count([makeAdd(parseKey(argument), by)], ([outcome]) => {
+    const result = firstResult(outcome);
+    return result === undefined ? refusalReply(outcome) : integer(result.value);
   });
 }
 
-export function incr({ args }: Asked): Counting {
-  return adding(args[0], 1n);
+export function incr({ args }: CommandInput): OperationPlan {
+  return addCommand(args[0], 1n);
 }
 
-export function decr({ args }: Asked): Counting {
-  return adding(args[0], -1n);
+export function decr({ args }: CommandInput): OperationPlan {
+  return addCommand(args[0], -1n);
 }
 
-export function incrby({ args }: Asked): Counting {
-  return adding(args[0], int64Of(args[1]));
+export function incrby({ args }: CommandInput): OperationPlan {
+  return addCommand(args[0], parseInt64(args[1]));
 }
 
-export function decrby({ args }: Asked): Counting {
-  const by = int64Of(args[1]);
+export function decrby({ args }: CommandInput): OperationPlan {
+  const by = parseInt64(args[1]);
   if (by === -(2n ** 63n)) throw new CommandError("ERR decrement would overflow");
-  return adding(args[0], -by);
+  return addCommand(args[0], -by);
 }
 
 /** Printable and short, whatever the two are: other nodes get it in a header. */
-function onceOf(producer: string, id: string): IdempotencyToken {
+function idempotencyToken(producer: string, id: string): IdempotencyToken {
   const hash = createHash("sha256").update(`${producer.length} ${producer}${id}`, "latin1");
   return { kind: "key", key: `idmp-${hash.digest("base64url")}` };
 }
 
 /** `INCREX key [BYINT n] [LBOUND n] [UBOUND n] [SATURATE] [EX n | … | PERSIST] [ENX] [IDMP producer id]`. */
-export function increx({ args }: Asked): Counting {
-  const key = keyOf(args[0]);
-  const said = new Map<string, string>();
+export function increx({ args }: CommandInput): OperationPlan {
+  const key = parseKey(args[0]);
+  const options = new Map<string, string>();
   let expiry: Expiry | undefined;
-  let idempotency: Counting["idempotency"];
-  const say = (name: string, value: string): void => {
-    if (said.has(name)) throw new CommandError(SYNTAX);
-    said.set(name, value);
+  let idempotency: OperationPlan["idempotency"];
+  const setOption = (name: string, value: string): void => {
+    if (options.has(name)) throw new CommandError(SYNTAX);
+    options.set(name, value);
   };
   for (let at = 1; at < args.length; at++) {
     const word = (args[at] ?? "").toUpperCase();
     const value = args[at + 1];
-    if (word === "SATURATE" || word === "ENX") say(word, "");
-    else if (word === "PERSIST") say("end", word);
+    if (word === "SATURATE" || word === "ENX") setOption(word, "");
+    else if (word === "PERSIST") setOption("end", word);
     else if (value === undefined) throw new CommandError(SYNTAX);
     else if (word === "BYINT" || word === "LBOUND" || word === "UBOUND") {
-      say(word, value);
+      setOption(word, value);
       at++;
     } else if (isUnit(word)) {
-      say("end", word);
+      setOption("end", word);
       expiry = parseAnyExpiry(word, value, "increx");
       at++;
     } else if (word === "IDMP" && args[at + 2] !== undefined) {
-      say(word, value);
-      idempotency = onceOf(value, args[at + 2] ?? "");
+      setOption(word, value);
+      idempotency = idempotencyToken(value, args[at + 2] ?? "");
       at += 2;
     } else throw new CommandError(SYNTAX);
   }
-  const [isPersisting, isNew] = [said.get("end") === "PERSIST", said.has("ENX")];
+  const [isPersisting, isNew] = [options.get("end") === "PERSIST", options.has("ENX")];
   if (isNew && isPersisting) throw new CommandError(SYNTAX);
   if (isNew && expiry === undefined) throw new CommandError("ERR ENX flag requires an expiration");
-  const bound = (name: string): bigint | undefined => (said.has(name) ? int64Of(said.get(name)) : undefined);
-  const [min, max] = [bound("LBOUND"), bound("UBOUND")];
+  const parseLimit = (name: string): bigint | undefined =>
+    options.has(name) ? parseInt64(options.get(name)) : undefined;
+  const [min, max] = [parseLimit("LBOUND"), parseLimit("UBOUND")];
   if (min !== undefined && max !== undefined && min > max)
     throw new CommandError("ERR LBOUND can't be greater than UBOUND");
-  const by = int64Of(said.get("BYINT") ?? "1");
+  const by = parseInt64(options.get("BYINT") ?? "1");
   const add: Add = {
     kind: "add",
     key,
@@ -116,18 +125,18 @@ export function increx({ args }: Asked): Counting {
     strict: true,
     ...(min === undefined ? {} : { min }),
     ...(max === undefined ? {} : { max }),
-    ...(said.has("SATURATE") ? { saturate: true as const } : {}),
+    ...(options.has("SATURATE") ? { saturate: true as const } : {}),
     ...(expiry === undefined ? {} : { expiry: isNew ? expiry : { ...expiry, renews: true as const } }),
   };
   const forever: SetExpiry = { kind: "expire", key, expiry: undefined };
   const plan = count([isPersisting ? { kind: "batch", changes: [add, forever] } : add], ([outcome]) => {
-    const result = resultOf(outcome);
+    const result = firstResult(outcome);
     if (result !== undefined) return array([integer(result.value), integer(result.applied ?? by)]);
     if (outcome?.kind === "refused" && outcome.limit !== undefined)
       return array([integer(outcome.limit.value), integer(0)]);
     return outcome?.kind === "refused" && outcome.code === "COUNTER_OVERFLOW"
       ? error("ERR applied increment would overflow")
-      : refusalOf(outcome);
+      : refusalReply(outcome);
   });
   return idempotency === undefined ? plan : { ...plan, idempotency };
 }
@@ -140,7 +149,7 @@ interface SetOptions {
   readonly keepExpiry?: boolean;
 }
 
-function setOf(key: string, value: bigint, { ifRevision, expiry, keepExpiry }: SetOptions = {}): SetValue {
+function makeSet(key: string, value: bigint, { ifRevision, expiry, keepExpiry }: SetOptions = {}): SetValue {
   return {
     kind: "set",
     key,
@@ -151,8 +160,8 @@ function setOf(key: string, value: bigint, { ifRevision, expiry, keepExpiry }: S
   };
 }
 
-export function set({ args, protocol }: Asked): Counting {
-  const key = keyOf(args[0]);
+export function set({ args, protocol }: CommandInput): OperationPlan {
+  const key = parseKey(args[0]);
   let [condition, isGet, keepExpiry]: [SetOptions["ifRevision"], boolean, boolean] = [
     undefined,
     false,
@@ -173,48 +182,53 @@ export function set({ args, protocol }: Asked): Counting {
       expiry = args[++at];
     } else throw new CommandError(SYNTAX);
   }
-  const ends = unit === undefined ? undefined : parseExpiry(unit, expiry, "set");
-  const change = setOf(key, int64Of(args[1]), { ifRevision: condition, expiry: ends, keepExpiry });
-  if (!isGet) return count([change], ([outcome]) => (resultOf(outcome) === undefined ? nil(protocol) : OK));
-  return count([look(key), change], ([before]) => digits(before, protocol));
+  const parsedExpiry = unit === undefined ? undefined : parseExpiry(unit, expiry, "set");
+  const change = makeSet(key, parseInt64(args[1]), {
+    ifRevision: condition,
+    expiry: parsedExpiry,
+    keepExpiry,
+  });
+  if (!isGet)
+    return count([change], ([outcome]) => (firstResult(outcome) === undefined ? nil(protocol) : OK));
+  return count([read(key), change], ([before]) => valueReply(before, protocol));
 }
 
-export function setnx({ args }: Asked): Counting {
-  const change = setOf(keyOf(args[0]), int64Of(args[1]), { ifRevision: 0 });
-  return count([change], ([outcome]) => integer(resultOf(outcome) === undefined ? 0 : 1));
+export function setnx({ args }: CommandInput): OperationPlan {
+  const change = makeSet(parseKey(args[0]), parseInt64(args[1]), { ifRevision: 0 });
+  return count([change], ([outcome]) => integer(firstResult(outcome) === undefined ? 0 : 1));
 }
 
-function settingWithEnd(unit: "EX" | "PX", command: string): (asked: Asked) => Counting {
+function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput) => OperationPlan {
   return ({ args }) => {
     const expiry = parseExpiry(unit, args[1], command);
-    return count([setOf(keyOf(args[0]), int64Of(args[2]), { expiry })], ([outcome]) =>
-      resultOf(outcome) === undefined ? refusalOf(outcome) : OK,
+    return count([makeSet(parseKey(args[0]), parseInt64(args[2]), { expiry })], ([outcome]) =>
+      firstResult(outcome) === undefined ? refusalReply(outcome) : OK,
     );
   };
 }
 
-export const setex: (asked: Asked) => Counting = settingWithEnd("EX", "setex");
-export const psetex: (asked: Asked) => Counting = settingWithEnd("PX", "psetex");
+export const setex: (input: CommandInput) => OperationPlan = setWithExpiry("EX", "setex");
+export const psetex: (input: CommandInput) => OperationPlan = setWithExpiry("PX", "psetex");
 
-export function getset({ args, protocol }: Asked): Counting {
-  const key = keyOf(args[0]);
-  return count([look(key), setOf(key, int64Of(args[1]))], ([before]) => digits(before, protocol));
+export function getset({ args, protocol }: CommandInput): OperationPlan {
+  const key = parseKey(args[0]);
+  return count([read(key), makeSet(key, parseInt64(args[1]))], ([before]) => valueReply(before, protocol));
 }
 
-function pairsOf(args: readonly string[], command: string): readonly SetValue[] {
+function parsePairs(args: readonly string[], command: string): readonly SetValue[] {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   // The last value of a key counts.
   const values = new Map<string, bigint>();
-  for (let at = 0; at < args.length; at += 2) values.set(keyOf(args[at]), int64Of(args[at + 1]));
-  return [...values].map(([key, value]) => setOf(key, value));
+  for (let at = 0; at < args.length; at += 2) values.set(parseKey(args[at]), parseInt64(args[at + 1]));
+  return [...values].map(([key, value]) => makeSet(key, value));
 }
 
-export function mset({ args }: Asked): Counting {
-  return count(pairsOf(args, "mset"), () => OK);
+export function mset({ args }: CommandInput): OperationPlan {
+  return count(parsePairs(args, "mset"), () => OK);
 }
 
-export function msetnx({ args }: Asked): Counting {
-  const changes = pairsOf(args, "msetnx").map((change) => ({ ...change, ifRevision: 0 }));
+export function msetnx({ args }: CommandInput): OperationPlan {
+  const changes = parsePairs(args, "msetnx").map((change) => ({ ...change, ifRevision: 0 }));
   // Here, because commands that came with it share its fate later.
   if (changes.length > BATCH_MAX)
     throw new CommandError(`ERR too much for one step: at most ${BATCH_MAX} counters, all or none`);
@@ -223,70 +237,70 @@ export function msetnx({ args }: Asked): Counting {
 
 /* Reading. */
 
-function digits(outcome: Outcome | undefined, protocol: Protocol): string {
-  const result = resultOf(outcome);
+function valueReply(outcome: Outcome | undefined, protocol: Protocol): string {
+  const result = firstResult(outcome);
   return result === undefined || result.revision === 0 ? nil(protocol) : bulk(`${result.value}`);
 }
 
-export function get({ args, protocol }: Asked): Counting {
-  return count([look(keyOf(args[0]))], ([outcome]) => digits(outcome, protocol));
+export function get({ args, protocol }: CommandInput): OperationPlan {
+  return count([read(parseKey(args[0]))], ([outcome]) => valueReply(outcome, protocol));
 }
 
-export function mget({ args, protocol }: Asked): Counting {
-  const looks = args.map((argument) => look(keyOf(argument)));
-  return count(looks, (outcomes) => array(outcomes.map((outcome) => digits(outcome, protocol))));
+export function mget({ args, protocol }: CommandInput): OperationPlan {
+  const reads = args.map((argument) => read(parseKey(argument)));
+  return count(reads, (outcomes) => array(outcomes.map((outcome) => valueReply(outcome, protocol))));
 }
 
-export function getdel({ args, protocol }: Asked): Counting {
-  const key = keyOf(args[0]);
-  return count([look(key), { kind: "delete", key }], ([before]) => digits(before, protocol));
+export function getdel({ args, protocol }: CommandInput): OperationPlan {
+  const key = parseKey(args[0]);
+  return count([read(key), { kind: "delete", key }], ([before]) => valueReply(before, protocol));
 }
 
-export function getex({ args, protocol }: Asked): Counting {
-  const key = keyOf(args[0]);
+export function getex({ args, protocol }: CommandInput): OperationPlan {
+  const key = parseKey(args[0]);
   const word = (args[1] ?? "").toUpperCase();
-  const answer: Counting["answer"] = ([before]) => digits(before, protocol);
-  if (args.length === 1) return count([look(key)], answer);
+  const reply: OperationPlan["reply"] = ([before]) => valueReply(before, protocol);
+  if (args.length === 1) return count([read(key)], reply);
   if (word === "PERSIST" && args.length === 2)
-    return count([look(key), { kind: "expire", key, expiry: undefined }], answer);
+    return count([read(key), { kind: "expire", key, expiry: undefined }], reply);
   if (!isUnit(word) || args.length !== 3) throw new CommandError(SYNTAX);
   try {
-    return count([look(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex") }], answer);
+    return count([read(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex") }], reply);
   } catch (refusal) {
     if (!(refusal instanceof CommandError)) throw refusal;
     // Redis looks for the counter first.
     const refused = error(refusal.message);
-    return count([look(key)], ([before]) =>
+    return count([read(key)], ([before]) =>
       before !== undefined && exists(before) ? refused : nil(protocol),
     );
   }
 }
 
-export function strlen({ args }: Asked): Counting {
-  return count([look(keyOf(args[0]))], ([outcome]) => {
-    const result = resultOf(outcome);
+export function strlen({ args }: CommandInput): OperationPlan {
+  return count([read(parseKey(args[0]))], ([outcome]) => {
+    const result = firstResult(outcome);
     return integer(result === undefined || result.revision === 0 ? 0 : `${result.value}`.length);
   });
 }
 
 function exists(outcome: Outcome): boolean {
-  return (resultOf(outcome)?.revision ?? 0) > 0;
+  return (firstResult(outcome)?.revision ?? 0) > 0;
 }
 
-export function existing({ args }: Asked): Counting {
-  const looks = args.map((argument) => look(keyOf(argument)));
-  return count(looks, (outcomes) => integer(outcomes.filter(exists).length));
+export function existing({ args }: CommandInput): OperationPlan {
+  const reads = args.map((argument) => read(parseKey(argument)));
+  return count(reads, (outcomes) => integer(outcomes.filter(exists).length));
 }
 
-export function del({ args }: Asked): Counting {
-  const changes = args.map((argument): Delete => ({ kind: "delete", key: keyOf(argument) }));
+export function del({ args }: CommandInput): OperationPlan {
+  const changes = args.map((argument): Delete => ({ kind: "delete", key: parseKey(argument) }));
   return count(changes, (outcomes) =>
-    integer(outcomes.filter((outcome) => resultOf(outcome)?.changed === true).length),
+    integer(outcomes.filter((outcome) => firstResult(outcome)?.changed === true).length),
   );
 }
 
-export function type({ args }: Asked): Counting {
-  return count([look(keyOf(args[0]))], ([outcome]) =>
+export function type({ args }: CommandInput): OperationPlan {
+  return count([read(parseKey(args[0]))], ([outcome]) =>
     simple(outcome !== undefined && exists(outcome) ? "string" : "none"),
   );
 }
@@ -301,20 +315,23 @@ const CONDITIONS: Readonly<Record<string, NonNullable<SetExpiry["ifExpiry"]>>> =
 };
 
 /** `EXPIRE key n [NX | XX | GT | LT]`, and the same in ms or at a moment. */
-export function ending(unit: "EX" | "PX" | "EXAT" | "PXAT", command: string): (asked: Asked) => Counting {
+export function expire(
+  unit: "EX" | "PX" | "EXAT" | "PXAT",
+  command: string,
+): (input: CommandInput) => OperationPlan {
   return ({ args }) => {
-    const key = keyOf(args[0]);
+    const key = parseKey(args[0]);
     const words = args.slice(2).map((word) => word.toUpperCase());
     const unknown = words.findIndex((word) => !Object.hasOwn(CONDITIONS, word));
     if (unknown >= 0) throw new CommandError(`ERR Unsupported option ${args[unknown + 2]}`);
-    const said = new Set(words);
-    if (said.has("NX") && said.size > 1)
+    const options = new Set(words);
+    if (options.has("NX") && options.size > 1)
       throw new CommandError("ERR NX and XX, GT or LT options at the same time are not compatible");
-    if (said.has("GT") && said.has("LT"))
+    if (options.has("GT") && options.has("LT"))
       throw new CommandError("ERR GT and LT options at the same time are not compatible");
     const expiry = parseAnyExpiry(unit, args[1], command);
     const ifExpiry =
-      said.has("XX") && said.has("LT")
+      options.has("XX") && options.has("LT")
         ? "sooner"
         : CONDITIONS[words.find((word) => word !== "XX") ?? words[0] ?? ""];
     const change: SetExpiry = {
@@ -327,30 +344,32 @@ export function ending(unit: "EX" | "PX" | "EXAT" | "PXAT", command: string): (a
   };
 }
 
-export function persist({ args }: Asked): Counting {
-  return count([{ kind: "expire", key: keyOf(args[0]), expiry: undefined }], ([outcome]) =>
-    integer(resultOf(outcome)?.changed === true ? 1 : 0),
+export function persist({ args }: CommandInput): OperationPlan {
+  return count([{ kind: "expire", key: parseKey(args[0]), expiry: undefined }], ([outcome]) =>
+    integer(firstResult(outcome)?.changed === true ? 1 : 0),
   );
 }
 
-function telling(read: (leftMs: number) => number): (asked: Asked) => Counting {
+function ttlCommand(convert: (leftMs: number) => number): (input: CommandInput) => OperationPlan {
   return ({ args }) => ({
-    ...count([look(keyOf(args[0]))], ([outcome], time) => integer(read(leftMs(resultOf(outcome), time)))),
+    ...count([read(parseKey(args[0]))], ([outcome], time) =>
+      integer(convert(leftMs(firstResult(outcome), time))),
+    ),
     needsTime: true,
   });
 }
 
-export const ttl: (asked: Asked) => Counting = telling(inSeconds);
-export const pttl: (asked: Asked) => Counting = telling((ms) => ms);
+export const ttl: (input: CommandInput) => OperationPlan = ttlCommand(inSeconds);
+export const pttl: (input: CommandInput) => OperationPlan = ttlCommand((ms) => ms);
 
-function tellingMoment(unitMs: number): (asked: Asked) => Counting {
+function expireTimeCommand(unitMs: number): (input: CommandInput) => OperationPlan {
   return ({ args }) =>
-    count([look(keyOf(args[0]))], ([outcome]) => {
-      const result = resultOf(outcome);
+    count([read(parseKey(args[0]))], ([outcome]) => {
+      const result = firstResult(outcome);
       if (result?.expiresAt === undefined) return integer(leftMs(result, 0));
       return integer(Math.floor((result.expiresAt + (unitMs === 1 ? 0 : unitMs / 2)) / unitMs));
     });
 }
 
-export const expiretime: (asked: Asked) => Counting = tellingMoment(1_000);
-export const pexpiretime: (asked: Asked) => Counting = tellingMoment(1);
+export const expiretime: (input: CommandInput) => OperationPlan = expireTimeCommand(1_000);
+export const pexpiretime: (input: CommandInput) => OperationPlan = expireTimeCommand(1);

@@ -1,18 +1,18 @@
 /** How commands say when a counter ends, and how they hear of it. */
 
 import { EXPIRY_MS_MAX, type Expiry, INT64_MIN } from "../counter/index.ts";
-import { CommandError, int64Of, SYNTAX } from "./plan.ts";
+import { CommandError, parseInt64, SYNTAX } from "./plan.ts";
 
 /** Long before the first count. An end that is over takes its counter along. */
 const LONG_AGO: Expiry = { at: 1 };
 
 type Unit = "EX" | "PX" | "EXAT" | "PXAT";
 
-const UNITS: Readonly<Record<Unit, { readonly ms: bigint; readonly isMoment: boolean }>> = {
-  EX: { ms: 1_000n, isMoment: false },
-  PX: { ms: 1n, isMoment: false },
-  EXAT: { ms: 1_000n, isMoment: true },
-  PXAT: { ms: 1n, isMoment: true },
+const UNITS: Readonly<Record<Unit, { readonly ms: bigint; readonly isTimestamp: boolean }>> = {
+  EX: { ms: 1_000n, isTimestamp: false },
+  PX: { ms: 1n, isTimestamp: false },
+  EXAT: { ms: 1_000n, isTimestamp: true },
+  PXAT: { ms: 1n, isTimestamp: true },
 };
 
 export function isUnit(word: string): word is Unit {
@@ -22,19 +22,19 @@ export function isUnit(word: string): word is Unit {
 /** The end that an option such as `EX 60` gives. @throws {CommandError} if it has no value, or not more than 0. */
 export function parseExpiry(unit: Unit, argument: string | undefined, command: string): Expiry {
   if (argument === undefined) throw new CommandError(SYNTAX);
-  const end = parseAnyExpiry(unit, argument, command);
-  if (int64Of(argument) <= 0n) throw invalid(command);
-  return end;
+  const expiry = parseAnyExpiry(unit, argument, command);
+  if (parseInt64(argument) <= 0n) throw invalid(command);
+  return expiry;
 }
 
 /** As {@link parseExpiry}, but one that is over is no error. */
 export function parseAnyExpiry(unit: Unit, argument: string | undefined, command: string): Expiry {
-  const { ms, isMoment } = UNITS[unit];
-  const total = int64Of(argument) * ms;
+  const { ms, isTimestamp } = UNITS[unit];
+  const total = parseInt64(argument) * ms;
   // Redis takes every time that fits into 64 bits of ms. A past one is not stored, so only future ones are limited further.
   if (total > EXPIRY_MS_MAX || total < INT64_MIN) throw invalid(command);
   if (total <= 0n) return LONG_AGO;
-  return isMoment ? { at: Number(total) } : { afterMs: Number(total) };
+  return isTimestamp ? { at: Number(total) } : { afterMs: Number(total) };
 }
 
 function invalid(command: string): CommandError {

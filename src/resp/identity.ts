@@ -11,7 +11,7 @@ import {
   unmet,
 } from "../access/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
-import { CommandError, type Counting } from "./plan.ts";
+import { CommandError, type OperationPlan } from "./plan.ts";
 import { bytesOf } from "./replies.ts";
 
 const WRONG = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -19,20 +19,20 @@ const NOT_YET = "CLUSTERDOWN This node cannot say now whether it knows the token
 const NO_PASSWORD =
   "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
-type Desk = Pick<Authenticator, "identify" | "find" | "refusals">;
+type Access = Pick<Authenticator, "identify" | "find" | "refusals">;
 
 export class Identity {
-  readonly #desk: Desk;
+  readonly #access: Access;
   #token: string | undefined;
   #needsAuth = false;
 
-  constructor(authenticator: Desk) {
-    this.#desk = authenticator;
+  constructor(authenticator: Access) {
+    this.#access = authenticator;
   }
 
   /** From here on the connection is that of whoever has the token. @throws {CommandError} if nobody has it. */
   async signIn(token: string): Promise<void> {
-    const caller = await this.#desk.find(token);
+    const caller = await this.#access.find(token);
     if (caller === "unknown") throw new CommandError(WRONG);
     if ("kind" in caller) throw new CommandError(NOT_YET);
     if (caller.token === undefined) throw new CommandError(NO_PASSWORD);
@@ -50,7 +50,7 @@ export class Identity {
 
   /** Updates {@link needsAuth}. Returns a promise only if the tokens have to be read first. */
   refresh(): Promise<void> | undefined {
-    const caller = this.#desk.identify(this.#token, "latest");
+    const caller = this.#access.identify(this.#token, "latest");
     if (caller instanceof Promise) return caller.then((known) => this.#update(known));
     this.#update(caller);
     return undefined;
@@ -66,7 +66,7 @@ export class Identity {
 
   /** Counts a command that is refused because of {@link needsAuth}. */
   countRefusal(): void {
-    this.#desk.refusals.count("withoutToken");
+    this.#access.refusals.count("withoutToken");
   }
 
   /**
@@ -74,7 +74,7 @@ export class Identity {
    * Uses the cluster's current tokens: this node forwards writes with its own token, so the leader does not check the client's.
    */
   restrictions(): Restricted | Promise<Restricted> {
-    const caller = this.#desk.identify(this.#token, "current");
+    const caller = this.#access.identify(this.#token, "current");
     return caller instanceof Promise
       ? caller.then((known) => this.#restrictionsOf(known))
       : this.#restrictionsOf(caller);
@@ -85,7 +85,7 @@ export class Identity {
       if ("kind" in caller) return caller;
       if (caller.permissions === EVERYTHING) return undefined;
     }
-    return new Restrictions(caller, this.#desk.refusals);
+    return new Restrictions(caller, this.#access.refusals);
   }
 }
 
@@ -105,23 +105,23 @@ export class Restrictions {
   }
 
   /** Why a command is refused; undefined if it is not. */
-  problemOf({ operations }: Pick<Counting, "operations">): string | undefined {
-    return this.problemWith(operations.flatMap(needsOfListed));
+  checkPlan({ operations }: Pick<OperationPlan, "operations">): string | undefined {
+    return this.checkNeeds(operations.flatMap(needsOfListed));
   }
 
-  problemWith(needs: readonly Need[]): string | undefined {
+  checkNeeds(needs: readonly Need[]): string | undefined {
     const caller = this.#caller;
-    if (caller === "unknown") return this.#refuseStranger();
+    if (caller === "unknown") return this.#refuseAnonymous();
     const missing = unmet(caller.permissions, needs);
     if (missing === undefined) return undefined;
-    if (caller.token === undefined) return this.#refuseStranger();
+    if (caller.token === undefined) return this.#refuseAnonymous();
     this.#refusals.count("notAllowed");
     const text = refusalText(caller, missing);
     const shown = text.length > REFUSAL_CHARACTERS_MAX ? `${text.slice(0, REFUSAL_CHARACTERS_MAX)}...` : text;
     return `NOPERM ${bytesOf(shown)}`;
   }
 
-  #refuseStranger(): string {
+  #refuseAnonymous(): string {
     this.#refusals.count("withoutToken");
     return NOAUTH;
   }

@@ -15,7 +15,7 @@ type Section = readonly (readonly [name: string, value: string | number])[];
 export async function infoText(
   service: NodeService,
   use: PortUse,
-  asked: readonly string[],
+  requested: readonly string[],
 ): Promise<string> {
   const status = await service.status();
   const total = [...use.commands.values()].reduce((sum, count) => sum + count, 0);
@@ -63,7 +63,7 @@ export async function infoText(
         ? []
         : [["db0", `keys=${status.counters},expires=${Math.min(status.counters, status.ends)},avg_ttl=0`]],
   };
-  const wanted = new Set(asked.map((name) => name.toLowerCase()));
+  const wanted = new Set(requested.map((name) => name.toLowerCase()));
   const isAll = wanted.size === 0 || ["all", "default", "everything"].some((name) => wanted.has(name));
   return Object.entries(sections)
     .filter(([name]) => (isAll ? wanted.size > 0 || name !== "Commandstats" : wanted.has(name.toLowerCase())))

@@ -2,7 +2,7 @@
 
 import { compileGlob, GLOB_BYTES_MAX, hash52 } from "../base/index.ts";
 import type { NodeService } from "../service/index.ts";
-import { type Asked, type Asking, CommandError, SYNTAX } from "./plan.ts";
+import { type AsyncPlan, CommandError, type CommandInput, SYNTAX } from "./plan.ts";
 import { array, bulk, bytesOf, integer } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
@@ -34,7 +34,7 @@ export class Keyspace {
     this.#service = service;
   }
 
-  size(runner: Reader): Asking {
+  size(runner: Reader): AsyncPlan {
     return {
       kind: "ask",
       ask: async () => {
@@ -45,7 +45,7 @@ export class Keyspace {
     };
   }
 
-  keys({ args }: Asked, runner: Reader): Asking {
+  keys({ args }: CommandInput, runner: Reader): AsyncPlan {
     const pattern = parsePattern(args[0] ?? "");
     return {
       kind: "ask",
@@ -65,15 +65,15 @@ export class Keyspace {
    * `SCAN cursor [MATCH glob] [COUNT n] [TYPE name]`: by key, so that each that is there all the time comes once. A cursor is a hash of
    * the last key: it is remembered here, and other nodes find it again.
    */
-  scan({ args }: Asked, runner: Reader): Asking {
+  scan({ args }: CommandInput, runner: Reader): AsyncPlan {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
     if (!Number.isSafeInteger(cursor)) throw new CommandError("ERR invalid cursor");
-    let [pattern, count, isOurs] = [ALL_KEYS, PAGE_DEFAULT, true];
+    let [pattern, count, matchesType] = [ALL_KEYS, PAGE_DEFAULT, true];
     for (let at = 1; at < args.length; at += 2) {
       const [word, value] = [(args[at] ?? "").toUpperCase(), args[at + 1]];
       if (value === undefined) throw new CommandError(SYNTAX);
       if (word === "MATCH") pattern = parsePattern(value);
-      else if (word === "TYPE") isOurs = value.toLowerCase() === "string";
+      else if (word === "TYPE") matchesType = value.toLowerCase() === "string";
       else if (word === "COUNT" && /^[1-9][0-9]{0,9}$/.test(value)) count = Math.min(Number(value), PAGE_MAX);
       else throw new CommandError(SYNTAX);
     }
@@ -83,7 +83,7 @@ export class Keyspace {
         const after = cursor === 0 ? undefined : await this.#keyAt(cursor, runner, pattern.prefix);
         const { keys, last } = await readPage(runner, pattern, after, count);
         const next = last === undefined ? 0 : this.#remember(last);
-        return array([bulk(`${next}`), array(isOurs ? keys.map((key) => bulk(bytesOf(key))) : [])]);
+        return array([bulk(`${next}`), array(matchesType ? keys.map((key) => bulk(bytesOf(key))) : [])]);
       },
     };
   }

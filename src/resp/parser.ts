@@ -36,7 +36,7 @@ export class RequestParser {
   /** The arguments so far of an array that has not come whole. */
   #arguments: string[] = [];
   #missing = 0;
-  #taken = 0;
+  #requestBytes = 0;
 
   /** Bytes that were fed and are not parsed yet. */
   get bufferedBytes(): number {
@@ -78,14 +78,14 @@ export class RequestParser {
     const isArray = this.#text.charCodeAt(start) === STAR;
     const end = this.#lineEnd(isArray ? "too big mbulk count string" : "too big inline request");
     if (end === undefined) return undefined;
-    if (!isArray) return wordsOf(this.#text.slice(start, end));
-    const count = countIn(this.#text, start + 1, end);
+    if (!isArray) return splitInline(this.#text.slice(start, end));
+    const count = parseLength(this.#text, start + 1, end);
     if (needsAuth && count > UNAUTHENTICATED_ARGUMENTS_MAX)
       throw new ProtocolError("unauthenticated multibulk length");
     if (!(count <= ARGUMENTS_MAX)) throw new ProtocolError("invalid multibulk length");
     if (count <= 0) return [];
     this.#missing = count;
-    this.#taken = 0;
+    this.#requestBytes = 0;
     return this.#rest(needsAuth);
   }
 
@@ -99,18 +99,18 @@ export class RequestParser {
       }
       const lineEnd = this.#lineEnd("too big bulk count string");
       if (lineEnd === undefined) return undefined;
-      const length = countIn(this.#text, start + 1, lineEnd);
+      const length = parseLength(this.#text, start + 1, lineEnd);
       if (needsAuth && length > UNAUTHENTICATED_ARGUMENT_BYTES_MAX)
         throw new ProtocolError("unauthenticated bulk length");
       if (!(length >= 0 && length <= ARGUMENT_BYTES_MAX)) throw new ProtocolError("invalid bulk length");
-      if (this.#taken + length > REQUEST_BYTES_MAX) throw new ProtocolError("invalid bulk length");
+      if (this.#requestBytes + length > REQUEST_BYTES_MAX) throw new ProtocolError("invalid bulk length");
       const end = this.#at + length;
       if (this.#text.length < end + 2) {
         // Read again when more has come.
         this.#at = start;
         return undefined;
       }
-      this.#taken += length;
+      this.#requestBytes += length;
       this.#arguments.push(this.#text.slice(this.#at, end));
       this.#at = end + 2;
       this.#missing--;
@@ -132,7 +132,7 @@ export class RequestParser {
 }
 
 /** NaN if it is no number. */
-function countIn(text: string, from: number, to: number): number {
+function parseLength(text: string, from: number, to: number): number {
   const isNegative = text.charCodeAt(from) === MINUS;
   const start = isNegative ? from + 1 : from;
   if (to <= start || to - start > DIGITS_MAX) return Number.NaN;
@@ -153,7 +153,7 @@ const SPACE = /[ \t\n\v\f\r]/;
 const WORD_END = /[ \t\n\r]/;
 
 /** The words of a line, with quotes as a shell has them. */
-function wordsOf(line: string): readonly string[] {
+function splitInline(line: string): readonly string[] {
   const words: string[] = [];
   let at = 0;
   const isSpace = (character: string | undefined): boolean =>

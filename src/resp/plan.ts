@@ -11,14 +11,14 @@ import {
 import type { Protocol } from "./replies.ts";
 
 /** Operations that may share a log entry with those of other commands. */
-export interface Counting {
+export interface OperationPlan {
   readonly kind: "count";
   readonly operations: readonly ListedOperation[];
   /**
    * @param outcomes one for each operation.
    * @param time the cluster's when they were carried out, ms since 1970.
    */
-  readonly answer: (outcomes: readonly Outcome[], time: number) => string;
+  readonly reply: (outcomes: readonly Outcome[], time: number) => string;
   /** Whether `answer` looks at the time. */
   readonly needsTime?: true;
   /** Makes it count once, however often it is sent. */
@@ -26,7 +26,7 @@ export interface Counting {
   /** Resolves when the command before it is done. It may begin sooner where both then keep their order. */
   readonly after?: Promise<unknown>;
   /** Whether it is a transaction, whose reply is an array. */
-  readonly isWhole?: true;
+  readonly isTransaction?: true;
   /** How often it came in a row, of an add that answers with the value; 1 if left out. */
   readonly times?: number;
   /** For a transaction: the size of the replies that are already built. */
@@ -34,15 +34,15 @@ export interface Counting {
 }
 
 /** What needs more than operations. It is asked when all commands before it are done. */
-export interface Asking {
+export interface AsyncPlan {
   readonly kind: "ask";
   readonly ask: () => Promise<string>;
-  /** See {@link Counting.replyBytes}. */
+  /** See {@link OperationPlan.replyBytes}. */
   readonly replyBytes?: number;
 }
 
 /** A string is the whole reply. */
-export type Plan = string | Counting | Asking;
+export type Plan = string | OperationPlan | AsyncPlan;
 
 /** Refuses one command. The connection goes on. */
 export class CommandError extends Error {
@@ -58,7 +58,7 @@ export class CommandError extends Error {
 }
 
 /** What a command is planned with. */
-export interface Asked {
+export interface CommandInput {
   /** Without the name of the command. */
   readonly args: readonly string[];
   readonly protocol: Protocol;
@@ -71,7 +71,7 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const ASCII = /^[\x20-\x7e]*$/;
 
 /** @throws {CommandError} if no counter can have this key. */
-export function keyOf(argument = ""): string {
+export function parseKey(argument = ""): string {
   const key = ASCII.test(argument) ? argument : decoded(argument);
   const problem = keyProblem(key);
   if (problem !== undefined) throw new CommandError(`ERR invalid key: it ${problem}`);
@@ -89,18 +89,18 @@ function decoded(argument: string): string {
 const CANONICAL = /^(?:0|-?[1-9][0-9]{0,18})$/;
 
 /** @throws {CommandError} unless it is an integer as Redis writes it. */
-export function int64Of(argument = "", otherwise: string = NO_INTEGER): bigint {
+export function parseInt64(argument = "", otherwise: string = NO_INTEGER): bigint {
   const value = CANONICAL.test(argument) ? BigInt(argument) : undefined;
   if (value === undefined || value < INT64_MIN || value > INT64_MAX) throw new CommandError(otherwise);
   return value;
 }
 
 /** The result of an operation that gives one; undefined if it was refused. */
-export function resultOf(outcome: Outcome | undefined): CounterNow | undefined {
+export function firstResult(outcome: Outcome | undefined): CounterResult | undefined {
   return outcome?.kind === "done" ? outcome.results[0] : undefined;
 }
 
-interface CounterNow {
+interface CounterResult {
   readonly value: bigint;
   /** 0 if the counter does not exist. */
   readonly revision: number;

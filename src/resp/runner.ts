@@ -35,7 +35,7 @@ import {
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
-import { CommandError, type Counting, type Plan } from "./plan.ts";
+import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
 import { error, integers } from "./replies.ts";
 import type { ToLeader } from "./to-leader.ts";
 
@@ -45,11 +45,11 @@ type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 /** How long a command waits for a leader, ms. */
 const HOLD_MS = 3_000;
 /** Refusals that pass, and after which nothing was changed. */
-const PASSING: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
+const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 /** How long a command waits before it asks a full node again, ms. */
-const FULL_MS = 20;
+const OVERLOAD_RETRY_MS = 20;
 /** Adds that are handed on together, by their bytes: some hundred counters. Equal ones count once. */
-const GATHERED_BYTES = 16_384;
+const BUNDLE_BYTES = 16_384;
 
 /** Refuses an operation that must not enter the log. Nothing was changed. */
 class Inadmissible extends CommandError {}
@@ -84,9 +84,9 @@ export class Runner {
     this.#service = service;
     this.#identity = identity;
     const writeNow: NodeService["write"] = async (command) => {
-      const gathered = new Combiner();
-      const ticket = gathered.add(command);
-      return resultOf(await service.writeNow(gathered.take()), ticket);
+      const combiner = new Combiner();
+      const ticket = combiner.add(command);
+      return resultOf(await service.writeNow(combiner.take()), ticket);
     };
     this.#writeLocally = withUpgradeGate(service.cluster, writeNow, 0);
     this.#toLeader = toLeader;
@@ -100,7 +100,7 @@ export class Runner {
   }
 
   /** The replies to commands that came together: one for each, of all its times. */
-  async run(given: readonly Counting[]): Promise<readonly string[]> {
+  async run(given: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
       const restrictions = this.#restrictions();
       const own = restrictions instanceof Promise ? await restrictions : restrictions;
@@ -117,35 +117,35 @@ export class Runner {
     return own instanceof Promise || isFailed(own) ? this.#restrictionsLater(own) : own;
   }
 
-  async #restrictionsLater(asked: Restricted | Promise<Restricted>): Promise<Restrictions | undefined> {
-    let ask = (): typeof asked => asked;
-    const { restrictions } = await this.#held(async () => {
-      const own = await ask();
-      ask = () => this.#identity.restrictions();
+  async #restrictionsLater(first: Restricted | Promise<Restricted>): Promise<Restrictions | undefined> {
+    let next = (): typeof first => first;
+    const { restrictions } = await this.#withRetries(async () => {
+      const own = await next();
+      next = () => this.#identity.restrictions();
       return isFailed(own) ? own : { kind: "known", restrictions: own };
     });
     return restrictions;
   }
 
-  async #runAllowed(given: readonly Counting[], restrictions: Restrictions): Promise<readonly string[]> {
-    const problems = given.map((plan) => restrictions.problemOf(plan));
+  async #runAllowed(given: readonly OperationPlan[], restrictions: Restrictions): Promise<readonly string[]> {
+    const problems = given.map((plan) => restrictions.checkPlan(plan));
     const allowed = given.filter((_, at) => problems[at] === undefined);
     const replies = allowed.length === 0 ? [] : await this.#runAll(allowed);
     let at = 0;
-    return problems.map((problem, place) =>
-      problem === undefined ? (replies[at++] ?? "") : error(problem).repeat(given[place]?.times ?? 1),
+    return problems.map((problem, index) =>
+      problem === undefined ? (replies[at++] ?? "") : error(problem).repeat(given[index]?.times ?? 1),
     );
   }
 
-  async #runAll(given: readonly Counting[]): Promise<readonly string[]> {
+  async #runAll(given: readonly OperationPlan[]): Promise<readonly string[]> {
     if (given.every(isPlainAdd) && this.#leadership.writesLocally) return await this.#add(given);
-    return ofEach(given, await this.#run(given.flatMap(oneByOne)));
+    return joinRepeats(given, await this.#run(given.flatMap(expandRepeats)));
   }
 
-  async #run(plans: readonly Counting[]): Promise<readonly string[]> {
+  async #run(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const operations = plans.flatMap((plan) => plan.operations);
     try {
-      if (operations.every(isLook)) return await this.#read(plans, operations);
+      if (operations.every(isRead)) return await this.#read(plans, operations);
       const [first] = operations;
       const { idempotency, needsTime, after } = defined(plans[0], "resp: there is a command");
       // With an identity it is a list too: that is what the leader hears from other nodes.
@@ -154,9 +154,9 @@ export class Runner {
         first !== undefined &&
         needsTime === undefined &&
         idempotency === undefined;
-      if (isAlone) return this.#tell(plans, [await this.#write(first)], 0);
-      const { parts, time } = listOf(await this.#write({ kind: "list", operations }, idempotency, after));
-      return this.#tell(plans, parts, time);
+      if (isAlone) return this.#replies(plans, [await this.#write(first)], 0);
+      const { parts, time } = listResult(await this.#write({ kind: "list", operations }, idempotency, after));
+      return this.#replies(plans, parts, time);
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       if (refusal instanceof Inadmissible && plans.length > 1) {
@@ -169,7 +169,7 @@ export class Runner {
   }
 
   /** Commands with identities. On the leader they share its entries, in their order; elsewhere each waits for the one before. */
-  async runEach(plans: readonly Counting[]): Promise<readonly string[]> {
+  async runEach(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const areAhead = this.#leadership.writesLocally;
     let before: Promise<readonly string[]> = Promise.resolve([]);
     const replies = plans.map((plan) => {
@@ -185,16 +185,18 @@ export class Runner {
     operations: readonly ListedOperation[],
     watched: readonly Watched[],
   ): Promise<ListDone | undefined> {
-    if (operations.every(isLook)) return await this.#readWatched(operations, watched);
+    if (operations.every(isRead)) return await this.#readWatched(operations, watched);
     const list = { kind: "list", operations, ...(watched.length === 0 ? {} : { watched }) } as const;
     await this.#permit(() => needsOfOperation(list));
     const outcome = await this.#write(list);
-    return outcome.kind === "refused" && outcome.code === "REVISION_MISMATCH" ? undefined : listOf(outcome);
+    return outcome.kind === "refused" && outcome.code === "REVISION_MISMATCH"
+      ? undefined
+      : listResult(outcome);
   }
 
   /** A transaction that changes nothing is one read, so it needs neither a log entry nor the permission to write. */
   async #readWatched(reads: readonly Read[], watched: readonly Watched[]): Promise<ListDone | undefined> {
-    const outcomes = await this.look([...watched, ...reads].map(({ key }) => key));
+    const outcomes = await this.readCounters([...watched, ...reads].map(({ key }) => key));
     const isUnchanged = watched.every(({ revision }, at) => {
       const outcome = outcomes[at];
       return outcome?.kind === "done" && outcome.results[0]?.revision === revision;
@@ -203,20 +205,20 @@ export class Runner {
   }
 
   /** Several are read at one moment. @throws {CommandError} */
-  async look(keys: readonly string[]): Promise<readonly Outcome[]> {
+  async readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
     await this.#permit(() => needsOfQuery({ kind: "getMany", keys }));
-    return await this.#look(keys);
+    return await this.#readCounters(keys);
   }
 
-  async #look(keys: readonly string[]): Promise<readonly Outcome[]> {
+  async #readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
     const [first] = keys;
-    if (keys.length === 1 && first !== undefined) return [await this.#lookAtOne(first)];
-    const answer = await this.#answerOf({ kind: "getMany", keys });
+    if (keys.length === 1 && first !== undefined) return [await this.#readCounter(first)];
+    const answer = await this.#query({ kind: "getMany", keys });
     if (answer.kind !== "getMany") throw new CommandError("ERR the node gave another answer");
     return keys.map((key, at) => {
-      const ends = answer.ends?.[at];
+      const expiresAt = answer.ends?.[at];
       const row = { key, value: answer.values[at] ?? 0n, revision: answer.revisions[at] ?? 0 };
-      return seen(ends === undefined ? row : { ...row, expiresAt: ends });
+      return readOutcome(expiresAt === undefined ? row : { ...row, expiresAt });
     });
   }
 
@@ -230,69 +232,69 @@ export class Runner {
     return Math.floor(this.#service.cluster.view.configuration.voters.length / 2);
   }
 
-  #tell(plans: readonly Counting[], outcomes: readonly Outcome[], time: number): readonly string[] {
+  #replies(plans: readonly OperationPlan[], outcomes: readonly Outcome[], time: number): readonly string[] {
     let at = 0;
     return plans.map((plan) => {
       const own = outcomes.slice(at, at + plan.operations.length);
       at += plan.operations.length;
-      return plan.answer(own, time);
+      return plan.reply(own, time);
     });
   }
 
-  async #read(plans: readonly Counting[], looks: readonly Read[]): Promise<readonly string[]> {
-    const outcomes = await this.#look(looks.map(({ key }) => key));
+  async #read(plans: readonly OperationPlan[], reads: readonly Read[]): Promise<readonly string[]> {
+    const outcomes = await this.#readCounters(reads.map(({ key }) => key));
     const time = plans.some(({ needsTime }) => needsTime) ? await this.time() : 0;
-    return this.#tell(plans, outcomes, time);
+    return this.#replies(plans, outcomes, time);
   }
 
   /** Those of all connections are gathered. */
-  async #lookAtOne(key: string): Promise<Outcome> {
-    const answer = await this.#answerOf({ kind: "get", key });
+  async #readCounter(key: string): Promise<Outcome> {
+    const answer = await this.#query({ kind: "get", key });
     if (answer.kind !== "get") throw new CommandError("ERR the node gave another answer");
     const { row = { key, value: 0n, revision: 0 } } = answer;
-    return seen(row);
+    return readOutcome(row);
   }
 
   /** Equal ones become runs, which cost as much as a single one. Those that fail do not concern the others. */
-  async #add(plans: readonly Counting[]): Promise<readonly string[]> {
+  async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const replies: Promise<readonly string[]>[] = [];
-    let gathered = new Combiner();
+    let combiner = new Combiner();
     let [from, tickets]: [number, Ticket[]] = [0, []];
     for (const [at, { operations, times }] of plans.entries()) {
-      for (const operation of operations) tickets.push(gathered.add({ operation }, times));
-      if (gathered.bytes < GATHERED_BYTES && at < plans.length - 1) continue;
-      replies.push(this.#addGathered(plans.slice(from, at + 1), gathered.take(), tickets));
-      [gathered, from, tickets] = [new Combiner(), at + 1, []];
+      for (const operation of operations) tickets.push(combiner.add({ operation }, times));
+      if (combiner.bytes < BUNDLE_BYTES && at < plans.length - 1) continue;
+      replies.push(this.#addBundle(plans.slice(from, at + 1), combiner.take(), tickets));
+      [combiner, from, tickets] = [new Combiner(), at + 1, []];
     }
     return replies.length === 1 ? ((await replies[0]) ?? []) : (await Promise.all(replies)).flat();
   }
 
   /** @param tickets one for each plan. */
-  async #addGathered(
-    plans: readonly Counting[],
+  async #addBundle(
+    plans: readonly OperationPlan[],
     bundle: Bundle,
     tickets: readonly Ticket[],
   ): Promise<readonly string[]> {
     const result = await this.#service.writeNow(bundle);
     // Nothing was done. Another way leads to the leader, or waits for one, or for room.
-    if (result.kind === "redirect" || (result.kind === "failed" && PASSING.has(result.code)))
-      return ofEach(plans, await this.#list(plans.flatMap(oneByOne)));
+    if (result.kind === "redirect" || (result.kind === "failed" && TRANSIENT.has(result.code)))
+      return joinRepeats(plans, await this.#list(plans.flatMap(expandRepeats)));
     if (result.kind === "failed") {
-      const failure = error(failureOf(result).message);
+      const failure = error(toCommandError(result).message);
       return plans.map(({ times = 1 }) => failure.repeat(times));
     }
     return plans.map((plan, at) => {
       const ticket = defined(tickets[at], "resp: each add has a ticket");
-      if (plan.times === undefined) return plan.answer([outcomeOf(result.outcomes, ticket)], 0);
+      if (plan.times === undefined) return plan.reply([outcomeOf(result.outcomes, ticket)], 0);
       return repliesOf(plan, plan.times, partOf(result.outcomes, ticket, plan.times));
     });
   }
 
   /** Each is done or refused by itself. */
-  async #list(plans: readonly Counting[]): Promise<readonly string[]> {
+  async #list(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const operations = plans.flatMap((plan) => plan.operations);
     try {
-      return this.#tell(plans, listOf(await this.#write({ kind: "list", operations })).parts, 0);
+      return this.#replies(plans, listResult(await this.#write({ kind: "list", operations })).parts, 0);
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       return plans.map(() => error(refusal.message));
@@ -311,7 +313,7 @@ export class Runner {
     const command = idempotency === undefined ? { operation } : { operation, idempotency };
     const problem = commandProblem(command);
     if (problem !== undefined) throw new Inadmissible(`ERR ${problem}`);
-    const result = await this.#held(async (): Promise<WriteResult> => {
+    const result = await this.#withRetries(async (): Promise<WriteResult> => {
       if (!this.#leadership.writesLocally) return { kind: "redirect", leader: this.#service.id, url: "" };
       return await this.#writeLocally(command);
     }, after);
@@ -323,28 +325,33 @@ export class Runner {
   /** The current state. @throws {CommandError} */
   async read(query: Query): Promise<QueryAnswer> {
     await this.#permit(() => needsOfQuery(query));
-    return await this.#answerOf(query);
+    return await this.#query(query);
   }
 
   /** @throws {CommandError} if the client may not do this. */
   async #permit(needs: () => readonly Need[]): Promise<void> {
-    const problem = (await this.#restrictions())?.problemWith(needs());
+    const problem = (await this.#restrictions())?.checkNeeds(needs());
     if (problem !== undefined) throw new CommandError(problem);
   }
 
-  async #answerOf(query: Query): Promise<QueryAnswer> {
-    const { answer } = await this.#held(async (): Promise<ReadResult> => {
+  async #query(query: Query): Promise<QueryAnswer> {
+    const { answer } = await this.#withRetries(async (): Promise<ReadResult> => {
       const result = await this.#service.read(query, "linearizable");
       // The queue of the scan worker is full.
       if (result.kind === "answer" && result.answer.kind === "tooMuch" && result.answer.busy === true)
-        return { kind: "failed", code: "OVERLOADED", detail: result.answer.detail, retryAfterMs: FULL_MS };
+        return {
+          kind: "failed",
+          code: "OVERLOADED",
+          detail: result.answer.detail,
+          retryAfterMs: OVERLOAD_RETRY_MS,
+        };
       return result;
     });
     return answer;
   }
 
   /** Tries again while no leader is known or the node is full, as long as the client is there. @throws {CommandError} */
-  async #held<R extends { readonly kind: string }>(
+  async #withRetries<R extends { readonly kind: string }>(
     attempt: () => Promise<R | NodeRefusal>,
     after?: Promise<unknown>,
   ): Promise<R> {
@@ -352,17 +359,17 @@ export class Runner {
     for (;;) {
       const result = await attempt();
       if (!isRefusal(result)) return result;
-      if (!PASSING.has(result.code) || performance.now() >= untilMs) throw failureOf(result);
+      if (!TRANSIENT.has(result.code) || performance.now() >= untilMs) throw toCommandError(result);
       if (result.code === "NO_LEADER") await this.#leadership.nextRetry();
-      else await sleep(FULL_MS);
+      else await sleep(OVERLOAD_RETRY_MS);
       await after;
       // It may send the same again over another connection.
-      if (this.#isGone()) throw failureOf(result);
+      if (this.#isGone()) throw toCommandError(result);
     }
   }
 }
 
-function seen(row: CounterRow): Outcome {
+function readOutcome(row: CounterRow): Outcome {
   return { kind: "done", results: [{ ...row, changed: false }], replayed: false };
 }
 
@@ -374,20 +381,20 @@ function isFailed(own: Restricted): own is NodeRefusal {
   return own !== undefined && "kind" in own;
 }
 
-function isLook(operation: ListedOperation): operation is Read {
+function isRead(operation: ListedOperation): operation is Read {
   return operation.kind === "read";
 }
 
 /** Whether a plan is one add that combines with equal ones. */
-export function isPlainAdd(plan: Plan): plan is Counting {
+export function isPlainAdd(plan: Plan): plan is OperationPlan {
   if (typeof plan === "string" || plan.kind !== "count") return false;
-  if (plan.idempotency !== undefined || plan.isWhole === true) return false;
+  if (plan.idempotency !== undefined || plan.isTransaction === true) return false;
   const [operation] = plan.operations;
   return plan.operations.length === 1 && operation?.kind === "add" && isPlain(operation);
 }
 
 /** @param replies one for each time of each plan. */
-function ofEach(plans: readonly Counting[], replies: readonly string[]): readonly string[] {
+function joinRepeats(plans: readonly OperationPlan[], replies: readonly string[]): readonly string[] {
   if (plans.length === replies.length) return replies;
   let at = 0;
   return plans.map(({ times = 1 }) => {
@@ -396,22 +403,22 @@ function ofEach(plans: readonly Counting[], replies: readonly string[]): readonl
   });
 }
 
-function oneByOne(plan: Counting): readonly Counting[] {
+function expandRepeats(plan: OperationPlan): readonly OperationPlan[] {
   const { times, ...one } = plan;
   return times === undefined ? [plan] : Array.from({ length: times }, () => one);
 }
 
 /** The replies to an add that came several times. */
-function repliesOf(plan: Counting, times: number, outcome: ItemOutcome): string {
+function repliesOf(plan: OperationPlan, times: number, outcome: ItemOutcome): string {
   assert(outcome.kind === "run", "resp: plain adds are a run");
   const { first, by, applied, refusal } = outcome;
   const done = integers(first.value, by, applied);
   if (refusal === undefined) return done;
   const refused: Outcome = { kind: "refused", ...refusal, position: 0, replayed: false };
-  return done + plan.answer([refused], 0).repeat(times - applied);
+  return done + plan.reply([refused], 0).repeat(times - applied);
 }
 
-function listOf(outcome: Outcome): ListDone {
+function listResult(outcome: Outcome): ListDone {
   if (outcome.kind === "refused") throw new CommandError(`${outcome.code} ${outcome.detail}`);
   return { parts: outcome.parts ?? [], time: outcome.time ?? 0 };
 }
@@ -420,7 +427,7 @@ function listOf(outcome: Outcome): ListDone {
  * No client sends a command again by itself because of these codes. Where nothing was changed and some do, they may: that
  * is what CLUSTERDOWN is for.
  */
-export function failureOf({ code, detail }: Pick<NodeRefusal, "code" | "detail">): CommandError {
+export function toCommandError({ code, detail }: Pick<NodeRefusal, "code" | "detail">): CommandError {
   if (code === "OUTCOME_UNKNOWN")
     return new CommandError("UNKNOWNOUTCOME It may or may not have been carried out.");
   if (code === "NO_LEADER" || code === "SHUTTING_DOWN" || code === "READ_TIMEOUT")

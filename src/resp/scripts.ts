@@ -5,17 +5,17 @@
 
 import { createHash } from "node:crypto";
 import type { Expiry, ListedOperation } from "../counter/index.ts";
-import { addOf } from "./counting.ts";
+import { makeAdd } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
-import { CommandError, type Counting, int64Of, keyOf, type Plan, resultOf } from "./plan.ts";
+import { CommandError, firstResult, type OperationPlan, type Plan, parseInt64, parseKey } from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import { acquireInWindow, slidingWindow } from "./sliding-window.ts";
 
-type Script = (key: string, args: readonly string[], protocol: Protocol) => Counting;
+type Script = (key: string, args: readonly string[], protocol: Protocol) => OperationPlan;
 
-function counted(operations: readonly ListedOperation[], answer: Counting["answer"]): Counting {
-  return { kind: "count", operations, answer, needsTime: true };
+function counted(operations: readonly ListedOperation[], reply: OperationPlan["reply"]): OperationPlan {
+  return { kind: "count", operations, reply, needsTime: true };
 }
 
 function until(unit: "EX" | "PX", argument: string | undefined): Expiry {
@@ -27,7 +27,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     // rate-limiter-flexible: adds, with an end if there is none, and tells the value and what is left.
     "a1de965f42e177aa339706bd580f049065eca79a",
     (key, [by, seconds]) =>
-      counted([{ ...addOf(key, int64Of(by)), expiry: until("EX", seconds) }], valueAndLeft),
+      counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], valueAndTtl),
   ],
   [
     // rate-limit-redis, increment: a counter without an end begins anew.
@@ -38,7 +38,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
           { kind: "expire", key, expiry: { at: 1 }, ifExpiry: "none" },
           { kind: "add", key, by: 1n, expiry: until("PX", windowMs) },
         ],
-        (outcomes, time) => valueAndLeft(outcomes.slice(1), time),
+        (outcomes, time) => valueAndTtl(outcomes.slice(1), time),
       ),
   ],
   [
@@ -46,7 +46,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     "6aeb97ed6086dcdeafdc6fda3999a0d0e38ec96a",
     (key, _, protocol) =>
       counted([{ kind: "read", key }], ([outcome], time) => {
-        const result = resultOf(outcome);
+        const result = firstResult(outcome);
         const value = result === undefined || result.revision === 0 ? nil(protocol) : bulk(`${result.value}`);
         return array([value, integer(leftMs(result, time))]);
       }),
@@ -55,8 +55,8 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     // limits, for Python: a fixed window.
     "628bd136a573a06b346879695681af12ccef300f",
     (key, [seconds, by]) =>
-      counted([{ ...addOf(key, int64Of(by)), expiry: until("EX", seconds) }], ([outcome]) => {
-        const result = resultOf(outcome);
+      counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], ([outcome]) => {
+        const result = firstResult(outcome);
         return result === undefined ? overflow() : integer(result.value);
       }),
   ],
@@ -65,14 +65,14 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     "a08c9c69b7c07ae2485190873b90d128a23e502d",
     (key, [value, seconds], protocol) =>
       counted(
-        [{ kind: "set", key, value: int64Of(value), ifRevision: 0, expiry: until("EX", seconds) }],
-        ([outcome]) => (resultOf(outcome) === undefined ? nil(protocol) : OK),
+        [{ kind: "set", key, value: parseInt64(value), ifRevision: 0, expiry: until("EX", seconds) }],
+        ([outcome]) => (firstResult(outcome) === undefined ? nil(protocol) : OK),
       ),
   ],
 ]);
 
-function valueAndLeft([outcome]: Parameters<Counting["answer"]>[0], time: number): string {
-  const result = resultOf(outcome);
+function valueAndTtl([outcome]: Parameters<OperationPlan["reply"]>[0], time: number): string {
+  const result = firstResult(outcome);
   return result === undefined ? overflow() : array([integer(result.value), integer(leftMs(result, time))]);
 }
 
@@ -93,7 +93,7 @@ export function isScript(sha: string): boolean {
 }
 
 /** @param text with one character for each byte. */
-export function shaOf(text: string): string {
+export function sha1(text: string): string {
   return createHash("sha1").update(text, "latin1").digest("hex");
 }
 
@@ -104,17 +104,17 @@ export function shaOf(text: string): string {
 export function runScript(
   sha: string,
   args: readonly string[],
-  told: { readonly protocol: Protocol; readonly runner: Runner; readonly unknown: string },
+  context: { readonly protocol: Protocol; readonly runner: Runner; readonly unknown: string },
 ): Plan {
-  const { protocol, unknown } = told;
+  const { protocol, unknown } = context;
   if (!isScript(sha)) throw new CommandError(unknown);
   const script = SCRIPTS.get(sha.toLowerCase());
   const count = script === undefined ? 2 : 1;
   if (args[0] !== String(count))
     throw new CommandError(`ERR this script has ${count} key${count === 1 ? "" : "s"}`);
   const [keys, rest] = [args.slice(1, 1 + count), args.slice(1 + count)];
-  if (script !== undefined) return script(keyOf(keys[0]), rest, protocol);
+  if (script !== undefined) return script(parseKey(keys[0]), rest, protocol);
   return sha.toLowerCase() === SLIDING.read
     ? slidingWindow(keys, rest, protocol)
-    : acquireInWindow(keys, rest, told);
+    : acquireInWindow(keys, rest, context);
 }

@@ -11,7 +11,7 @@ import {
   type RateLimit,
   SecurePort,
 } from "../service/index.ts";
-import { commandFor } from "./commands.ts";
+import { findCommand } from "./commands.ts";
 import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
 import { Identity } from "./identity.ts";
 import { infoText, type PortUse } from "./info.ts";
@@ -61,15 +61,15 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const commands = new Map<string, number>();
   let accepted = 0;
   const use = (): PortUse => ({ connections: open.size, connectionsAccepted: accepted, commands });
-  const toLeader = new ToLeader(service.id, clientFor(service, options));
+  const toLeader = new ToLeader(service.id, forwardingClient(service, options));
   const parts = { service, toLeader, leadership: new Leadership(service) };
   const keyspace = new Keyspace(service);
   const serve = (socket: Socket): void => {
     accepted += 1;
     const identity = new Identity(options.access);
     const runner = new Runner(parts, identity, () => socket.destroyed || socket.readableEnded);
-    const info = (asked: readonly string[]): Promise<string> => infoText(service, use(), asked);
-    const session = new Session({ id: accepted, findCommand: commandFor, identity, runner, keyspace, info });
+    const info = (sections: readonly string[]): Promise<string> => infoText(service, use(), sections);
+    const session = new Session({ id: accepted, findCommand, identity, runner, keyspace, info });
     const connection = new Connection(socket, {
       session,
       runner,
@@ -142,14 +142,17 @@ function securePort(
     certificate,
     handshakeMs: HANDSHAKE_MS,
     // Pools open connections before there is something to ask.
-    maySayNothing: true,
+    mayStaySilent: true,
     onPlain: only ? refuse : serve,
     onSecure: serve,
   });
 }
 
 /** Knows all members, so that it finds the next leader when one dies. */
-function clientFor(service: NodeService, { writeMs: timeoutMs, token }: RedisOptions): () => RaftallyClient {
+function forwardingClient(
+  service: NodeService,
+  { writeMs: timeoutMs, token }: RedisOptions,
+): () => RaftallyClient {
   let client: RaftallyClient | undefined;
   const make = (): RaftallyClient => {
     const { configuration, apiUrl } = service.cluster.view;

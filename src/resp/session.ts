@@ -5,12 +5,12 @@ import { Channels } from "./channels.ts";
 import { type Identity, NOAUTH } from "./identity.ts";
 import type { Keyspace } from "./keyspace.ts";
 import {
-  type Asked,
   CommandError,
-  type Counting,
-  keyOf,
+  type CommandInput,
+  firstResult,
+  type OperationPlan,
   type Plan,
-  resultOf,
+  parseKey,
   SYNTAX,
   unknownSubcommand,
 } from "./plan.ts";
@@ -22,7 +22,7 @@ const TRANSACTION_MAX = 10_000;
 /** Bytes of replies that are known before EXEC, as those of ECHO. */
 const KNOWN_BYTES_MAX = 1_048_576;
 /** Keys of WATCH. */
-const NAMES_MAX = 10_000;
+const WATCHED_MAX = 10_000;
 /** Clients choose commands by it. Valkey says the same for them. */
 export const REDIS_VERSION = "7.2.4";
 
@@ -34,7 +34,7 @@ export interface SessionParts {
   /** Looks up a request's command in the table of commands.ts. @throws {CommandError} if the name or arity is wrong. */
   readonly findCommand: (request: readonly string[]) => {
     readonly name: string;
-    readonly plan: (asked: Asked, session: Session) => Plan;
+    readonly plan: (input: CommandInput, session: Session) => Plan;
   };
   readonly info: (sections: readonly string[]) => Promise<string>;
 }
@@ -43,7 +43,7 @@ const ABORTED = "EXECABORT Transaction discarded because of previous errors.";
 /** These are about the connection, which only EXEC may change. */
 const DEFERRED: ReadonlySet<string> = new Set(["hello", "ping", "select", "auth"]);
 /** What a transaction does while it is queued, by name: these are carried out at once. */
-const OF_TRANSACTIONS: ReadonlySet<string> = new Set(["exec", "discard", "multi", "watch", "quit", "reset"]);
+const NEVER_QUEUED: ReadonlySet<string> = new Set(["exec", "discard", "multi", "watch", "quit", "reset"]);
 /** The commands that Redis allows before authentication. */
 const BEFORE_AUTH: ReadonlySet<string> = new Set(["auth", "hello", "quit", "reset"]);
 const HELLO_NEEDS_AUTH =
@@ -59,7 +59,7 @@ export class Session {
   #protocol: Protocol = 2;
   #name = "";
   /** Of a transaction that has begun. */
-  #queued: (string | Counting | (() => string))[] | undefined;
+  #queued: (string | OperationPlan | (() => string))[] | undefined;
   #size = 0;
   #knownBytes = 0;
   #isBroken = false;
@@ -84,14 +84,14 @@ export class Session {
       ({ name } = command);
       if (this.identity.needsAuth && !BEFORE_AUTH.has(name))
         return { name, plan: this.#refuseUnauthenticated(name) };
-      const problem = this.channels.problemOf(name, this.#protocol);
+      const problem = this.channels.checkCommand(name, this.#protocol);
       if (problem !== undefined) throw new CommandError(problem);
-      const asked = { args: request.slice(1), protocol: this.#protocol };
-      if (this.#queued === undefined || OF_TRANSACTIONS.has(name))
-        return { name, plan: command.plan(asked, this) };
+      const input = { args: request.slice(1), protocol: this.#protocol };
+      if (this.#queued === undefined || NEVER_QUEUED.has(name))
+        return { name, plan: command.plan(input, this) };
       // What is carried out later keeps its arguments until then.
-      if (DEFERRED.has(name)) this.#knownBytes += asked.args.reduce((sum, { length }) => sum + length, 0);
-      return { name, plan: this.#queue(name, () => command.plan(asked, this)) };
+      if (DEFERRED.has(name)) this.#knownBytes += input.args.reduce((sum, { length }) => sum + length, 0);
+      return { name, plan: this.#queue(name, () => command.plan(input, this)) };
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       if (refusal.isUnknown) this.#isBroken = true;
@@ -113,7 +113,7 @@ export class Session {
     }
     if (word === "exec" || word === "discard") {
       this.#queued = undefined;
-      return this.#forgettingAll(reply);
+      return this.#unwatchThenReply(reply);
     }
     if (this.#queued !== undefined) this.#isBroken = true;
     return reply;
@@ -126,14 +126,14 @@ export class Session {
     if (name !== "exec" && name !== "discard") return error(NOAUTH);
     this.#queued = undefined;
     const text = name === "exec" ? `EXECABORT Transaction discarded because of: ${NOAUTH}` : NOAUTH;
-    return this.#forgettingAll(error(text));
+    return this.#unwatchThenReply(error(text));
   }
 
   #queue(name: string, make: () => Plan): string {
     const queued = this.#queued ?? [];
     let plan: Plan | (() => string);
     try {
-      plan = DEFERRED.has(name) ? () => this.#later(make) : make();
+      plan = DEFERRED.has(name) ? () => this.#runDeferred(make) : make();
     } catch (refusal) {
       // As in Redis, what is wrong with the arguments is told by EXEC, and the others are carried out.
       if (!(refusal instanceof CommandError) || refusal.isUnknown) throw refusal;
@@ -145,11 +145,11 @@ export class Session {
     this.#knownBytes += typeof plan === "string" ? plan.length : 0;
     if (this.#size > TRANSACTION_MAX || this.#knownBytes > KNOWN_BYTES_MAX)
       throw new CommandError(`ERR a transaction has at most ${TRANSACTION_MAX} operations, and 1 MB`, true);
-    queued.push(plan as string | Counting | (() => string));
+    queued.push(plan as string | OperationPlan | (() => string));
     return simple("QUEUED");
   }
 
-  #later(make: () => Plan): string {
+  #runDeferred(make: () => Plan): string {
     try {
       const plan = make();
       return typeof plan === "string" ? plan : error("ERR not in a transaction");
@@ -170,34 +170,34 @@ export class Session {
     return OK;
   }
 
-  exec({ protocol }: Asked): Plan {
+  exec({ protocol }: CommandInput): Plan {
     const queued = this.#queued;
     if (queued === undefined) throw new CommandError("ERR EXEC without MULTI");
     this.#queued = undefined;
-    if (this.#isBroken) return this.#forgettingAll(error(ABORTED));
+    if (this.#isBroken) return this.#unwatchThenReply(error(ABORTED));
     // At this point, because requests that are here already depend on the protocol.
     const plans = queued.map((plan) => (typeof plan === "function" ? plan() : plan));
-    const answer = (outcomes: Parameters<Counting["answer"]>[0], time: number): string => {
+    const reply = (outcomes: Parameters<OperationPlan["reply"]>[0], time: number): string => {
       let at = 0;
       const replies = plans.map((plan) => {
         if (typeof plan === "string") return plan;
         const own = outcomes.slice(at, at + plan.operations.length);
         at += plan.operations.length;
-        return plan.answer(own, time);
+        return plan.reply(own, time);
       });
       return array(replies);
     };
     const operations = plans.flatMap((plan) => (typeof plan === "object" ? plan.operations : []));
     const replyBytes = plans.reduce((sum, plan) => sum + (typeof plan === "string" ? plan.length : 0), 0);
     if (!this.#watches) {
-      if (operations.length === 0) return answer([], 0);
+      if (operations.length === 0) return reply([], 0);
       const needsTime = plans.some((plan) => typeof plan === "object" && plan.needsTime === true);
       return {
         kind: "count",
         operations,
-        answer,
+        reply,
         replyBytes,
-        isWhole: true,
+        isTransaction: true,
         ...(needsTime ? { needsTime } : {}),
       };
     }
@@ -209,13 +209,13 @@ export class Session {
         const watched: Watched[] = [...this.#watched].map(([key, revision]) => ({ key, revision }));
         this.#watched.clear();
         const done = await this.runner.transact(operations, watched);
-        return done === undefined ? nilArray(protocol) : answer(done.parts, done.time);
+        return done === undefined ? nilArray(protocol) : reply(done.parts, done.time);
       },
     };
   }
 
   /** What was watched is known only once the commands before are carried out. */
-  #forgettingAll(reply: string): Plan {
+  #unwatchThenReply(reply: string): Plan {
     if (!this.#watches) return reply;
     this.#watches = false;
     return {
@@ -233,18 +233,18 @@ export class Session {
     return this.unwatch();
   }
 
-  watch({ args }: Asked): Plan {
+  watch({ args }: CommandInput): Plan {
     if (this.#queued !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
-    const keys = args.map(keyOf);
+    const keys = args.map(parseKey);
     this.#watches = true;
     return {
       kind: "ask",
       ask: async () => {
-        if (this.#watched.size + keys.length > NAMES_MAX)
-          throw new CommandError(`ERR at most ${NAMES_MAX} keys can be watched`);
-        const outcomes = await this.runner.look(keys);
+        if (this.#watched.size + keys.length > WATCHED_MAX)
+          throw new CommandError(`ERR at most ${WATCHED_MAX} keys can be watched`);
+        const outcomes = await this.runner.readCounters(keys);
         for (const [at, key] of keys.entries()) {
-          if (!this.#watched.has(key)) this.#watched.set(key, resultOf(outcomes[at])?.revision ?? 0);
+          if (!this.#watched.has(key)) this.#watched.set(key, firstResult(outcomes[at])?.revision ?? 0);
         }
         return OK;
       },
@@ -253,12 +253,12 @@ export class Session {
 
   unwatch(): Plan {
     // Within a transaction it comes too late: EXEC has looked by then.
-    return this.#queued === undefined ? this.#forgettingAll(OK) : OK;
+    return this.#queued === undefined ? this.#unwatchThenReply(OK) : OK;
   }
 
   /* The connection. */
 
-  auth({ args }: Asked): Plan {
+  auth({ args }: CommandInput): Plan {
     const [, , rest] = args;
     if (rest !== undefined) throw new CommandError(SYNTAX);
     return {
@@ -271,7 +271,7 @@ export class Session {
   }
 
   /** `HELLO [2 | 3 [AUTH user token] [SETNAME name]]` */
-  hello({ args }: Asked): Plan {
+  hello({ args }: CommandInput): Plan {
     const [version, ...options] = args;
     if (version !== undefined && !/^[0-9]{1,10}$/.test(version))
       throw new CommandError("ERR Protocol version is not an integer or out of range");
@@ -323,7 +323,7 @@ export class Session {
     ]);
   }
 
-  client({ args, protocol }: Asked): string {
+  client({ args, protocol }: CommandInput): string {
     const [what = "", ...rest] = args;
     const wrong = (): CommandError =>
       new CommandError(`ERR wrong number of arguments for 'client|${what.toLowerCase()}' command`, true);
@@ -370,7 +370,7 @@ export class Session {
     return OK;
   }
 
-  info({ args }: Asked): Plan {
+  info({ args }: CommandInput): Plan {
     return { kind: "ask", ask: async () => bulk(await this.#parts.info(args)) };
   }
 

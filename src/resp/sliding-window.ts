@@ -3,13 +3,13 @@
  * current one lives for two windows: once its own is over, it counts as the one before.
  */
 
-import { addOf } from "./counting.ts";
+import { makeAdd } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
-import { type Counting, int64Of, keyOf, type Plan, resultOf } from "./plan.ts";
+import { firstResult, type OperationPlan, type Plan, parseInt64, parseKey } from "./plan.ts";
 import { bulk, integer, nil, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
-type Seen = ReturnType<typeof resultOf>;
+type Seen = ReturnType<typeof firstResult>;
 
 interface Window {
   /** Undefined if there is no such counter. */
@@ -25,7 +25,7 @@ interface Windows {
   readonly isShifted: boolean;
 }
 
-function windowsOf([before, current]: readonly Seen[], lengthMs: number, time: number): Windows {
+function computeWindows([before, current]: readonly Seen[], lengthMs: number, time: number): Windows {
   const window = (seen: Seen): Window => ({
     count: seen === undefined || seen.revision === 0 ? undefined : seen.value,
     leftMs: leftMs(seen, time),
@@ -36,8 +36,8 @@ function windowsOf([before, current]: readonly Seen[], lengthMs: number, time: n
   return { before: latest, current: { count: 0n, leftMs: latest.leftMs + lengthMs }, isShifted };
 }
 
-function lengthOf(seconds: string | undefined): number {
-  return Number(int64Of(seconds)) * 1_000;
+function parseLengthMs(seconds: string | undefined): number {
+  return Number(parseInt64(seconds)) * 1_000;
 }
 
 /** Both counts, and how long they are kept. */
@@ -45,15 +45,15 @@ export function slidingWindow(
   keys: readonly string[],
   [seconds]: readonly string[],
   protocol: Protocol,
-): Counting {
-  const lengthMs = lengthOf(seconds);
+): OperationPlan {
+  const lengthMs = parseLengthMs(seconds);
   const shown = ({ count, leftMs: left }: Window): string =>
     (count === undefined ? nil(protocol) : bulk(`${count}`)) + integer(left);
   return {
     kind: "count",
-    operations: keys.map((key) => ({ kind: "read", key: keyOf(key) })),
-    answer: (outcomes, time) => {
-      const { before, current } = windowsOf(outcomes.map(resultOf), lengthMs, time);
+    operations: keys.map((key) => ({ kind: "read", key: parseKey(key) })),
+    reply: (outcomes, time) => {
+      const { before, current } = computeWindows(outcomes.map(firstResult), lengthMs, time);
       return `*4\r\n${shown(before)}${shown(current)}`;
     },
     needsTime: true,
@@ -66,24 +66,24 @@ export function acquireInWindow(
   [limit, seconds, amount]: readonly string[],
   { protocol, runner }: { readonly protocol: Protocol; readonly runner: Runner },
 ): Plan {
-  const [beforeKey, key] = [keyOf(keys[0]), keyOf(keys[1])];
+  const [beforeKey, key] = [parseKey(keys[0]), parseKey(keys[1])];
   // Rejects a window that is not positive, as the script's `SET … PX` does in Redis.
   parseExpiry("EX", seconds, "evalsha");
-  const [max, by, lengthMs] = [int64Of(limit), int64Of(amount), lengthOf(seconds)];
+  const [max, by, lengthMs] = [parseInt64(limit), parseInt64(amount), parseLengthMs(seconds)];
   const attempt = async (): Promise<boolean | undefined> => {
-    const seen = (await runner.look([beforeKey, key])).map(resultOf);
-    const { before, isShifted } = windowsOf(seen, lengthMs, await runner.time());
+    const seen = (await runner.readCounters([beforeKey, key])).map(firstResult);
+    const { before, isShifted } = computeWindows(seen, lengthMs, await runner.time());
     const weight = Math.floor((Number(before.count ?? 0n) * Math.max(0, before.leftMs)) / lengthMs);
     const room = max - BigInt(weight);
-    const ends = seen[1]?.expiresAt ?? 0;
+    const expiresAt = seen[1]?.expiresAt ?? 0;
     if (isShifted && by > room) return false;
     const done = await runner.transact(
       isShifted
         ? [
-            { kind: "set", key: beforeKey, value: before.count ?? 0n, expiry: { at: ends } },
-            { kind: "set", key, value: by, expiry: { at: ends + lengthMs } },
+            { kind: "set", key: beforeKey, value: before.count ?? 0n, expiry: { at: expiresAt } },
+            { kind: "set", key, value: by, expiry: { at: expiresAt + lengthMs } },
           ]
-        : [{ ...addOf(key, by), max: room, expiry: { afterMs: 2 * lengthMs } }],
+        : [{ ...makeAdd(key, by), max: room, expiry: { afterMs: 2 * lengthMs } }],
       // Others may count meanwhile, but the window must be the same.
       [beforeKey, ...(isShifted ? [key] : [])].map((name, at) => ({
         key: name,

@@ -18,7 +18,7 @@ import {
 } from "../counter/index.ts";
 import { CommandError } from "./plan.ts";
 
-interface Waiting {
+interface PendingWrite {
   readonly operations: readonly ListedOperation[];
   readonly resolve: (outcomes: readonly Outcome[], time: number) => void;
   readonly reject: (error: unknown) => void;
@@ -27,7 +27,7 @@ interface Waiting {
 export class ToLeader {
   readonly #self: string;
   readonly #client: () => RaftallyClient;
-  #waiting: Waiting[] = [];
+  #waiting: PendingWrite[] = [];
 
   /**
    * @param self the id of this node.
@@ -60,22 +60,22 @@ export class ToLeader {
   #flush(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
-    let group: Waiting[] = [];
+    let group: PendingWrite[] = [];
     let [size, bytes] = [0, 0];
     for (const one of waiting) {
       const [length, own] = [listLength(one.operations), listBytes(one.operations)];
       if (size > 0 && (size + length > LIST_MAX || bytes + own > LIST_BYTES_MAX)) {
-        void this.#carryOut(group);
+        void this.#sendGroup(group);
         [group, size, bytes] = [[], 0, 0];
       }
       group.push(one);
       size += length;
       bytes += own;
     }
-    if (group.length > 0) void this.#carryOut(group);
+    if (group.length > 0) void this.#sendGroup(group);
   }
 
-  async #carryOut(group: readonly Waiting[]): Promise<void> {
+  async #sendGroup(group: readonly PendingWrite[]): Promise<void> {
     try {
       const operations = group.flatMap((one) => one.operations);
       const outcome = await this.#send({ kind: "list", operations }, undefined);
@@ -103,12 +103,12 @@ export class ToLeader {
     } catch (error) {
       if (error instanceof Refused && error.code === "REVISION_MISMATCH")
         return { kind: "refused", code: error.code, detail: error.message, position: 0, replayed: false };
-      throw errorOf(error);
+      throw translateError(error);
     }
   }
 }
 
-function errorOf(error: unknown): unknown {
+function translateError(error: unknown): unknown {
   if (error instanceof OutcomeUnknown)
     return new CommandError("UNKNOWNOUTCOME It may or may not have been carried out.");
   if (error instanceof Refused && error.code === "ROUTE_NOT_FOUND")

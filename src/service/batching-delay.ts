@@ -10,26 +10,26 @@
  */
 
 /** Size of a bundle from which on waiting pays. */
-const FROM = 16;
+const LARGE_BUNDLE = 16;
 /** This share of the previous bundle is enough for the next. Waiting for all of it would always end in the timeout. */
-const ENOUGH = 15 / 16;
+const ENOUGH_FRACTION = 15 / 16;
 /** Maximum wait for the previous bundle's answers, ms. */
 const FLIGHT_MS_MAX = 10;
 /** Maximum wait for enough writes after that, ms. */
-const GATHER_MS_MAX = 5;
+const FILL_MS_MAX = 5;
 /** After this many ms the previous bundle no longer predicts the load. */
 const STALE_MS = 100;
 
 export class BatchingDelay {
   /** Writes in the latest bundle. */
-  #latest = 0;
+  #latestSize = 0;
   #sentMs = 0;
   /** Since when the next bundle only waits for more writes. */
   #readyMs: number | undefined;
 
   /** @param writes in the bundle; 0 if it was full, because what it left behind need not wait for more. */
   sent(writes: number, nowMs: number): void {
-    this.#latest = writes;
+    this.#latestSize = writes;
     this.#sentMs = nowMs;
     this.#readyMs = undefined;
   }
@@ -42,9 +42,9 @@ export class BatchingDelay {
     { waiting, inFlight }: { readonly waiting: number; readonly inFlight: boolean },
     nowMs: number,
   ): boolean {
-    if (this.#latest < FROM || nowMs - this.#sentMs >= STALE_MS) return true;
+    if (this.#latestSize < LARGE_BUNDLE || nowMs - this.#sentMs >= STALE_MS) return true;
     if (inFlight && nowMs - this.#sentMs < FLIGHT_MS_MAX) return false;
     this.#readyMs ??= inFlight ? this.#sentMs + FLIGHT_MS_MAX : nowMs;
-    return waiting >= this.#latest * ENOUGH || nowMs - this.#readyMs >= GATHER_MS_MAX;
+    return waiting >= this.#latestSize * ENOUGH_FRACTION || nowMs - this.#readyMs >= FILL_MS_MAX;
   }
 }

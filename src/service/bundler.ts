@@ -18,51 +18,51 @@ const COMMANDS_MAX = 256;
 const BYTES_MAX = 262_144;
 
 /** Hears what became of the bundle that its commands are in. */
-type Caller = (result: BundleResult) => void;
+type ResultCallback = (result: BundleResult) => void;
 
-interface Gathered {
+interface PendingBundle {
   readonly bundle: Bundle;
-  readonly callers: readonly Caller[];
+  readonly callbacks: readonly ResultCallback[];
 }
 
 /**
  * Takes a bundle and calls `answer` once, with what became of it. After a full one, resolves when it can take the next,
  * which is usually sooner.
  */
-export type BundleTaker = (
+export type SubmitBundle = (
   bundle: Bundle,
-  answer: (result: BundleResult) => void,
+  onResult: (result: BundleResult) => void,
   isFull: boolean,
 ) => void | Promise<void>;
 
 /** How often a bundle that is being gathered is looked at if nothing else happens, ms. */
-const LOOK_MS = 5;
+const RECHECK_MS = 5;
 
 export class Bundler {
-  readonly #take: BundleTaker;
+  readonly #submit: SubmitBundle;
   readonly #combiner = new Combiner();
-  #callers: Caller[] = [];
+  #callbacks: ResultCallback[] = [];
   /** Full bundles that were not taken yet, oldest first. */
-  readonly #full: Gathered[] = [];
+  readonly #full: PendingBundle[] = [];
   readonly #delay = new BatchingDelay();
   /** Bundles without an answer. */
   #inFlight = 0;
   /** Commands in the latest bundle. */
-  #latest = 0;
-  #isPlanned = false;
+  #latestSize = 0;
+  #isScheduled = false;
   /** Whether a full bundle is being taken. */
-  #isTaking = false;
+  #isSubmitting = false;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(take: BundleTaker) {
-    this.#take = take;
+  constructor(submit: SubmitBundle) {
+    this.#submit = submit;
   }
 
   write(command: Command): Promise<WriteResult> {
     return new Promise((resolve) => {
       try {
         const ticket = this.#combiner.add(command);
-        this.#expect((result) => resolve(resultOf(result, ticket)), this.#combiner.commands);
+        this.#enqueue((result) => resolve(resultOf(result, ticket)), this.#combiner.commands);
       } catch (error) {
         if (!(error instanceof InvalidCommand)) throw error;
         resolve({ kind: "failed", code: "INVALID_BODY", detail: error.message, retryAfterMs: 0 });
@@ -75,71 +75,75 @@ export class Bundler {
     return new Promise((resolve) => {
       const tickets = this.#combiner.join(bundle);
       // A run costs as much as one command.
-      this.#expect((result) => resolve(partsOf(result, bundle, tickets)), this.#combiner.items);
+      this.#enqueue((result) => resolve(extractBundleResult(result, bundle, tickets)), this.#combiner.items);
     });
   }
 
   /** @param size what is waiting, in commands. */
-  #expect(caller: Caller, size: number): void {
-    this.#callers.push(caller);
-    if (size >= COMMANDS_MAX || this.#combiner.bytes >= BYTES_MAX) this.#full.push(this.#gathered());
-    this.#plan();
+  #enqueue(callback: ResultCallback, size: number): void {
+    this.#callbacks.push(callback);
+    if (size >= COMMANDS_MAX || this.#combiner.bytes >= BYTES_MAX) this.#full.push(this.#closeBundle());
+    this.#scheduleCheck();
   }
 
-  #gathered(): Gathered {
-    const callers = this.#callers;
-    this.#callers = [];
-    return { bundle: this.#combiner.take(), callers };
+  #closeBundle(): PendingBundle {
+    const callbacks = this.#callbacks;
+    this.#callbacks = [];
+    return { bundle: this.#combiner.take(), callbacks };
   }
 
   /** Looks at the end of this turn of the event loop, when all of its writes are here. A lone caller need not wait for it. */
-  #plan(): void {
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
-    const later = this.#latest === 1 && this.#inFlight === 0 ? queueMicrotask : setImmediate;
+  #scheduleCheck(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    const later = this.#latestSize === 1 && this.#inFlight === 0 ? queueMicrotask : setImmediate;
     later(() => {
-      this.#isPlanned = false;
-      this.#look();
+      this.#isScheduled = false;
+      this.#check();
     });
   }
 
-  #look(): void {
-    if (this.#isTaking) return;
+  #check(): void {
+    if (this.#isSubmitting) return;
     const full = this.#full.shift();
     if (full !== undefined) {
-      this.#isTaking = true;
+      this.#isSubmitting = true;
       void this.#send(full, true).then(() => {
-        this.#isTaking = false;
-        this.#plan();
+        this.#isSubmitting = false;
+        this.#scheduleCheck();
       });
       return;
     }
     if (this.#combiner.isEmpty) return;
-    const waits = { waiting: this.#combiner.commands, inFlight: this.#inFlight > 0 };
-    if (this.#delay.isOver(waits, performance.now())) void this.#send(this.#gathered(), false);
-    else this.#timer ??= setTimeout(() => this.#lookLater(), LOOK_MS);
+    const load = { waiting: this.#combiner.commands, inFlight: this.#inFlight > 0 };
+    if (this.#delay.isOver(load, performance.now())) void this.#send(this.#closeBundle(), false);
+    else this.#timer ??= setTimeout(() => this.#recheck(), RECHECK_MS);
   }
 
-  #lookLater(): void {
+  #recheck(): void {
     this.#timer = undefined;
-    this.#look();
+    this.#check();
   }
 
-  async #send({ bundle, callers }: Gathered, isFull: boolean): Promise<void> {
+  async #send({ bundle, callbacks }: PendingBundle, isFull: boolean): Promise<void> {
     this.#delay.sent(isFull ? 0 : bundle.commands, performance.now());
     this.#inFlight += 1;
-    this.#latest = bundle.commands;
-    const answer = (result: BundleResult): void => {
+    this.#latestSize = bundle.commands;
+    const onResult = (result: BundleResult): void => {
       this.#inFlight -= 1;
       // What waits is looked at when the first of them writes again: by then others have, too.
-      for (const hear of callers) hear(result);
+      for (const callback of callbacks) callback(result);
     };
-    await this.#take(bundle, answer, isFull);
+    await this.#submit(bundle, onResult, isFull);
   }
 }
 
 /** What became of one bundle that others have joined. */
-function partsOf(result: BundleResult, { items }: Bundle, tickets: readonly Ticket[]): BundleResult {
+function extractBundleResult(
+  result: BundleResult,
+  { items }: Bundle,
+  tickets: readonly Ticket[],
+): BundleResult {
   if (result.kind !== "applied") return result;
   const outcomes = tickets.map((ticket, at) => {
     const item = items[at];

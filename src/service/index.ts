@@ -18,7 +18,7 @@
 /** The types in which requests name members. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
 export { BatchingDelay } from "./batching-delay.ts";
-export { Bundler, type BundleTaker, resultOf } from "./bundler.ts";
+export { Bundler, resultOf, type SubmitBundle } from "./bundler.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export {
   type Charge,
@@ -28,7 +28,7 @@ export {
   type RateLimit,
   type StreamKind,
 } from "./limits.ts";
-export { leadsCheck, type ProbeAnswer, probeAnswer } from "./probes.ts";
+export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export { type Certificate, SecurePort, type SecurePortOptions } from "./secure-port.ts";
 export {
   type ClusterEvent,

@@ -31,7 +31,7 @@ export interface NodeLimits {
    */
   charge(address: string, token: string | undefined): Charge | Promise<Charge>;
   /** Whether there was room for one more stream. It has to {@link leave}. */
-  enter(kind: StreamKind, most: number): boolean | Promise<boolean>;
+  enter(kind: StreamKind, max: number): boolean | Promise<boolean>;
   leave(kind: StreamKind): void;
 }
 
@@ -79,8 +79,8 @@ export class OwnLimits implements NodeLimits {
     return await consume(accounts, clients.accountOf(`address ${address}`), "address");
   }
 
-  enter(kind: StreamKind, most: number): boolean {
-    if (this.#streams[kind] >= most) return false;
+  enter(kind: StreamKind, max: number): boolean {
+    if (this.#streams[kind] >= max) return false;
     this.#streams[kind] += 1;
     return true;
   }
@@ -122,7 +122,7 @@ export class Clients {
 
   /** An account of its own while there is room, else one that it shares with others. */
   accountOf(client: string): string {
-    this.#turn();
+    this.#rotate();
     if (this.#recent.has(client)) return client;
     const isKnown = this.#earlier.has(client);
     if (!isKnown && this.#recent.size + this.#earlier.size >= this.#max) {
@@ -133,7 +133,7 @@ export class Clients {
     return client;
   }
 
-  #turn(): void {
+  #rotate(): void {
     const passedMs = this.#now() - this.#sinceMs;
     if (passedMs < this.#windowMs) return;
     this.#earlier = passedMs < 2 * this.#windowMs ? this.#recent : new Set();

@@ -2,7 +2,7 @@
 
 import type { Check, NodeStatus } from "./types.ts";
 
-export interface ProbeAnswer {
+export interface ProbeResult {
   readonly status: 200 | 503;
   /** "ok", or on failure and if `verbose` one line for each check. */
   readonly text: string;
@@ -12,9 +12,9 @@ export function probeAnswer(
   name: "livez" | "readyz",
   checks: readonly Check[],
   verbose: boolean,
-): ProbeAnswer {
+): ProbeResult {
   const passed = checks.every((check) => check.ok);
-  const lines = checks.map(lineOf);
+  const lines = checks.map(formatCheck);
   lines.push(`${name} check ${passed ? "passed" : "failed"}`);
   return { status: passed ? 200 : 503, text: passed && !verbose ? "ok" : lines.join("\n") };
 }
@@ -26,7 +26,7 @@ export function leadsCheck({ id, role, leader }: NodeStatus): Check {
   return { name: "leads", ok, detail: leader === undefined ? "no leader is known" : `${leader.id} leads` };
 }
 
-function lineOf(check: Check): string {
+function formatCheck(check: Check): string {
   const detail = check.detail === "" ? "" : `: ${check.detail}`;
   return check.ok ? `[+]${check.name} ok${detail}` : `[-]${check.name} failed${detail}`;
 }

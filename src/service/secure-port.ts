@@ -16,7 +16,7 @@ export interface SecurePortOptions {
   /** By then a connection must be ready for requests, ms. */
   readonly handshakeMs: number;
   /** Whether a client may stay silent for longer before it says anything. */
-  readonly maySayNothing?: true;
+  readonly mayStaySilent?: true;
   /** Takes a connection whose bytes can be read as they come. */
   readonly onPlain: (socket: Socket) => void;
   /** Takes a connection after the handshake. */
@@ -45,10 +45,10 @@ export class SecurePort {
 
   /** To be called with each new connection. */
   readonly accept = (socket: Socket): void => {
-    const { handshakeMs, maySayNothing, onPlain } = this.#options;
+    const { handshakeMs, mayStaySilent, onPlain } = this.#options;
     const end = (): void => void socket.destroy();
     const limit = (): NodeJS.Timeout => setTimeout(end, handshakeMs);
-    let timer = maySayNothing === true ? undefined : limit();
+    let timer = mayStaySilent === true ? undefined : limit();
     const release = (): void => {
       clearTimeout(timer);
       this.#waiting.delete(socket);
@@ -63,7 +63,7 @@ export class SecurePort {
       socket.off("end", end);
       if (bytes[0] === HANDSHAKE) {
         timer ??= limit();
-        this.#shakeHands(socket, release);
+        this.#handshake(socket, release);
         return;
       }
       release();
@@ -74,7 +74,7 @@ export class SecurePort {
     });
   };
 
-  #shakeHands(socket: Socket, release: () => void): void {
+  #handshake(socket: Socket, release: () => void): void {
     const secure = new TLSSocket(socket, {
       isServer: true,
       secureContext: this.#context,

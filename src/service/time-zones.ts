@@ -40,13 +40,13 @@ export function isTimeZone(text: string): boolean {
   return true;
 }
 
-interface Found extends Period {
+interface CachedPeriod extends Period {
   /** The earliest moment for which it was looked up, ms. */
   readonly from: number;
 }
 
 /** The latest period for each `per`. */
-const latest = new Map<string, Found>();
+const latest = new Map<string, CachedPeriod>();
 
 /** {@link periodAt} */
 export type PeriodAt = (per: string, time: number) => Period;
@@ -65,10 +65,10 @@ export function periodAt(per: string, time: number): Period {
   return found;
 }
 
-function findPeriod(per: string, time: number): Found {
+function findPeriod(per: string, time: number): CachedPeriod {
   const [unit, timeZone] = per.split(" ");
   const { characters, minutes } = UNITS[unit as PeriodUnit];
-  const offset = offsetsIn(defined(timeZone, "periods: they are of a time zone"));
+  const offset = offsetFinder(defined(timeZone, "periods: they are of a time zone"));
   const local = (at: number): string => new Date(at + offset(at)).toISOString().slice(0, characters);
   const nameAt = (at: number): string => {
     const name = local(at);
@@ -90,7 +90,7 @@ function findPeriod(per: string, time: number): Found {
 const OFFSET = /GMT(?:([+-])([0-9]{2}):([0-9]{2}))?/;
 
 /** Gives how far the clocks of a time zone are ahead of UTC at a moment, ms. */
-function offsetsIn(timeZone: string): (at: number) => number {
+function offsetFinder(timeZone: string): (at: number) => number {
   const format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
   return (at) => {
     const [, sign, hours, minutes] = OFFSET.exec(format.format(at)) ?? [];

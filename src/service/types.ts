@@ -211,7 +211,7 @@ export interface TelemetrySource {
   /** Everything that is counted and measured. */
   measures(): Promise<NodeMeasures>;
   /** Calls `hear` at once with what the watcher has missed, and then with what happens. @returns ends it. */
-  follow(options: FollowOptions, hear: (news: TelemetryUpdate) => void): () => void;
+  follow(options: FollowOptions, listener: (update: TelemetryUpdate) => void): () => void;
 }
 
 export interface FollowOptions {

@@ -6,7 +6,7 @@
  *     await worker.call("apply", [entries, true])
  *     await worker.close()
  *
- *     answerCalls<StateCalls>(() => ({ apply, …, close }), explain)                       // in the thread
+ *     serveCalls<StateCalls>(() => ({ apply, …, close }), explain)                       // in the thread
  *
  * Calls are begun in order, and answered in order unless the thread returns a promise. The first error of a worker is its last: the
  * call that met it rejects with it, and so does every later one.
@@ -26,7 +26,7 @@ interface Closable {
 /** What a worker reports to the thread that started it. */
 interface OwnerCalls {
   /** The worker has failed and ends. The error is the result of every pending call. */
-  readonly failed: (error: PlainError) => void;
+  readonly failed: (error: SerializedError) => void;
 }
 
 /** Calls and replies are not batched, so that the other thread can start on each one while this thread is still busy. */
@@ -71,7 +71,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
     this.#onFailure = onFailure;
     const worker = startThread(module, { workerData, name });
     this.#link = new Link(worker, sendAtOnce);
-    this.#link.answer<OwnerCalls>({ failed: (error) => this.fail(reviveError(error)) });
+    this.#link.serve<OwnerCalls>({ failed: (error) => this.fail(deserializeError(error)) });
     const lost = (cause: unknown): void => this.fail(new StorageFailure(`go on with ${subject}`, cause));
     worker.on("messageerror", lost);
     worker.on("error", lost);
@@ -117,7 +117,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
     if (this.#failure !== undefined) return;
     this.#failure = failure;
     // A worker that has ended ignores it.
-    this.#link.tell("close", ...([] as never));
+    this.#link.notify("close", ...([] as never));
     this.#onFailure?.(failure);
   }
 
@@ -138,7 +138,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
  * @param begin prepares the worker at its first call. It gets a function that reports an error outside of any call.
  * @param explain turns whatever a call has thrown into an error of the store, and ends what may still be planned.
  */
-export function answerCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closable>(
+export function serveCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closable>(
   begin: (fail: (name: string, error: unknown) => void) => WorkerCalls,
   explain: (name: string, error: unknown) => Error,
 ): void {
@@ -151,7 +151,7 @@ export function answerCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closa
     port.unref();
   };
   const fail = (name: string, error: unknown): void => {
-    link.tell("failed", plainError(explain(name, error)));
+    link.notify("failed", serializeError(explain(name, error)));
     end();
   };
   link.listen((name, args) => {
@@ -163,7 +163,7 @@ export function answerCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closa
 }
 
 /** An error on its way between threads: structured cloning would lose its class. */
-interface PlainError {
+interface SerializedError {
   readonly name: string;
   readonly message: string;
   readonly stack: string | undefined;
@@ -172,7 +172,7 @@ interface PlainError {
   readonly entry?: EntryFailureDetails;
 }
 
-function plainError(error: Error): PlainError {
+function serializeError(error: Error): SerializedError {
   const file = error instanceof CorruptionError || error instanceof NewerFormatError ? error.file : "";
   const code = error instanceof IdentityError ? error.code : "";
   const plain = { name: error.name, message: error.message, stack: error.stack, file, code };
@@ -182,14 +182,14 @@ function plainError(error: Error): PlainError {
   return { ...plain, stack: `${error.stack}${cause}`, entry: error.details };
 }
 
-function reviveError(plain: PlainError): Error {
+function deserializeError(plain: SerializedError): Error {
   const error = emptyError(plain);
   error.message = plain.message;
   if (plain.stack !== undefined) error.stack = plain.stack;
   return error;
 }
 
-function emptyError({ name, file, code, entry }: PlainError): Error {
+function emptyError({ name, file, code, entry }: SerializedError): Error {
   if (entry !== undefined) return new EntryFailure(entry);
   switch (name) {
     case "CorruptionError":

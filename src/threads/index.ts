@@ -1,2 +1,2 @@
 /** Calls between threads, used by the front end and by the store's workers. */
-export { type Calls, errorOf, type Handlers, Link } from "./link.ts";
+export { type Calls, type Handlers, Link, toCloneableError } from "./link.ts";

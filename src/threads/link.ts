@@ -22,8 +22,8 @@ export type Calls<Names extends PropertyKey> = {
  */
 type Message = readonly unknown[];
 
-type Remote<Theirs extends Calls<keyof Theirs>, Names extends keyof Theirs> = {
-  readonly [Name in Names]: (...args: Parameters<Theirs[Name]>) => Promise<Awaited<ReturnType<Theirs[Name]>>>;
+type Remote<Peer extends Calls<keyof Peer>, Names extends keyof Peer> = {
+  readonly [Name in Names]: (...args: Parameters<Peer[Name]>) => Promise<Awaited<ReturnType<Peer[Name]>>>;
 };
 
 export type Handlers = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
@@ -32,35 +32,35 @@ type OnError = (name: string, thrown: unknown) => void;
 
 const NO_BUFFERS: readonly ArrayBuffer[] = [];
 
-interface Caller {
+interface PendingCall {
   readonly resolve: (value: never) => void;
   readonly reject: (error: Error) => void;
 }
 
-export class Link<Theirs extends Calls<keyof Theirs>> {
+export class Link<Peer extends Calls<keyof Peer>> {
   readonly #port: MessagePort | Worker;
-  readonly #later: (send: () => void) => void;
-  readonly #callers: Map<number, Caller> = new Map();
-  #made = 0;
-  #said: unknown[] = [];
+  readonly #defer: (send: () => void) => void;
+  readonly #pending: Map<number, PendingCall> = new Map();
+  #lastId = 0;
+  #outbox: unknown[] = [];
   /** Called before the next message leaves. */
-  #joining: (() => void)[] = [];
-  #isPlanned = false;
+  #flushHooks: (() => void)[] = [];
+  #isFlushScheduled = false;
   /** Buffers that the next message moves to the other thread instead of copying them. */
   #transfer: ArrayBuffer[] = [];
   #hasFailed = false;
 
   /**
-   * @param later calls its argument when everything of this turn has been said.
+   * @param defer calls its argument when everything of this turn has been said.
    */
-  constructor(port: MessagePort | Worker, later: (send: () => void) => void) {
+  constructor(port: MessagePort | Worker, defer: (send: () => void) => void) {
     this.#port = port;
-    this.#later = later;
+    this.#defer = defer;
   }
 
   /** Answers the calls of the other thread from now on. */
-  answer<Ours extends Calls<keyof Ours>>(ours: Ours): void {
-    const calls = ours as unknown as Handlers;
+  serve<Local extends Calls<keyof Local>>(handlers: Local): void {
+    const calls = handlers as unknown as Handlers;
     this.listen((name, args) => calls[name]?.(...args));
   }
 
@@ -79,7 +79,7 @@ export class Link<Theirs extends Calls<keyof Theirs>> {
         }
         const name = first as string;
         try {
-          this.#carryOut(id, name, dispatch(name, second as readonly unknown[]), onError);
+          this.#reply(id, name, dispatch(name, second as readonly unknown[]), onError);
         } catch (thrown) {
           if (onError === undefined) throw thrown;
           onError(name, thrown);
@@ -88,107 +88,109 @@ export class Link<Theirs extends Calls<keyof Theirs>> {
     });
   }
 
-  call<Name extends keyof Theirs & string>(
+  call<Name extends keyof Peer & string>(
     name: Name,
-    ...args: Parameters<Theirs[Name]>
-  ): Promise<Awaited<ReturnType<Theirs[Name]>>> {
+    ...args: Parameters<Peer[Name]>
+  ): Promise<Awaited<ReturnType<Peer[Name]>>> {
     return this.callWithTransfer(name, args, NO_BUFFERS);
   }
 
   /** @param transfer buffers within `args` that are moved to the other thread instead of copied. */
-  callWithTransfer<Name extends keyof Theirs & string>(
+  callWithTransfer<Name extends keyof Peer & string>(
     name: Name,
-    args: Parameters<Theirs[Name]>,
+    args: Parameters<Peer[Name]>,
     transfer: readonly ArrayBuffer[],
-  ): Promise<Awaited<ReturnType<Theirs[Name]>>> {
+  ): Promise<Awaited<ReturnType<Peer[Name]>>> {
     return new Promise((resolve, reject) => {
-      const id = ++this.#made;
-      this.#callers.set(id, { resolve, reject });
+      const id = ++this.#lastId;
+      this.#pending.set(id, { resolve, reject });
       this.#transfer.push(...transfer);
-      this.#say(id, name, args);
+      this.#enqueue(id, name, args);
     });
   }
 
   /** An object with one method for each of `names`, which makes that call. */
-  proxy<Name extends keyof Theirs & string>(names: readonly Name[]): Remote<Theirs, Name> {
+  proxy<Name extends keyof Peer & string>(names: readonly Name[]): Remote<Peer, Name> {
     const methods = names.map((name) => [
       name,
-      (...args: Parameters<Theirs[Name]>) => this.call(name, ...args),
+      (...args: Parameters<Peer[Name]>) => this.call(name, ...args),
     ]);
-    return Object.fromEntries(methods) as Remote<Theirs, Name>;
+    return Object.fromEntries(methods) as Remote<Peer, Name>;
   }
 
   /** A call without a reply. */
-  tell<Name extends keyof Theirs & string>(name: Name, ...args: Parameters<Theirs[Name]>): void {
-    this.#say(0, name, args);
+  notify<Name extends keyof Peer & string>(name: Name, ...args: Parameters<Peer[Name]>): void {
+    this.#enqueue(0, name, args);
   }
 
   /** Calls `say` before the next message leaves, so that what it says is part of that message. */
-  join(say: () => void): void {
-    this.#joining.push(say);
-    this.#plan();
+  beforeFlush(hook: () => void): void {
+    this.#flushHooks.push(hook);
+    this.#scheduleFlush();
   }
 
   /** Rejects all pending calls. Replies to them that still arrive are ignored. */
   fail(error: Error): void {
     this.#hasFailed = true;
-    for (const { reject } of this.#callers.values()) reject(error);
-    this.#callers.clear();
+    for (const { reject } of this.#pending.values()) reject(error);
+    this.#pending.clear();
   }
 
   /** Replies with what a call has returned. */
-  #carryOut(id: number, name: string, value: unknown, onError: OnError | undefined): void {
+  #reply(id: number, name: string, value: unknown, onError: OnError | undefined): void {
     if (id === 0) return;
-    if (!(value instanceof Promise)) return this.#say(-id, value, undefined);
+    if (!(value instanceof Promise)) return this.#enqueue(-id, value, undefined);
     value.then(
-      (result: unknown) => this.#say(-id, result, undefined),
+      (result: unknown) => this.#enqueue(-id, result, undefined),
       (thrown: unknown) =>
-        onError === undefined ? this.#say(-id, undefined, errorOf(thrown)) : onError(name, thrown),
+        onError === undefined
+          ? this.#enqueue(-id, undefined, toCloneableError(thrown))
+          : onError(name, thrown),
     );
   }
 
   #settle(id: number, value: unknown, error: Error | undefined): void {
-    if (this.#hasFailed && !this.#callers.has(id)) return;
-    const { resolve, reject } = defined(this.#callers.get(id), "link: each call has one reply");
-    this.#callers.delete(id);
+    if (this.#hasFailed && !this.#pending.has(id)) return;
+    const { resolve, reject } = defined(this.#pending.get(id), "link: each call has one reply");
+    this.#pending.delete(id);
     if (error === undefined) resolve(value as never);
     else reject(error);
   }
 
   /** Sends what was said now, and not at the end of this turn. */
   flush(): void {
-    const joining = this.#joining;
-    this.#joining = [];
-    for (const say of joining) say();
-    if (this.#said.length === 0) return;
-    const message: Message = this.#said;
+    const hooks = this.#flushHooks;
+    this.#flushHooks = [];
+    for (const hook of hooks) hook();
+    if (this.#outbox.length === 0) return;
+    const message: Message = this.#outbox;
     const transfer = this.#transfer;
-    this.#said = [];
+    this.#outbox = [];
     if (transfer.length === 0) return this.#port.postMessage(message);
     this.#transfer = [];
     this.#port.postMessage(message, transfer);
   }
 
-  #say(...what: readonly [id: number, unknown, unknown]): void {
-    this.#said.push(...what);
-    this.#plan();
+  #enqueue(...elements: readonly [id: number, unknown, unknown]): void {
+    this.#outbox.push(...elements);
+    this.#scheduleFlush();
   }
 
-  #plan(): void {
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
-    this.#later(() => {
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#defer(() => {
       try {
         this.flush();
       } finally {
-        this.#isPlanned = false;
+        this.#isFlushScheduled = false;
       }
     });
   }
 }
 
 /** What was thrown, as an error that can cross: its `cause` may be anything, and not everything can be copied. */
-export function errorOf(thrown: unknown): Error {
+export function toCloneableError(thrown: unknown): Error {
   if (!(thrown instanceof Error)) return new Error(inspect(thrown));
   try {
     return structuredClone(thrown);

@@ -19,7 +19,9 @@ export function generatedApi(): string {
 export function generatedRedis(): string {
   const rows = Object.values(COMMANDS)
     .flat()
-    .map(({ name, does, needs }) => `| \`${name.toUpperCase()}\` | ${does} | ${needs.join(", ")} |`);
+    .map(
+      ({ name, description: does, needs }) => `| \`${name.toUpperCase()}\` | ${does} | ${needs.join(", ")} |`,
+    );
   const head = ["| command | what it does | [rights](security.md#tokens-and-rights) |", "|---|---|---|"];
   const table = ["", ...head, ...rows, ""].join("\n");
   const text = readFileSync(REDIS_FILE, "utf8");

@@ -3,7 +3,12 @@ import { type AddressInfo, createServer, Server, type Socket } from "node:net";
 import { Worker } from "node:worker_threads";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { InvariantViolation } from "../../src/base/index.ts";
-import { attend, type FrontEnd, type FrontEndOptions, startFrontEnd } from "../../src/front-end/front-end.ts";
+import {
+  connectThread,
+  type FrontEnd,
+  type FrontEndOptions,
+  startFrontEnd,
+} from "../../src/front-end/front-end.ts";
 import { listenForProbes } from "../../src/front-end/index.ts";
 import { LocalService } from "../../src/node/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
@@ -114,7 +119,7 @@ describe("the thread that serves HTTP", () => {
   it("ends the process with a sentence if it ends by itself", async () => {
     const fatal: Error[] = [];
     const worker = new Worker("throw new RangeError('out of ideas')", { eval: true, stderr: true });
-    await expect(attend(worker, startingService(), optionsFor(0, fatal))).rejects.toThrow(/has ended/);
+    await expect(connectThread(worker, startingService(), optionsFor(0, fatal))).rejects.toThrow(/has ended/);
     expect(fatal.map(({ message }) => message)).toEqual([
       "the thread that serves HTTP has ended: RangeError: out of ideas",
     ]);
@@ -135,7 +140,7 @@ describe("the thread that serves HTTP", () => {
     const program = `const { parentPort } = require("node:worker_threads");
       parentPort.once("message", ([id]) => parentPort.postMessage([-id, 4000, undefined]));`;
     const worker = new Worker(program, { eval: true });
-    const frontEnd = await attend(worker, startingService(), optionsFor(0, fatal));
+    const frontEnd = await connectThread(worker, startingService(), optionsFor(0, fatal));
     await until(() => fatal.length === 1, "the thread has ended");
     await frontEnd.close(0);
     await frontEnd.close(0);

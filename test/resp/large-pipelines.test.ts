@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { commandFor } from "../../src/resp/commands.ts";
+import { findCommand } from "../../src/resp/commands.ts";
 import { serveMemory } from "./service.ts";
 
 /** Eleven commands of 1,000 keys each. */
@@ -27,9 +27,9 @@ it("runs a transaction of several large MSETNX commands", async () => {
 it("refuses only the pipelined command that must not enter the log", async () => {
   // No real command is known to do this, so the test plants the bug.
   const operations = [{ kind: "expire", key: "a", expiry: { at: -1 } }] as const;
-  const planted = vi.spyOn(commandFor(["PERSIST", "a"]), "plan");
+  const planted = vi.spyOn(findCommand(["PERSIST", "a"]), "plan");
   onTestFinished(() => planted.mockRestore());
-  planted.mockReturnValue({ kind: "count", operations, answer: () => "" });
+  planted.mockReturnValue({ kind: "count", operations, reply: () => "" });
   expect(
     await repliesTo([
       ["SET", "a", "1"],

@@ -5,7 +5,7 @@ import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { Authenticator, hashOfToken } from "../../src/access/index.ts";
-import { commandFor } from "../../src/resp/commands.ts";
+import { findCommand } from "../../src/resp/commands.ts";
 import { Connection } from "../../src/resp/connection.ts";
 import { Identity } from "../../src/resp/identity.ts";
 import { Keyspace } from "../../src/resp/keyspace.ts";
@@ -31,7 +31,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
   const session = new Session({
     id: 1,
-    findCommand: commandFor,
+    findCommand,
     identity,
     runner,
     keyspace: new Keyspace(service),

@@ -28,8 +28,8 @@ function linked(): Ends {
   port2.on("message", () => {
     messages += 1;
   });
-  here.answer({});
-  there.answer<Ours>({
+  here.serve({});
+  there.serve<Ours>({
     half: (number) => number / 2,
     later: async (text) => `${text} later`,
     fail: async (cause) => {
@@ -49,7 +49,7 @@ it("answers calls with what the other side returns, promised or not", async () =
 
 it("sends everything that is said within one turn as one message, in order", async () => {
   const { here, notes, messages } = linked();
-  for (let note = 0; note < 100; note++) here.tell("note", String(note));
+  for (let note = 0; note < 100; note++) here.notify("note", String(note));
   await here.call("half", 1);
   expect(notes).toEqual(Array.from({ length: 100 }, (_, note) => String(note)));
   expect(messages()).toBe(1);

@@ -8,7 +8,7 @@ import { syncNow } from "../disk.ts";
 import { type Room, stateFailure } from "../errors.ts";
 import { openToRead } from "../state/sqlite-schema.ts";
 import type { SnapshotManifest } from "../types.ts";
-import { answerCalls } from "../worker.ts";
+import { serveCalls } from "../worker.ts";
 import { findMismatch, inspect, readWhole } from "./snapshot-content.ts";
 
 /** The thread works on one file, and `workerData` is its path. */
@@ -69,7 +69,7 @@ function lowerPriority(): void {
 
 const file = workerData as string;
 
-answerCalls<SnapshotCalls>(
+serveCalls<SnapshotCalls>(
   () => ({
     copy: (target, spareBytes) => copy(file, target, spareBytes),
     mismatch: (manifest) => findMismatch(file, manifest),

@@ -7,7 +7,7 @@ import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
 import { stateFailure } from "../errors.ts";
 import type { QueryAnswers, ScanQuery } from "../types.ts";
-import { answerCalls } from "../worker.ts";
+import { serveCalls } from "../worker.ts";
 import { type RowSource, runScan } from "./scan.ts";
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
@@ -69,7 +69,7 @@ function release(): void {
   opened = undefined;
 }
 
-answerCalls<ScanCalls>(
+serveCalls<ScanCalls>(
   () => ({ scan, release, close: release }),
   (_, error) => stateFailure(options.path, `scan ${options.path}`, error),
 );

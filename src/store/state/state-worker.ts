@@ -4,7 +4,7 @@ import { workerData } from "node:worker_threads";
 import { packOutcomes } from "../../counter/index.ts";
 import { blameEntry, withEntries } from "../entry-failure.ts";
 import { stateFailure } from "../errors.ts";
-import { answerCalls } from "../worker.ts";
+import { serveCalls } from "../worker.ts";
 import { CommitSchedule } from "./commit-schedule.ts";
 import { CommitThread } from "./commit-thread.ts";
 import { StateDatabase } from "./state-database.ts";
@@ -21,7 +21,7 @@ function blameUncommitted(error: unknown): unknown {
   return blameEntry(error, database.position, database.committed + 1);
 }
 
-answerCalls<StateCalls>(
+serveCalls<StateCalls>(
   (fail) => {
     const onFailure = (error: unknown): void => fail("commit", error);
     thread = new CommitThread({ ...options, onFailure });

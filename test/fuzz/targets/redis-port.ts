@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { replyEnd } from "../../../chaos/redis-connection.ts";
 import { Authenticator } from "../../../src/access/index.ts";
 import type { Prng } from "../../../src/base/index.ts";
-import { commandFor } from "../../../src/resp/commands.ts";
+import { findCommand } from "../../../src/resp/commands.ts";
 import { Connection } from "../../../src/resp/connection.ts";
 import { Identity } from "../../../src/resp/identity.ts";
 import { Keyspace } from "../../../src/resp/keyspace.ts";
@@ -91,7 +91,7 @@ function answered(bytes: Buffer): Promise<string> {
   const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
   const session = new Session({
     id: 1,
-    findCommand: commandFor,
+    findCommand,
     identity,
     runner,
     keyspace: new Keyspace(service),

@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
-import { Gets } from "../../src/front-end/gets.ts";
+import { GetBatcher } from "../../src/front-end/get-batcher.ts";
 import type { ReadResult } from "../../src/service/index.ts";
 
 it("asks once for all counters that are read within a turn, and tells each reader of its own", async () => {
   const asked: (readonly string[])[] = [];
-  const gets = new Gets(async ({ keys }) => {
+  const gets = new GetBatcher(async ({ keys }) => {
     asked.push(keys);
     const values = keys.map((key) => (key === "none" ? undefined : BigInt(key.length)));
     const answer = { kind: "getMany", values, revisions: keys.map((_, at) => at + 1) } as const;
@@ -24,8 +24,8 @@ it("asks once for all counters that are read within a turn, and tells each reade
 
 it("tells all readers of a refusal, and of an error", async () => {
   const refusal: ReadResult = { kind: "failed", code: "READ_TIMEOUT", detail: "late", retryAfterMs: 500 };
-  const refused = new Gets(async () => refusal, setImmediate);
+  const refused = new GetBatcher(async () => refusal, setImmediate);
   expect(await Promise.all([refused.read("a"), refused.read("b")])).toEqual([refusal, refusal]);
-  const broken = new Gets(() => Promise.reject(new Error("it is gone")), setImmediate);
+  const broken = new GetBatcher(() => Promise.reject(new Error("it is gone")), setImmediate);
   await expect(Promise.all([broken.read("a"), broken.read("b")])).rejects.toThrow("it is gone");
 });
