@@ -1,4 +1,7 @@
-/** Tells a node who is asking. It knows tokens by the state of its node, which it looks at again and again. */
+/**
+ * Identifies clients by their tokens. It caches the token list from the node's state, and refreshes the cache while requests
+ * arrive.
+ */
 
 import { assert } from "../base/index.ts";
 import type { NodeRefusal, NodeService } from "../service/index.ts";
@@ -8,17 +11,17 @@ import { type AccessList, accessOf, hashOfToken, MEMBER_NAME, memberToken, OPERA
 
 export interface Caller {
   readonly permissions: Permissions;
-  /** The name of the token; undefined for those who showed none that is known. */
+  /** The name of the token; undefined if the client sent no valid token. */
   readonly token: string | undefined;
-  /** Whether the token itself has the right to operate, and not only because anybody may. */
+  /** Whether the token itself has the `operate` permission, as opposed to inheriting it from anonymous clients. */
   readonly isOperator: boolean;
-  /** Unix ms; infinite if the token does not end. */
+  /** When the token expires, Unix ms; infinite if it never does. */
   readonly expiresMs: number;
 }
 
 /**
- * `unknown`: one is required, and this is none, or it was revoked or has ended. A refusal: the node cannot say now, as it has no
- * state yet, or the cluster would have to be asked and does not answer.
+ * `unknown`: access control is on, and the token is invalid, revoked or expired. A refusal: the node cannot decide now, because it
+ * has no state yet, or because it needs to query the cluster and gets no response.
  */
 export type Identified = Caller | "unknown" | NodeRefusal;
 
@@ -27,18 +30,23 @@ export function validTokenName(caller: Identified): string | undefined {
   return caller === "unknown" || "kind" in caller ? undefined : caller.token;
 }
 
-/** `latest`: what this node knew last will do, as for stale reads. `current`: it must be what the cluster knew a second ago. */
+/**
+ * How fresh the token list must be. `latest`: this node's own state is enough, as for stale reads. `current`: the list must include
+ * every change that the cluster made more than a second ago.
+ */
 export type Freshness = "latest" | "current";
 
-/** What is known is used as it is for so long, ms; then it is looked at again while requests go on. */
+/** After this many ms the cache is refreshed in the background, while requests still use it. */
 const FRESH_MS = 250;
-/** What is known is not used any longer: a revoked token has to be refused within a second. */
+/** After this many ms requests wait for a refresh, because a revoked token must be refused within a second. */
 const STALE_MS = 750;
-/** What the cluster knows may be so much ahead of what is known here, ms. A node that was cut off is further behind. */
+/** The cache may lag behind the cluster by this many ms. A node that lags more, as in a partition, must query the cluster. */
 const LAG_MS_MAX = 1_000;
-/** An unknown token may have been made a moment ago. The cluster is asked for those no more often than this, ms. */
+/**
+ * An unknown token may have just been created, so the cluster is queried for it. This is the minimum time between such queries, ms.
+ */
 const QUERY_INTERVAL_MS = 100;
-/** Tokens that are recognised without their hash. */
+/** The maximum number of verified tokens that are cached, so that they need not be hashed again. */
 const VERIFIED_MAX = 10_000;
 
 /** When tokens were last used, by name; Unix ms. */
@@ -46,30 +54,30 @@ export type TokenUses = ReadonlyMap<string, number>;
 
 export class Authenticator {
   readonly #service: Pick<NodeService, "cluster" | "status" | "read">;
-  /** By the hashes of the tokens that are derived from a secret. */
+  /** The operator and member tokens that are derived from the cluster's secrets, by hash. */
   #derived: ReadonlyMap<string, Caller>;
   #list: AccessList = { anyone: undefined, tokens: new Map() };
   #anonymous: Caller = makeCaller({}, this.#list);
-  /** By the token itself. */
+  /** The cache of verified tokens, keyed by the token's text. */
   #verified: Map<string, VerifiedToken> = new Map();
-  /** `settingsChanged` of the state that the list is from. */
+  /** The settings revision (`settingsChanged`) at which the token list was read. */
   #settingsRevision: number | undefined;
   #refreshedMs = Number.NEGATIVE_INFINITY;
   #refreshing: Promise<NodeRefusal | undefined> | undefined;
-  /** The list has every change that was made before. */
+  /** The token list includes every change that the cluster made before this time. */
   #completeMs = Number.NEGATIVE_INFINITY;
   #queriedMs = Number.NEGATIVE_INFINITY;
-  /** The next question to the cluster, which has not left yet. */
+  /** The next query to the cluster. It has not been sent yet, so new callers can share it. */
   #nextQuery: Promise<NodeRefusal | undefined> | undefined;
   readonly #uses: Map<string, LastUse> = new Map();
   readonly #others: () => Promise<readonly TokenUses[]>;
 
-  /** Of the node, for its log. */
+  /** Counts refused requests for the node's log. */
   readonly refusals: Refusals;
 
   /**
-   * @param operators tokens that are derived from the secrets of the cluster.
-   * @param others what the other threads of the node have seen.
+   * @param operators the operator tokens that are derived from the cluster's secrets.
+   * @param others returns when tokens were last used in the node's other threads.
    */
   constructor(
     service: Pick<NodeService, "cluster" | "status" | "read">,
@@ -83,12 +91,12 @@ export class Authenticator {
     this.#derived = derivedTokens(operators);
   }
 
-  /** Whether everybody may do everything. */
+  /** Whether access control is off, so that every client has all permissions. */
   get isOpen(): boolean {
     return this.#list.anyone === undefined;
   }
 
-  /** The secrets of the cluster have changed, and with them the tokens that are derived from them. */
+  /** Replaces the derived tokens after the cluster's secrets have changed. */
   trust(operators: readonly string[]): void {
     this.#derived = derivedTokens(operators);
     this.#verified = new Map();
@@ -102,17 +110,17 @@ export class Authenticator {
     return latest;
   }
 
-  /** The same in this thread. */
+  /** When each token was last used in this thread. */
   get used(): TokenUses {
     return new Map([...this.#uses].map(([name, { atMs }]) => [name, atMs]));
   }
 
-  /** The settings have just changed at this node. */
+  /** Makes the next request refresh the cache. Called after a request has changed the settings through this node. */
   renew(): void {
     this.#refreshedMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** A promise only when something has to be asked for, because every request comes by here. */
+  /** Identifies a client. This runs for every request, so it returns a promise only if it has to query the node. */
   identify(token: string | undefined, freshness: Freshness = "current"): Identified | Promise<Identified> {
     const nowMs = performance.now();
     const ageMs = nowMs - this.#refreshedMs;
@@ -124,7 +132,7 @@ export class Authenticator {
     return this.#identify(token, freshness, nowMs);
   }
 
-  /** As {@link identify}. Also while access is open, the cluster is asked for a token that this node does not know. */
+  /** Like {@link identify}, but queries the cluster for an unknown token even while access control is off. */
   async find(token: string): Promise<Identified> {
     const caller = await this.identify(token, "latest");
     if (caller === "unknown" || "kind" in caller || caller.token !== undefined) return caller;
@@ -142,7 +150,7 @@ export class Authenticator {
     return this.#lookUp(token) ?? this.#identifyUnknown(token);
   }
 
-  /** Undefined for a token that is not known. */
+  /** Looks the token up in the cache. Returns undefined if it is unknown or has expired. */
   #lookUp(token: string | undefined): Caller | undefined {
     if (token === undefined) return this.#anonymous;
     const found = this.#verified.get(token) ?? this.#verify(token);
@@ -172,18 +180,18 @@ export class Authenticator {
     return token === undefined ? undefined : makeCaller(token, this.#list);
   }
 
-  /** Whether the cluster knows a token that this node does not. */
+  /** Handles a token that is not in the cache, by querying the cluster if access control is on. */
   #identifyUnknown(token: string | undefined): Identified | Promise<Identified> {
     if (this.isOpen) return this.#anonymous;
     return this.#queryCluster().then((refusal) => refusal ?? this.#lookUp(token) ?? this.#unknownCaller());
   }
 
-  /** Until access is required, unknown tokens mean nothing: programs may send them for a proxy in front. */
+  /** While access control is off, an unknown token is ignored: clients may be sending it for a proxy in front of the node. */
   #unknownCaller(): Identified {
     return this.isOpen ? this.#anonymous : "unknown";
   }
 
-  /** Then the list has everything up to now, unless the cluster does not answer. */
+  /** Brings the token list up to date with a linearizable read. Returns a refusal if the cluster does not respond. */
   #queryCluster(): Promise<NodeRefusal | undefined> {
     const query = async (): Promise<NodeRefusal | undefined> => {
       const waitMs = Math.max(0, this.#queriedMs + QUERY_INTERVAL_MS - performance.now());
@@ -196,7 +204,7 @@ export class Authenticator {
     return this.#nextQuery;
   }
 
-  /** A refusal if this node has never known who may do what. */
+  /** Refreshes the cache from this node's state. Returns a refusal only if the node has never been able to read the tokens. */
   #refresh(): Promise<NodeRefusal | undefined> {
     this.#refreshing ??= this.#refreshOnce().finally(() => {
       this.#refreshing = undefined;
@@ -206,10 +214,10 @@ export class Authenticator {
 
   async #refreshOnce(): Promise<NodeRefusal | undefined> {
     const beganMs = performance.now();
-    // The age of the state changes all the time, so the cluster view does not have it.
+    // The state's age changes constantly, so it is queried on demand instead of being pushed with the cluster view.
     const { settingsChanged, ageMs = Number.POSITIVE_INFINITY } = await this.#service.status();
     const refusal = settingsChanged === this.#settingsRevision ? undefined : await this.#read("stale");
-    // A node that cannot say goes on with what it knew last.
+    // A node that cannot read its state keeps using the cached list.
     if (refusal !== undefined) return this.#settingsRevision === undefined ? refusal : undefined;
     this.#settingsRevision = settingsChanged;
     this.#refreshedMs = performance.now();
@@ -221,7 +229,7 @@ export class Authenticator {
     const beganMs = performance.now();
     const result = await this.#service.read({ kind: "settings" }, consistency);
     if (result.kind === "failed") return result;
-    assert(result.answer.kind === "settings", "access: settings are answered by settings");
+    assert(result.answer.kind === "settings", "access: a settings query returns settings");
     this.#list = accessOf(result.answer.settings);
     this.#anonymous = makeCaller({}, this.#list);
     this.#verified = new Map();
@@ -230,7 +238,7 @@ export class Authenticator {
   }
 }
 
-/** Of a token, at this node. Changed in place, because every request does it. */
+/** When a token was last used in this thread. The object is mutated, because every request updates it. */
 interface LastUse {
   /** Unix ms. */
   atMs: number;
@@ -248,7 +256,7 @@ const OPERATOR: Caller = {
   expiresMs: Number.POSITIVE_INFINITY,
 };
 
-/** A node that passes on what its clients may do. */
+/** Another node, forwarding requests whose permissions it has already checked. */
 const MEMBER: Caller = {
   permissions: { read: [""], count: [""], write: [""] },
   token: MEMBER_NAME,
@@ -271,7 +279,7 @@ interface Holder {
   readonly expiresMs?: number;
 }
 
-/** What anybody may, everyone may who has a token. */
+/** A token also has the permissions of anonymous clients. */
 function makeCaller(
   { name, may = {}, expiresMs = Number.POSITIVE_INFINITY }: Holder,
   { anyone }: AccessList,
@@ -289,7 +297,9 @@ function mergePermissions(a: Permissions, b: Permissions): Permissions {
   );
 }
 
-/** The same keys without a prefix twice or within another, so that whoever sums over all prefixes counts each counter once. */
+/**
+ * Removes prefixes that are duplicates of, or covered by, another prefix. A sum over all prefixes then counts each counter once.
+ */
 function disjoint(prefixes: readonly string[]): readonly string[] {
   const all = [...new Set(prefixes)];
   return all.filter((one) => !all.some((other) => other !== one && one.startsWith(other)));

@@ -1,12 +1,12 @@
 /**
- * Who may do what: tokens of clients, and the rights of those who show none. Both live in the replicated state, as settings of the
- * cluster, so that they hold on every node.
+ * Authentication and permissions: API tokens, and the permissions of anonymous clients. Both are stored in the replicated state as
+ * cluster settings, so they apply on every node.
  *
  * | file | contents |
  * |---|---|
- * | rights.ts | what a right allows, and which rights a command or question needs |
- * | tokens.ts | tokens, and how they are kept |
- * | authenticator.ts | tells a node who is asking |
+ * | permissions.ts | what a permission allows, and which permissions a command or query needs |
+ * | tokens.ts | creates tokens, and encodes them as settings |
+ * | authenticator.ts | identifies the client of a request |
  * | refusals.ts | counts refusals for the log |
  */
 

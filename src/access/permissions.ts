@@ -1,31 +1,31 @@
-/** What a right allows, and which rights commands and questions need. */
+/** Defines the permissions, and which of them each command and query needs. */
 
 import { compileGlob } from "../base/index.ts";
 import type { Change, ListedOperation, Operation } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 
 /**
- * `read`: values, sums, lists and changes. `count`: increments up and down, holds and sessions. `write`: all that changes counters.
- * `operate`: members, leadership, backups.
+ * `read`: values, sums, lists and changes. `count`: increments, decrements, holds and sessions. `write`: every change to counters.
+ * `operate`: membership, leadership and backups.
  */
 export type Permission = "read" | "count" | "write" | "operate";
 
 export const PERMISSIONS: readonly Permission[] = ["read", "count", "write", "operate"];
 
-/** For each right how the keys begin that it is for; "" is all of them. `operate` is for the whole cluster. */
+/** The key prefixes that each permission is granted for; "" matches all keys. `operate` applies to the whole cluster. */
 export type Permissions = Readonly<Partial<Record<Permission, readonly string[]>>>;
 
 export const EVERYTHING: Permissions = { read: [""], count: [""], write: [""], operate: [""] };
 
 export interface Need {
   readonly permission: Permission;
-  /** A key, or how all keys begin that are meant. Undefined if the right for any key will do. */
+  /** The key or key prefix that is accessed. Undefined if having the permission for any key is enough. */
   readonly start: string | undefined;
 }
 
 type Query = Parameters<NodeService["read"]>[0];
 
-/** The first need that `rights` do not meet. */
+/** Returns the first need that `permissions` do not meet. */
 export function unmet(permissions: Permissions, needs: readonly Need[]): Need | undefined {
   return needs.find(({ permission, start }) => !has(permissions, permission, start));
 }
@@ -38,7 +38,7 @@ function has(permissions: Permissions, permission: Permission, start: string | u
 }
 
 function covers(prefixes: readonly string[], start: string): boolean {
-  // Not `some`: every request with a token comes by here.
+  // A loop instead of `some`, because this runs for every request with a token.
   for (const prefix of prefixes) if (start.startsWith(prefix)) return true;
   return false;
 }
@@ -49,7 +49,7 @@ const VERBS: Readonly<Record<Exclude<Permission, "operate">, string>> = {
   write: "change",
 };
 
-/** What a caller may do who has asked for more. */
+/** The message for a refused request. It names the missing permission, or the keys that the caller may access. */
 export function refusalText(
   { permissions, token }: { readonly permissions: Permissions; readonly token: string | undefined },
   { permission }: Need,
@@ -128,7 +128,7 @@ function queryPrefixes(query: Query): readonly string[] {
       return [...query.keys, ...query.globs.map((glob) => compileGlob(glob).prefix)];
     case "scan": {
       const ofGlob = query.match === undefined ? "" : compileGlob(query.match).prefix;
-      // A key has to begin with both, so with the longer one.
+      // A matching key starts with both prefixes, so the longer one is what counts.
       return [ofGlob.length > query.prefix.length ? ofGlob : query.prefix];
     }
     case "list":

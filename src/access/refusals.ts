@@ -1,9 +1,9 @@
-/** Counts refusals, for one line in the log each minute. */
+/** Counts refused requests, so that the log gets at most one line about them per minute. */
 
 export interface RefusalCounts {
-  /** With no token, or an unknown one. */
+  /** Requests with no token or an unknown one. */
   readonly withoutToken: number;
-  /** With a token that has no right to it. */
+  /** Requests whose token lacked a permission. */
   readonly notAllowed: number;
 }
 
@@ -15,7 +15,7 @@ export class Refusals {
   #counts: RefusalCounts = NONE;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param report hears of the first refusal at once, and then of those of each minute. */
+  /** @param report is called at once for the first refusal, and then once a minute while there are more. */
   constructor(report: (counts: RefusalCounts) => void = () => undefined) {
     this.#report = report;
   }

@@ -1,11 +1,11 @@
-/** Tokens, the rights of those who show none, and how both are kept as settings of the cluster. */
+/** API tokens and the permissions of anonymous clients, and their encoding as cluster settings. */
 
 import { createHash, createHmac, randomBytes } from "node:crypto";
 import { PERMISSIONS, type Permissions } from "./permissions.ts";
 
-/** The setting of a token is this and its name. Only a hash of the token is in it. */
+/** A token is stored in the setting named by this prefix plus the token's name. The setting holds only a hash of the token. */
 export const TOKEN_SETTING = "token:";
-/** What those may do who show no token. Without it, everything. */
+/** The setting with the permissions of anonymous clients. While it is absent, they have all permissions. */
 export const ACCESS_SETTING = "access";
 
 export interface Token {
@@ -18,43 +18,43 @@ export interface Token {
 }
 
 export interface AccessList {
-  /** Undefined until access is required: then anybody may do everything. */
+  /** The permissions of anonymous clients. Undefined while access control is off, which gives every client all permissions. */
   readonly anyone: Permissions | undefined;
-  /** By hash. */
+  /** The tokens, keyed by their hash. */
   readonly tokens: ReadonlyMap<string, Token>;
 }
 
-/** Recognisable, so that programs that look for leaked secrets find it. */
+/** Tokens have a fixed prefix, so that secret scanners can detect a leaked token. */
 export function newToken(): string {
   return `raftally_${randomBytes(32).toString("base64url")}`;
 }
 
-/** Who knows the secret of a cluster may do everything in it. The secret itself never goes to a port for clients. */
+/** Derives a token with all permissions from the cluster's secret, so that the secret itself is never sent to a client port. */
 export function operatorToken(secret: string): string {
   return `raftally_operator_${createHmac("sha256", secret).update("raftally operator's token\n").digest("base64url")}`;
 }
 
 /**
- * With it, nodes pass on what their clients may do. It allows no more than counters need, because it goes to whatever URL a member
- * is said to have, and without https anybody on the way can read it.
+ * Derives the token with which nodes forward their clients' requests. It only has permissions on counters, because it is sent to
+ * whatever URL is configured for a member, and without HTTPS it can be intercepted.
  */
 export function memberToken(operator: string): string {
   return `raftally_member_${createHmac("sha256", operator).update("raftally member's token\n").digest("base64url")}`;
 }
 
-/** Without salt: tokens are random, so nobody can try likely ones. */
+/** The hash needs no salt, because tokens are random and cannot be guessed from a dictionary. */
 export function hashOfToken(token: string): string {
   return createHash("sha256").update(token).digest("base64url");
 }
 
-/** Of the tokens that are derived from a secret. */
+/** The name of the operator tokens that are derived from a secret. */
 export const OPERATOR_NAME = "operator";
-/** No token that somebody makes can have this name. */
+/** The space makes this name invalid for user-created tokens, so it cannot collide with them. */
 export const MEMBER_NAME = "a member";
 
 const NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 
-/** What is wrong with the name of a token, or undefined. */
+/** Returns why a token name is invalid, or undefined if it is valid. */
 export function tokenNameProblem(name: string): string | undefined {
   if (name === OPERATOR_NAME) return "is taken: it is that of the token that comes from the secret";
   return NAME.test(name)
@@ -75,7 +75,7 @@ export function encodePermissions(permissions: Permissions): string {
   return JSON.stringify({ may: permissions });
 }
 
-/** What cannot be read gives no right: a later version may have written it. */
+/** Parses the access settings. A value that cannot be parsed, perhaps written by a later version, grants no permission. */
 export function accessOf(settings: ReadonlyMap<string, string>): AccessList {
   const tokens = new Map<string, Token>();
   for (const [name, text] of settings) {

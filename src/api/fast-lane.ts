@@ -1,9 +1,9 @@
 /**
- * Serves small requests about one counter, which come by the thousand: Node's own HTTP server takes more than half of
- * the time of each.
+ * A minimal HTTP parser for small requests on one counter, the most frequent kind. Node's own HTTP server would take more than half
+ * of the time of such a request.
  *
- * The lane takes a request only if it has come whole and alone, and if no header changes how HTTP is read. With the first
- * other one the connection goes over to Node's server for good, as if it had just been opened.
+ * The fast lane handles a request only if it arrives complete and alone in one chunk, and no header changes the framing. At the
+ * first other request, the connection is handed permanently to Node's server, as if it had just been opened.
  */
 
 import {
@@ -18,31 +18,31 @@ import {
 import type { Socket } from "node:net";
 
 export interface LaneOptions {
-  /** Answers a request, wherever it came from. */
+  /** The request handler, which is shared with Node's server. */
   readonly serve: RequestListener;
-  /** Node's server: takes a connection over, and reads on from its first byte. */
+  /** Hands a connection to Node's server, which continues with the first unread byte. */
   readonly toNode: (socket: Socket) => void;
-  /** A client has said nothing since it connected. */
+  /** Called if a new connection sends nothing for `silenceMs`. */
   readonly onSilence: (socket: Socket) => void;
-  /** How long that may take, ms. */
+  /** How long a new connection may stay silent, ms. */
   readonly silenceMs: number;
   /** How long a connection may be idle between two requests, ms. */
   readonly idleMs: number;
 }
 
-/** Longer requests are not small. */
+/** Longer requests go to Node's server. */
 const REQUEST_BYTES_MAX = 8_192;
 
-/** The routes below this path give short answers, and no streams. */
+/** The routes under this path have short responses and never stream. */
 const REQUEST_LINE = /^(GET|POST|PUT|DELETE) (\/v1\/counters\/[\w.~:@%+,;=!*()/?&-]+) HTTP\/1\.1\r\n/;
 /**
- * Name and value, without any of the freedoms that HTTP gives. A value begins with a visible character: if two parts could match
- * the same spaces, a long header of spaces would keep the thread busy.
+ * Matches a header in its strictest form. A value must start with a visible character: if two parts of the pattern could match the
+ * same spaces, a long header of spaces would cause slow backtracking.
  */
 const HEADER = /([A-Za-z][A-Za-z0-9-]*):[\t ]*((?:[!-~][\t -~]*)?)\r\n/y;
 const KEEP_ALIVE = /^keep-alive$/i;
 const LENGTH = /^\d{1,4}$/;
-/** These change where a request ends, or what the connection is for. */
+/** These headers change the framing of a request or the use of the connection, so they are left to Node's server. */
 const FOR_NODE: ReadonlySet<string> = new Set([
   "expect",
   "proxy-connection",
@@ -51,7 +51,7 @@ const FOR_NODE: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-/** Says of idle connections that they are kept for a second less than they are, as Node does. */
+/** Idle connections are kept this much longer than the Keep-Alive header announces, as in Node, ms. */
 const GRACE_MS = 1_000;
 
 export class FastLane {
@@ -67,7 +67,9 @@ export class FastLane {
     this.#connections.add(connection);
   }
 
-  /** Ends the connections on which no answer is due. Like Node, it waits for a first request that may be on its way. */
+  /**
+   * Closes the connections that have no pending response. Like Node, it spares connections whose first request may be in transit.
+   */
   closeIdle(): void {
     for (const connection of this.#connections) if (connection.isIdle) connection.socket.destroy();
   }
@@ -81,13 +83,13 @@ class LaneConnection {
   readonly socket: Socket;
   readonly #options: LaneOptions;
   readonly #onDetach: () => void;
-  /** Due. */
+  /** The pending response. */
   #response: LaneResponse | undefined;
-  /** Whether more has come before the answer that is due. */
+  /** Whether more input has arrived while a response is pending. */
   #hasMoreInput = false;
   #hasEnded = false;
   #hasHadRequest = false;
-  /** Most clients send the same headers again and again. */
+  /** The headers of the previous request, cached because most clients repeat them. */
   #latest: Headers | undefined;
 
   constructor(socket: Socket, options: LaneOptions, onDetach: () => void) {
@@ -121,7 +123,8 @@ class LaneConnection {
       this.socket.setTimeout(this.#options.idleMs + GRACE_MS);
     }
     const response = new LaneResponse(request, this.#options.idleMs, {
-      // Whoever stops the server wants this to be the last answer, and that is for the one to the latest request to say.
+      // A closing server marks the pending response as the last one. If another request has arrived, its response must be the last
+      // instead.
       hasMoreInput: () => this.#hasMoreInput,
       onResponded: this.#onResponded,
     });
@@ -129,7 +132,7 @@ class LaneConnection {
     this.#options.serve(request as unknown as IncomingMessage, response as unknown as ServerResponse);
   };
 
-  /** Undefined if it is none for the lane. */
+  /** Parses a request. Returns undefined if the fast lane cannot handle it. */
   #read(bytes: Buffer): LaneRequest | undefined {
     if (bytes.length > REQUEST_BYTES_MAX) return undefined;
     const text = bytes.toString("latin1");
@@ -148,7 +151,7 @@ class LaneConnection {
     );
   }
 
-  /** The answer to the latest request is on its way. */
+  /** Called when the pending response has been written to the socket. */
   readonly #onResponded = (isLast: boolean): void => {
     this.#response = undefined;
     const { socket } = this;
@@ -156,13 +159,13 @@ class LaneConnection {
     else if (this.#hasMoreInput) this.#handOver();
     else if (this.#hasEnded) socket.end();
     else if (socket.writableNeedDrain) {
-      // A client that reads no answers gets no more of them.
+      // Backpressure: stop reading requests until the client has read its responses.
       socket.pause();
       socket.once("drain", () => socket.resume());
     }
   };
 
-  /** While these wait, the socket does not tell its end. */
+  /** Returns bytes to the socket's buffer. The socket does not emit `end` while they are unread. */
   #putBack(bytes: Buffer): void {
     this.socket.pause();
     this.socket.unshift(bytes);
@@ -181,7 +184,7 @@ class LaneConnection {
     socket.resume();
   }
 
-  /** A client that has sent its last byte may still wait for an answer. */
+  /** A client that has half-closed the connection may still be waiting for a response. */
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
     if (this.#response === undefined) this.socket.end();
@@ -206,7 +209,7 @@ interface Headers {
   readonly bodyBytes: number;
 }
 
-/** Undefined if one of them is for Node's server. */
+/** Returns undefined if any header requires Node's server. */
 function parseHeaders(lines: string): Headers | undefined {
   const headers: IncomingHttpHeaders = {};
   const rawHeaders: string[] = [];
@@ -228,7 +231,7 @@ type Head = Pick<IncomingMessage, "socket" | "headers"> & {
   readonly rawHeaders: readonly string[];
 };
 
-/** What the API and `@hono/node-server` use of an `IncomingMessage`. */
+/** The subset of `IncomingMessage` that the API and `@hono/node-server` use. */
 class LaneRequest {
   readonly socket: Socket;
   readonly method: string;
@@ -256,21 +259,21 @@ class LaneRequest {
   }
 
   off(): void {
-    // Each event comes once.
+    // Each event fires only once, so listeners need no removal.
   }
 
   pause(): void {
-    // All of it is here.
+    // The whole body is already in memory.
   }
 }
 
 interface ResponseHooks {
-  /** Whether the client has sent more since. */
+  /** Whether the client has sent more input after this request. */
   readonly hasMoreInput: () => boolean;
   readonly onResponded: (isLast: boolean) => void;
 }
 
-/** What the API and `@hono/node-server` use of a `ServerResponse`, for short answers. */
+/** The subset of `ServerResponse` that the API and `@hono/node-server` use for short responses. */
 class LaneResponse {
   readonly req: LaneRequest;
   readonly socket: Socket;
@@ -295,7 +298,7 @@ class LaneResponse {
     return this.socket.destroyed;
   }
 
-  /** Tells of one event: that the client has gone before it was answered. */
+  /** Supports only the `close` event, which fires if the client disconnects before the response. */
   on(event: string, listener: () => void): void {
     if (event === "close") this.#onAbandoned = listener;
   }
@@ -325,7 +328,7 @@ class LaneResponse {
     const { socket } = this;
     if (typeof body === "string" && this.#written.length === 0) {
       const bytes = Buffer.byteLength(body);
-      // Node copies these faster if it need not encode them.
+      // Node writes an ASCII body faster as latin1, which needs no encoding.
       socket.write(this.#head(bytes) + body, bytes === body.length ? "latin1" : "utf8");
     } else {
       const bytes = Buffer.concat([...this.#written, Buffer.from(body as Uint8Array)]);
@@ -362,7 +365,7 @@ class LaneResponse {
 let dateSecond = 0;
 let date = "";
 
-/** As the `Date` header has it. */
+/** The current time in the format of the `Date` header. */
 function dateNow(): string {
   const second = Math.floor(Date.now() / 1_000);
   if (second !== dateSecond) {
@@ -373,5 +376,5 @@ function dateNow(): string {
 }
 
 function ignore(): void {
-  // `close` follows.
+  // A `close` event follows every socket error.
 }

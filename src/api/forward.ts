@@ -1,13 +1,13 @@
 /**
- * Gets requests to the leader: by a redirect, or by forwarding them and handing back the answer.
+ * Gets requests to the leader, either by redirecting the client or by forwarding the request and relaying the response.
  *
- * With `--writes forward` followers forward everything, for clients that cannot follow a redirect, such as those behind a
- * load balancer. Without it they still forward requests of other services' scripts (compat.ts) and of browser pages. These
- * are redirected only if the node has never reached a leader by its URL, which may be meant for clients only.
+ * With `--writes forward`, followers forward everything. This is for clients that cannot follow a redirect, such as those behind a
+ * load balancer. Without the flag, followers still forward requests to the compatibility routes and requests from browser pages.
+ * These are redirected only if the node has never reached a leader at its URL, which may be reachable only for clients.
  *
- * A request that was certainly not applied is retried, at the new leader if there is one. One that may have been applied is
- * retried only if it is repeatable; otherwise the client hears that the outcome is unknown. A node never forwards a request
- * that was forwarded to it: it redirects.
+ * A request that was certainly not applied is retried, at the new leader if there is one. A request that may have been applied is
+ * retried only if it is repeatable; otherwise the client gets OUTCOME_UNKNOWN. A node never forwards a request that was forwarded
+ * to it, but redirects it.
  */
 
 import type { Agent, Dispatcher } from "undici";
@@ -16,7 +16,7 @@ import type { NodeId, NodeService } from "../service/index.ts";
 import type { Call } from "./call.ts";
 import { problemResponse } from "./problem.ts";
 
-/** The node did nothing with the request, because another one leads. */
+/** The node did not execute the request, because another node is the leader. */
 export interface LeaderRedirect {
   readonly kind: "redirect";
   readonly leader: NodeId;
@@ -31,9 +31,9 @@ interface LeaderResult {
 /** One request that only the leader can serve. */
 interface LeaderRequest<T extends LeaderResult> {
   readonly call: Call;
-  /** Lets this node serve it. While no leader is known, the node holds the request for a while. */
+  /** Submits the request to this node. While no leader is known, the node holds the request for a limited time. */
   ask(): Promise<T | LeaderRedirect>;
-  /** Turns a result of this node into the answer. */
+  /** Converts this node's result to the HTTP response. */
   answer(result: T): Response;
   /** Whether it may be sent twice, for example because it has an idempotency key. */
   readonly repeatable: boolean;
@@ -42,21 +42,21 @@ interface LeaderRequest<T extends LeaderResult> {
 /** Serves a request at this node if it leads, and otherwise redirects or forwards it to the leader. */
 export type ToLeader = <T extends LeaderResult>(request: LeaderRequest<T>) => Promise<Response>;
 
-/** What routes need whose requests only the leader can serve. */
+/** The dependencies of routes that only the leader can serve. */
 export interface NodeAccess {
   readonly service: NodeService;
   readonly toLeader: ToLeader;
 }
 
 /**
- * A header that the server adds where it answers both http and https: how the request came. Clients may send it, too, and
- * are then forwarded.
+ * The header in which a server with both HTTP and HTTPS records a request's scheme. A client may send it too, which at most causes
+ * the request to be forwarded.
  */
 export const SCHEME = "raftally-scheme";
 
 /**
- * Redirects, unless that would lead from https to http or the other way: then it forwards. While a cluster changes to
- * https, clients that do not know its authority keep working, and what came encrypted is not sent again in plain text.
+ * Redirects, but forwards instead if the redirect would switch between HTTP and HTTPS. While a cluster migrates to HTTPS, clients
+ * that do not trust its certificate authority keep working, and clients do not resend encrypted requests in plain text.
  */
 export function redirectWithinScheme(forward: ToLeader): ToLeader {
   return async (request) => {
@@ -83,10 +83,11 @@ export async function redirectToLeader<T extends LeaderResult>({
 }
 
 /**
- * Forwards the requests of those whom a redirect would harm, and treats all others as `otherwise` does. A browser that follows one
- * to a third origin sends `Origin: null` (Fetch, "HTTP-redirect fetch" and "serializing a request origin"), and any page can send
- * that. A token is not sent on to another port by curl (`--location`) and fetch (Fetch, "HTTP-redirect fetch"), so its requests are
- * only redirected if the client says that it follows redirects itself.
+ * Forwards the requests that a redirect would break, and passes all others to `otherwise`.
+ *
+ * A browser that follows a redirect to a third origin sends `Origin: null`, which any page can send (Fetch, "HTTP-redirect fetch"
+ * and "serializing a request origin"). curl (`--location`) and fetch drop the token when they are redirected to another port, so a
+ * request with a token is redirected only if the client declares that it follows redirects itself.
  */
 export function passOnForPages(forward: ToLeader, otherwise: ToLeader): ToLeader {
   return (request) => (isHarmedByRedirects(request.call) ? forward(request) : otherwise(request));
@@ -110,23 +111,23 @@ function redirectResponse(call: Call, { leader: id, url }: LeaderRedirect): Resp
   return problemResponse("NOT_LEADER", { detail, leader: { id, url }, location }, call.requestId());
 }
 
-/** On a request and its answer: the node that passed them on. */
+/** The header that names the forwarding node, on both the request and the response. */
 export const FORWARDED_BY = "Raftally-Forwarded-By";
 
 interface ForwardOptions {
   /** This node's id. */
   readonly self: NodeId;
-  /** Who leads, as far as this node knows. */
+  /** Returns the leader that this node currently knows. */
   readonly leader: () => NodeId | undefined;
-  /** How long to look for a leader that takes the request, ms. */
+  /** How long to keep trying to find a leader that accepts the request, ms. */
   readonly holdMs: number;
-  /** How long the leader may take for its answer, ms: a little more than nodes take for a write at most. */
+  /** The timeout for the leader's response, ms. It is slightly longer than a node's write timeout. */
   readonly responseMs: number;
-  /** Whether a caller is redirected to a leader that this node cannot reach, instead of being held. */
+  /** If set, a client is redirected to a leader that this node cannot reach, instead of waiting. */
   readonly orRedirect?: boolean;
 }
 
-/** Headers of a request that mean something to the leader. */
+/** The request headers that are forwarded to the leader. */
 const FORWARDED_HEADERS = [
   "accept",
   "authorization",
@@ -137,26 +138,29 @@ const FORWARDED_HEADERS = [
   "user-agent",
 ] as const;
 
-/** The leader says that it did nothing, because it leads no more or is about to stop: the next one will take it. */
+/**
+ * Errors by which a leader that has stepped down or is stopping reports that it did nothing. The request is retried at the next
+ * leader.
+ */
 const LEADER_GONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["NOT_LEADER", "NO_LEADER", "SHUTTING_DOWN"]);
 
-/** Pauses before asking again, ms: the first is about as long as news of a new leader takes. */
+/** The range of the backoff between attempts, ms. The minimum is about the time that a node needs to learn of a new leader. */
 const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 160;
-/** How often it is looked whether another node leads by now, for an answer that does not come, ms. */
+/** While a response is outstanding, the timeout and the current leader are checked at this interval, ms. */
 const CHECK_MS = 250;
 
-/** What is known of one request while it is being passed on. */
+/** The state of one request across its forwarding attempts. */
 interface ForwardProgress {
   readonly startedMs: number;
   rounds: number;
-  /** Whether an attempt may have been carried out. */
+  /** Whether any attempt may have been applied. */
   unknown: boolean;
-  /** Why the latest attempt came to nothing, as a sentence without its full stop. */
+  /** Why the latest attempt failed, as a sentence without the final period. */
   reason: string;
-  /** A refusal of the latest attempt, worth more than our own words. */
+  /** The leader's refusal of the latest attempt. If all attempts fail, it is returned instead of a generic error. */
   refusal: Response | undefined;
-  /** Where the latest attempt was to go, if it cannot have arrived. */
+  /** The target of the latest attempt, if the request certainly did not reach it. */
   unreached: LeaderRedirect | undefined;
 }
 
@@ -174,9 +178,15 @@ export function forwarding(
 export class Forwarder {
   readonly #options: ForwardOptions;
   readonly #relay = new Relay();
-  /** Whether a leader was ever reached by its URL: if so, one that is not is gone, and the next one will be. */
+  /**
+   * Whether this node has ever reached a leader at its URL. If so, an unreachable leader is assumed to be down, and the request
+   * waits for the next one.
+   */
   #hasReached = false;
-  /** Whether what was passed on came back here, as within a container where another node's URL is this one's. */
+  /**
+   * Whether a forwarded request has looped back to this node. That happens in a container where another node's URL resolves to this
+   * node.
+   */
   #hasLooped = false;
 
   constructor(options: ForwardOptions) {
@@ -184,9 +194,8 @@ export class Forwarder {
     if (options.orRedirect !== true) void this.#relay.prepare();
   }
 
-  /** Serves a request here if this node leads, else at the leader. */
   readonly serve: ToLeader = async (request) => {
-    // Where it came from is another node that held this one for the leader: in a circle nobody is served.
+    // A request is never forwarded twice, because nodes that disagree about the leader could pass it around in a loop.
     const sender = request.call.header(FORWARDED_BY.toLowerCase());
     if (sender === this.#options.self) this.#hasLooped = true;
     if (sender !== undefined) return redirectToLeader(request);
@@ -214,16 +223,16 @@ export class Forwarder {
     }
   };
 
-  /** Undefined if it is worth another attempt. */
+  /** Makes one attempt. Returns undefined if the request should be retried. */
   async #attempt<T extends { readonly kind: string }>(
     { call, ask, answer, repeatable }: LeaderRequest<T>,
     progress: ForwardProgress,
   ): Promise<Response | undefined> {
-    // Asked anew each time: this node may lead by now, and while nobody does it holds the request.
+    // Each attempt tries this node first: it may have become the leader, and it holds the request while there is none.
     const result = await ask();
     if (!isRedirect(result)) return this.#finalResponse(answer(result), progress);
     let target: LeaderRedirect | undefined = result;
-    // The node that was thought to lead may know better. More than once would be chasing rumours.
+    // The presumed leader may redirect to a newer one. Only one such redirect is followed, because further hints are likely stale.
     for (let hops = 0; target !== undefined && hops < 2; hops++) {
       const sent: RelayResult = await this.#send(call, target, { repeatable, startedMs: progress.startedMs });
       if (sent.kind === "answer") {
@@ -242,7 +251,7 @@ export class Forwarder {
       } else progress.unreached = target;
       return undefined;
     }
-    // Who is there does not lead: its URL may lead to another node from here than from where callers are.
+    // The node at that URL is not the leader. The URL may resolve to a different node here than it does for clients.
     progress.unreached = result;
     return undefined;
   }
@@ -257,7 +266,7 @@ export class Forwarder {
     const code = parseErrorCode(sent.body);
     if (code !== undefined && LEADER_GONE.has(code)) {
       about.progress.reason = "the leader is handing over";
-      // A redirect would lead a caller out of a network that it cannot leave.
+      // A redirect is never relayed, because the client may be unable to reach the cluster's internal network.
       about.progress.refusal = code === "NOT_LEADER" ? undefined : response;
       return undefined;
     }
@@ -269,7 +278,10 @@ export class Forwarder {
     return this.#finalResponse(response, about.progress);
   }
 
-  /** After an attempt that may have been done, only an answer that holds for every attempt is one. */
+  /**
+   * If an earlier attempt may have been applied, only a success or a refusal by the state machine is final. Returns undefined to
+   * retry.
+   */
   async #finalResponse(response: Response, progress: ForwardProgress): Promise<Response | undefined> {
     if (!progress.unknown || response.status < 400) return response;
     const code = parseErrorCode(await response.clone().text());
@@ -313,13 +325,13 @@ export class Forwarder {
       const value = call.header(name);
       if (value !== undefined) headers[name] = value;
     }
-    // Whatever the caller called it, this node has read it as JSON.
+    // This node has parsed the body as JSON, regardless of the client's Content-Type.
     if (call.bytesRead !== undefined && call.bytesRead.length > 0)
       headers["content-type"] = "application/json";
     return headers;
   }
 
-  /** The honest end of a request that nobody answered. */
+  /** The error response after all attempts have failed: OUTCOME_UNKNOWN if any of them may have been applied. */
   #failure(call: Call, { unknown, reason, refusal }: ForwardProgress): Response {
     if (!unknown && refusal !== undefined) return refusal;
     const code = unknown ? "OUTCOME_UNKNOWN" : "NO_LEADER";
@@ -330,7 +342,7 @@ export class Forwarder {
   }
 }
 
-/** Where a node that does not lead sends a request. */
+/** Extracts the leader from another node's redirect response. */
 function parseRedirect({ headers, body }: RelayResponse, call: Call): LeaderRedirect | undefined {
   const location = headers.get("location");
   if (location?.endsWith(call.target) !== true) return undefined;
@@ -344,7 +356,7 @@ function parseErrorCode(text: string): ErrorCode | undefined {
   return parseProblem(text).code;
 }
 
-/** What matters here of a problem document; nothing if it is none. */
+/** Extracts the error code and the leader from a problem document. Returns an empty object for any other text. */
 function parseProblem(text: string): {
   readonly code?: ErrorCode;
   readonly leader?: NodeId;
@@ -366,22 +378,24 @@ function sleep(ms: number): Promise<void> {
   });
 }
 
-/* The HTTP client for forwarded requests. It tells requests that were certainly not sent from those that may have arrived. */
+/*
+ * The HTTP client for forwarded requests. It distinguishes requests that were certainly not sent from those that may have arrived.
+ */
 
 interface RelayRequest {
   readonly method: string;
-  /** Path and query, as they came. */
+  /** The path and query, exactly as received. */
   readonly target: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer | undefined;
 }
 
-/** A whole answer. */
+/** A complete response. */
 interface RelayResponse {
   readonly kind: "answer";
   readonly status: number;
   readonly headers: Headers;
-  /** What nodes answer to what is passed on is JSON or plain text. */
+  /** Responses to forwarded requests are always JSON or plain text. */
   readonly body: string;
 }
 
@@ -389,24 +403,24 @@ type RelayResult =
   | RelayResponse
   /** No byte of the request has left this node. */
   | { readonly kind: "notSent"; readonly reason: string }
-  /** The other node may have acted, and its answer did not come, or not whole. */
+  /** The other node may have applied the request, but no complete response arrived. */
   | { readonly kind: "lost"; readonly reason: string };
 
 interface RelayOptions {
   /** The base URL of the other node. */
   readonly base: string;
-  /** Gives up as soon as this aborts. */
+  /** Aborts the request. */
   readonly signal: AbortSignal;
 }
 
-/** So many requests can be on their way to one node; more wait for a connection. */
+/** The maximum number of concurrent requests to one node. Further requests wait for a connection. */
 const CONNECTIONS_MAX = 256;
-/** A node that does not even take the connection by then is as good as gone, ms. */
+/** A node that does not accept the connection within this time counts as down, ms. */
 const CONNECT_MS = 1_000;
-/** No answer of a node that is passed on is longer: a batch of 1,000 results with keys of 512 bytes. */
+/** The maximum size of a relayed response. The largest real one is a batch of 1,000 results with keys of 512 bytes. */
 const RESPONSE_BYTES_MAX = 8_388_608;
 
-/** Belongs to one hop, not to the answer (RFC 9110, section 7.6.1), or is made anew for the next one. */
+/** Headers that are not relayed, because they are hop-by-hop (RFC 9110, section 7.6.1) or are regenerated for the next hop. */
 const HOP_HEADERS: ReadonlySet<string> = new Set([
   "connection",
   "keep-alive",
@@ -424,12 +438,12 @@ class Relay {
   #agent: Promise<Agent | undefined> | undefined;
 
   /**
-   * Makes the first request as fast as the others. Not done for everybody: undici takes some 60 ms to be loaded, on a node
-   * that has just been started by someone who waits for it, and most nodes never pass anything on.
+   * Loads undici, so that the first forwarded request is not slower than the others. Not every node does this at its start: loading
+   * takes about 60 ms, and most nodes never forward a request.
    */
   prepare(): Promise<Agent | undefined> {
     this.#agent ??= newAgent().catch(() => {
-      // As where files are exchanged, or cannot be opened at the moment: the next request tries again.
+      // The import can fail temporarily, for example while the program's files are being replaced. The next request tries again.
       this.#agent = undefined;
       return undefined;
     });
@@ -445,7 +459,7 @@ class Relay {
       try {
         agent.dispatch(dispatchOptions(request, base), exchange);
       } catch (error) {
-        // What undici refuses to send, such as a URL that is none, it throws.
+        // undici throws synchronously for a request that it cannot send, such as one with an invalid URL.
         exchange.onResponseError(undefined, error instanceof Error ? error : new Error(String(error)));
       }
     });
@@ -468,13 +482,13 @@ function dispatchOptions(
     method: method as Dispatcher.HttpMethod,
     headers: { ...headers },
     body: body ?? null,
-    // Times are kept by the signal; these would be a second, coarser clock.
+    // The abort signal enforces the timeouts, so undici's coarser ones are disabled.
     headersTimeout: 0,
     bodyTimeout: 0,
   };
 }
 
-/** Follows one request through undici, and settles once. */
+/** The undici handler for one forwarded request. It resolves its result exactly once. */
 class RelayExchange implements Dispatcher.DispatchHandler {
   readonly #signal: AbortSignal;
   readonly #resolve: (result: RelayResult) => void;

@@ -1,4 +1,4 @@
-/** What every request passes before its route, and every answer after it: origins, and the rate limit if there is one. */
+/** The checks around every route: the origin policy (CORS), and the rate limit if one is set. */
 
 import { isIP } from "node:net";
 import type { ClusterView, NodeService } from "../service/index.ts";
@@ -6,7 +6,7 @@ import type { ApiContext, ApiHandler, Route } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 import type { RateLimiter } from "./rate-limit.ts";
 
-/** What a browser says of a page whose origin it keeps to itself; any page can have it say that. */
+/** The advice for `Origin: null`. Browsers send that value when they hide a page's origin, and any page can make them do so. */
 const NO_ORIGIN =
   "a browser says null for files, for sandboxed frames, after a redirect between other origins, and some do where the " +
   "Referrer-Policy is no-referrer";
@@ -20,7 +20,9 @@ export class Gate {
     this.#limiter = limiter;
   }
 
-  /** The route's handler behind the gate. What nobody's page sent, with no limit, costs the look at one header. */
+  /**
+   * Wraps a route's handler in the checks. Without a rate limit, a request that has no Origin header costs only one header lookup.
+   */
   guard({ handler, unlimited }: Route): ApiHandler {
     if (this.#limiter === undefined || unlimited === true) {
       return (context) =>
@@ -46,18 +48,18 @@ export class Gate {
     return this.leave(context, await handler(context));
   }
 
-  /** Counts what fits no route, too. */
+  /** Counts a request that matches no route against the rate limit. */
   async admit(context: ApiContext): Promise<void> {
     await this.#limiter?.admit(context);
   }
 
-  /** Whether the page that sent the request may know more than that it was refused. */
+  /** Whether the request comes from an allowed origin. */
   knows(context: ApiContext): boolean {
     const origin = requestOrigin(context);
     return origin !== undefined && this.#origins.allows(origin, context);
   }
 
-  /** An answer on its way out. */
+  /** Adds the CORS and rate-limit headers to a response. */
   leave(context: ApiContext, response: Response): Response {
     const origin = requestOrigin(context);
     if (origin !== undefined) this.#origins.mark(response, origin, context);
@@ -66,12 +68,11 @@ export class Gate {
 }
 
 /*
- * Pages of other origins: the members of the cluster may ask each other, so that a page served by one node shows them
- * all. So may those that whoever runs the node has named; nobody else may, and a browser that was led here by a foreign
- * page changes nothing.
+ * Cross-origin policy: a page served by one member may call every member, so that the dashboard can show all nodes. Origins that
+ * the operator has listed are allowed too. Pages of any other origin can neither read responses nor change anything.
  */
 
-/** What a page may send beyond what every page may. */
+/** The request headers that pages may send, in addition to the CORS-safelisted ones. */
 const REQUEST_HEADERS = [
   "Accept",
   "Authorization",
@@ -84,7 +85,7 @@ const REQUEST_HEADERS = [
   "X-Request-Id",
 ].join(", ");
 
-/** What a page may see of an answer beyond what every page may. */
+/** The response headers that pages may read, in addition to the CORS-safelisted ones. */
 const RESPONSE_HEADERS = [
   "ETag",
   "Idempotency-Replayed",
@@ -98,38 +99,38 @@ const RESPONSE_HEADERS = [
   "X-Request-Id",
 ].join(", ");
 
-/** How long a browser may remember that it may ask, s. */
+/** How long a browser may cache a preflight response, s. */
 const PREFLIGHT_S = 600;
-/** No origin is longer. */
+/** Longer origins are refused without being parsed. */
 const ORIGIN_CHARACTERS_MAX = 300;
 
-/** The page that a browser says the request comes from; undefined if it says nothing, as other clients do. */
+/** The request's Origin header. Clients other than browsers usually send none. */
 function requestOrigin(context: ApiContext): string | undefined {
   return singleHeader(context, "origin");
 }
 
-/** A header of which there is but one. */
+/** Reads a header that has only one value. */
 function singleHeader(context: ApiContext, name: "origin" | "host"): string | undefined {
   const incoming = context.env?.incoming;
   if (incoming === undefined) return context.req.raw.headers.get(name) ?? undefined;
   return incoming.headers[name];
 }
 
-/** Who may ask: pages that a member of the cluster has served. */
+/** The allowed origins: those of the cluster's members, and those listed by the operator. */
 export class Origins {
   readonly #service: NodeService;
   readonly #others: readonly string[];
   #allowed: ReadonlySet<string> = new Set();
-  /** The view from which `#known` was computed. */
+  /** The view from which `#allowed` was computed. */
   #view: ClusterView | undefined;
 
-  /** @param others URLs of pages that whoever runs the node trusts as well. */
+  /** @param others the URLs of further origins that the operator allows. */
   constructor(service: NodeService, others: readonly string[] = []) {
     this.#service = service;
     this.#others = others;
   }
 
-  /** Whether `origin` is that of a member's URL, or the request came to the very address that the page came from. */
+  /** Whether `origin` is listed, belongs to a member, or is the address that the request was sent to. */
   allows(origin: string, context: ApiContext): boolean {
     if (origin.length > ORIGIN_CHARACTERS_MAX) return false;
     return this.#members().has(origin) || isOwnAddress(origin, singleHeader(context, "host"));
@@ -145,7 +146,7 @@ export class Origins {
     return this.#allowed;
   }
 
-  /** Tells the browser of `origin` whether its page may see the answer. */
+  /** Adds the CORS headers that let a page of `origin` read the response, if that origin is allowed. */
   mark(response: Response, origin: string, context: ApiContext): void {
     response.headers.append("Vary", "Origin");
     if (!this.allows(origin, context)) return;
@@ -154,7 +155,7 @@ export class Origins {
   }
 }
 
-/** This machine goes by three names, and which of them a reader types is a matter of taste. */
+/** These names of the loopback address are treated as equivalent, because users may type any of them. */
 const LOOPBACK: readonly string[] = ["localhost", "127.0.0.1", "[::1]"];
 
 /** The origins of pages at a member's URL. */
@@ -167,8 +168,8 @@ function equivalentOrigins(text: string): readonly string[] {
 }
 
 /**
- * A node is often reached by an address that it does not know: through a port that a container publishes, say. An
- * address in numbers, or localhost, cannot be made to point elsewhere by whoever owns a name; so only these will do.
+ * Whether the request is same-origin. A node is often reached at an address that it does not know, such as a container's published
+ * port. Only IP addresses and localhost count, because other names are open to DNS rebinding.
  */
 function isOwnAddress(origin: string, host: string | undefined): boolean {
   if (host === undefined || !URL.canParse(origin)) return false;
@@ -184,7 +185,7 @@ function changesSomething(method: string): boolean {
   return method !== "GET" && method !== "HEAD" && method !== "OPTIONS";
 }
 
-/** The answer to a browser that asks whether it may ask. */
+/** The response to a CORS preflight request. */
 export function preflightResponse(methods: string, requestId: string): Response {
   const headers = {
     "Access-Control-Allow-Methods": methods,

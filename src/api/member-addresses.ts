@@ -16,7 +16,7 @@ export class MemberAddresses {
     this.#service = service;
   }
 
-  /** Whether a member is at `address`, as a socket shows it. */
+  /** Whether `address`, a socket's remote address, belongs to a member. */
   async has(address: string): Promise<boolean> {
     const now = performance.now();
     if (now - this.#readMs >= LOOKUP_MS) {
@@ -49,7 +49,7 @@ function parseHost(url: string): string {
   return new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
-/** An IPv4 address as it is, also from a socket that speaks IPv6. */
+/** Converts an IPv4-mapped IPv6 address to the plain IPv4 address. */
 function unmapIPv4(address: string): string {
   return /^::ffff:([0-9.]+)$/i.exec(address)?.[1] ?? address;
 }

@@ -2,7 +2,7 @@
  * `--rate-limit`: limits the requests of each client. A client is a valid token, or the address of a request without
  * one. Each node counts by itself, in bounded memory.
  *
- * This does not protect from attackers inside: on a machine with a member, every program has the member's address and can
+ * This does not protect against insiders: on a machine with a member, every program has the member's address and can
  * claim that its requests were forwarded. Behind a proxy all clients without a token have the proxy's address.
  */
 
@@ -21,7 +21,7 @@ export class RateLimiter {
   readonly #access: Pick<Authenticator, "identify">;
   readonly #charges = new WeakMap<ApiContext, Charge>();
 
-  /** @param limits where requests are counted. */
+  /** @param limits keeps the request counts of the whole node. */
   constructor(
     limit: RateLimit,
     limits: NodeLimits,

@@ -1,4 +1,4 @@
-/** The socket side of the interface: listening, limits against slow or greedy clients, and an orderly end. */
+/** The HTTP server: listening, limits against slow or greedy clients, and graceful shutdown. */
 
 import {
   createServer,
@@ -28,11 +28,11 @@ export interface ServeOptions {
   readonly host: string;
   /** 0 lets the system choose. */
   readonly port: number;
-  /** Shares the port with other threads that ask for the same. The system spreads connections among them. */
+  /** Shares the port with other threads that set this option (SO_REUSEPORT). The OS balances connections among them. */
   readonly reusePort?: boolean;
-  /** Answers https too. */
+  /** If set, the port also serves HTTPS. */
   readonly tls?: ServerTls | undefined;
-  /** Hears of trouble while listening, such as running out of file descriptors; serving goes on. */
+  /** Called for errors of the listening socket, such as running out of file descriptors. The server keeps running. */
   readonly onError?: (error: Error) => void;
   /** Replaces some of the default limits. */
   readonly limits?: Partial<ServerLimits>;
@@ -46,15 +46,18 @@ export interface ServerTls {
 
 /** Limits of one connection: times in ms, sizes in bytes. */
 export interface ServerLimits {
-  /** All headers have to be here by then: no slow loris. */
+  /** The time limit for receiving all headers, against slowloris attacks. */
   readonly headersTimeout: number;
-  /** The whole request has to be here by then. */
+  /** The time limit for receiving the whole request. */
   readonly requestTimeout: number;
-  /** How often the two above are looked at. */
+  /** How often `headersTimeout` and `requestTimeout` are checked. */
   readonly connectionsCheckingInterval: number;
-  /** Longer than a load balancer's usual minute, so that it closes first and no request meets a closed door. */
+  /**
+   * Longer than the usual 60 s of load balancers, so that the balancer closes first and never sends a request on a closed
+   * connection.
+   */
   readonly keepAliveTimeout: number;
-  /** Request line and headers together. */
+  /** The maximum size of the request line and the headers together. */
   readonly maxHeaderSize: number;
 }
 
@@ -63,8 +66,8 @@ export interface ApiServer {
   /** Replaces the certificate for new connections. Does nothing without TLS. */
   renew(certificate: Certificate): void;
   /**
-   * Stops accepting, lets requests in flight finish for up to `graceMs`, closes connections as they fall idle,
-   * and cuts those that are left. Resolves when all are closed; calling it again waits for the same end.
+   * Stops accepting connections, lets requests in flight finish for up to `graceMs`, closes connections as they become idle, and
+   * then destroys the rest. Resolves when all are closed. A second call waits for the same shutdown.
    */
   close(graceMs: number): Promise<void>;
 }
@@ -104,12 +107,12 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     };
   const route = routeTo(api, tls);
   const serve = inOrder(route);
-  // Node's own check of the Host answers without a word, so it is made here instead.
+  // Node's own check of the Host header sends an error without a body, so `hostProblem` does the check instead.
   const settings = { ...LIMITS, ...options.limits, noDelay: true, requireHostHeader: false };
   // By default Node closes a connection as soon as the client half-closes it, and drops the pending responses.
   const server = Object.assign(createServer(settings, serve), { httpAllowHalfOpen: true });
   const continueAndRoute: RequestListener = (incoming, outgoing) => {
-    // Without "100 Continue" a client that announced too much keeps it to itself.
+    // If the announced body is too large, "100 Continue" is withheld, so the client never sends the body.
     if (!(Number(incoming.headers["content-length"]) > BODY_BYTES_MAX)) outgoing.writeContinue();
     route(incoming, outgoing);
   };
@@ -126,11 +129,11 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
   });
   const accept = (socket: Socket): void => {
     socket.once("close", () => latest.delete(socket));
-    // Those who have to come back by https are told so by Node's server.
+    // Plain connections that must be redirected to HTTPS bypass the fast lane.
     if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
     else lane.take(socket);
   };
-  // `take` hears of a connection only when requests can be read from it.
+  // With TLS, a connection is passed on only when requests can be read from it, that is, after any handshake.
   const secure =
     tls === undefined
       ? undefined
@@ -149,8 +152,8 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     renew: (certificate) => secure?.renew(certificate),
     close: (graceMs) => {
       closing = true;
-      // An answer still to come tells its client that the connection ends with it.
-      // One that has been sent said that it goes on, so a request may come that is still to be answered.
+      // Responses whose headers are not sent yet get "Connection: close". The others have promised keep-alive, so another request
+      // may arrive on their connections and must still be served.
       for (const outgoing of latest.values()) {
         if (!outgoing.headersSent) outgoing.shouldKeepAlive = false;
       }
@@ -170,9 +173,9 @@ function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
     if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
     slices.run(() => {
-      // The client has gone, and nothing has been done for it yet.
+      // Skip the request if the client disconnected before it was started.
       if (incoming.socket.destroyed) return;
-      // It never rejects: what the application throws becomes an answer in it or in answerOutside.
+      // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
       void handle(incoming, outgoing);
     });
   };
@@ -186,7 +189,7 @@ function ignore(): void {
   // The connection closes without a response to this request.
 }
 
-/** Takes from Node's server what it does with a new connection. */
+/** Detaches the connection handler of Node's server and returns it, so that the fast lane sees connections first. */
 function connectionListener(server: Server): (socket: Socket) => void {
   const listeners = server.listeners("connection") as ((socket: Socket) => void)[];
   server.removeAllListeners("connection");
@@ -195,10 +198,10 @@ function connectionListener(server: Server): (socket: Socket) => void {
   };
 }
 
-/** Load balancers and supervisors ask these by http, and learn nothing else. */
+/** These paths stay available over plain HTTP, for load balancers and supervisors. They reveal only the node's health. */
 const PROBES = /^\/(?:livez|readyz)(?:\?|$)/;
 
-/** Tells the routes how the request came. False if it should have come by https. */
+/** Records the request's scheme in a header for the routes. Returns false if the request should have used HTTPS. */
 function recordScheme(incoming: IncomingMessage, { only }: ServerTls): boolean {
   const isSecure = incoming.socket instanceof TLSSocket;
   incoming.headers[SCHEME] = isSecure ? "https" : "http";
@@ -206,8 +209,8 @@ function recordScheme(incoming: IncomingMessage, { only }: ServerTls): boolean {
 }
 
 /**
- * Brings the target into origin form. False if it holds what no URI may hold: a `Request` made from it would
- * show a path that nobody asked for.
+ * Converts the request target to origin form. Returns false if it has a backslash, which is invalid in a URI: a `Request` built
+ * from it would have a different path than the client sent.
  */
 function prepareTarget(incoming: IncomingMessage): boolean {
   const target = incoming.url ?? "/";
@@ -215,13 +218,13 @@ function prepareTarget(incoming: IncomingMessage): boolean {
   return !target.includes("\\");
 }
 
-/** A refusal of a request that the application does not get to see. */
+/** A refusal that is sent before the request reaches the application. */
 interface EarlyRefusal {
   readonly code: ErrorCode;
   readonly detail: string;
-  /** Where HTTP asks for another status than the table has. */
+  /** Overrides the status of the error table where HTTP requires a specific one. */
   readonly status?: number;
-  /** Where the client is sent. */
+  /** The target of a redirect. */
   readonly location?: string;
 }
 
@@ -237,7 +240,7 @@ const HOST_REPEATED: EarlyRefusal = {
 
 const HOST = /^[\w.:[\]-]{1,255}$/;
 
-/** The same port answers it. Clients that were given a URL before the node refused http find their way. */
+/** Redirects to HTTPS on the same port, so that clients that still have an http:// URL keep working. */
 function toHttps({ headers: { host = "" }, url = "/" }: IncomingMessage): EarlyRefusal {
   const detail = "this node answers https only: use a URL that begins with https://";
   const refusal = { code: "MALFORMED_REQUEST", detail } as const;
@@ -251,8 +254,8 @@ const EXPECTATION_UNKNOWN: EarlyRefusal = {
 };
 
 /**
- * RFC 9112, section 3.2: exactly one Host. HTTP/1.0 does not ask for one. Of several, Node shows the first, and whoever
- * passed the request on may have gone by another.
+ * RFC 9112, section 3.2 requires exactly one Host header; HTTP/1.0 requires none. Duplicates are refused because Node uses the
+ * first, while a proxy may have used another.
  */
 function hostProblem({ headers, httpVersion, rawHeaders }: IncomingMessage): EarlyRefusal | undefined {
   if (headers.host === undefined) return httpVersion === "1.1" ? HOST_MISSING : undefined;
@@ -279,13 +282,13 @@ function refuseEarly(outgoing: ServerResponse, refusal: EarlyRefusal): void {
     "Content-Type": "application/problem+json",
     "Content-Length": Buffer.byteLength(body),
     "X-Request-Id": requestId,
-    // What of the request has not been read is not worth reading.
+    // Closing the connection avoids reading the rest of the request.
     Connection: "close",
   });
   outgoing.end(body);
 }
 
-/** Errors from outside the application: a `Host` that is none, or something thrown that is no `Error`. */
+/** Handles errors that the application does not catch: an invalid `Host` header, or a thrown value that is not an `Error`. */
 function adapterErrorResponse(error: unknown): Response {
   const requestId = makeRequestId();
   if (error instanceof RequestError) {
@@ -294,7 +297,7 @@ function adapterErrorResponse(error: unknown): Response {
   return problemResponse("INTERNAL", { detail: "an unexpected error" }, requestId);
 }
 
-/** What Node's parser and timers refuse before there is a request, where there is more to say than "malformed". */
+/** Errors of Node's parser and timers that get a more specific response than "malformed request". */
 const CLIENT_ERRORS: Readonly<Record<string, EarlyRefusal>> = {
   HPE_HEADER_OVERFLOW: {
     code: "INVALID_HEADER",
@@ -312,12 +315,12 @@ const CLIENT_ERRORS: Readonly<Record<string, EarlyRefusal>> = {
   },
 };
 
-/** The error for a client that has connected and says nothing. */
+/** The error for a client that connects and sends nothing. */
 const SILENCE: ClientError = Object.assign(new Error("no request came"), {
   code: "ERR_HTTP_REQUEST_TIMEOUT",
 });
 
-/** The parser's codes for a header that is at fault, other than by its size. */
+/** The parser's error codes for an invalid header, except for one that is too large. */
 const HEADER_ERRORS: ReadonlySet<string> = new Set([
   "HPE_INVALID_HEADER_TOKEN",
   "HPE_INVALID_CONTENT_LENGTH",
@@ -325,7 +328,7 @@ const HEADER_ERRORS: ReadonlySet<string> = new Set([
   "HPE_INVALID_TRANSFER_ENCODING",
 ]);
 
-/** An error of Node's server; `reason` is the parser's own fixed phrase, without a byte of the request. */
+/** An error of Node's server. `reason` is a fixed phrase of the parser, and never contains bytes of the request. */
 type ClientError = Error & { readonly code?: string; readonly reason?: string };
 
 function toEarlyRefusal({ code = "", reason }: ClientError): EarlyRefusal {
@@ -336,16 +339,16 @@ function toEarlyRefusal({ code = "", reason }: ClientError): EarlyRefusal {
   return { code: "MALFORMED_REQUEST", detail: `this is not an HTTP/1.1 request${why}` };
 }
 
-/** The latest request of each open connection, by what will answer it or has. */
+/** For each open connection, the response object of its latest request. */
 type LatestRequests = Map<Duplex, ServerResponse>;
 
-/** Connections on which something was refused before there was a request. */
+/** Connections that got an error response before any request was parsed. */
 const REFUSED: WeakSet<Duplex> = new WeakSet();
 
 /** Queued requests whose body turned out to be malformed. They are refused when their turn comes. */
 const BROKEN_WHILE_QUEUED: WeakMap<ServerResponse, EarlyRefusal> = new WeakMap();
 
-/** Whether the last answer of a connection has been given: what still comes is not carried out. */
+/** Whether the connection's final response is already determined. Requests that arrive after it are not executed. */
 function isOver(socket: Duplex, latest: LatestRequests): boolean {
   const before = latest.get(socket);
   return before === undefined ? REFUSED.has(socket) : !before.shouldKeepAlive;
@@ -379,26 +382,26 @@ function clientErrorListener(
 }
 
 /**
- * Answers what is no request, if the client will take the answer for that: while an earlier request is under
- * way, the next answer on the connection would pass for the outcome of that one.
+ * Responds to unparsable input, but only if no earlier request is in progress on the connection: the client would mistake the error
+ * for the response to that request.
  */
 function handleClientError(error: ClientError, socket: Duplex, latest: LatestRequests): void {
   const pending = latest.get(socket);
   if (error.code === "ECONNRESET" || !socket.writable) {
     socket.destroy();
   } else if (pending === undefined || pending.writableFinished) {
-    // A request that was only late may still come, and must not be carried out after it was refused.
+    // A request that timed out may still arrive, and must not be executed after it was refused.
     if (pending === undefined) REFUSED.add(socket);
     else pending.shouldKeepAlive = false;
     refuseBytes(toEarlyRefusal(error), socket);
   } else if (pending.req.complete) {
-    // It has arrived whole and may be done by now: its own answer is the last on this connection.
+    // The pending request is complete and may have been executed, so its own response becomes the connection's last.
     pending.shouldKeepAlive = false;
   } else if (isQueued(pending)) {
     BROKEN_WHILE_QUEUED.set(pending, toEarlyRefusal(error));
   } else if (!pending.headersSent) {
-    // Broken inside its body, so it has not been acted upon, and no other answer is due before its own. If it was only
-    // late, its handler does not get to see the rest.
+    // The error is in the request's body, so the request has not been executed and no earlier response is pending. Pausing hides
+    // the rest of a late body from the handler.
     pending.req.pause();
     pending.shouldKeepAlive = false;
     refuseBytes(toEarlyRefusal(error), socket);
@@ -422,13 +425,13 @@ function refuseBytes(refusal: EarlyRefusal, socket: Duplex): void {
     "Connection: close",
   ];
   socket.end(`${head.join("\r\n")}\r\n\r\n${body}`);
-  // What is still coming is dropped for a moment, so that the client gets to see the answer; then it is cut off.
+  // Discard further input for a short time, so that the client can read the response before the socket is destroyed.
   setTimeout(() => socket.destroy(), LINGER_MS).unref();
 }
 
 /**
- * Connections that may wait until they are accepted; the system may allow fewer (net.core.somaxconn). All clients of a
- * leader that died come at once, and what finds no room here tries again only after a second. Node.js itself allows 511.
+ * The listen backlog; the OS may cap it (net.core.somaxconn), and Node's default is 511. When a leader dies, all of its clients
+ * connect at once, and a connection that does not fit is retried only after a second.
  */
 const BACKLOG = 4_096;
 
@@ -444,8 +447,8 @@ function listen(server: Server, { host, port, reusePort = false }: ServeOptions)
 }
 
 /**
- * How often streams to end and connections that fell idle are looked for while closing, in ms. Those are few: of requests
- * that were on their way, and of answers that could not say that the connection ends, because their headers were sent.
+ * How often a closing server ends streams and closes idle connections, ms. Few connections need this: those with a request in
+ * transit, and those whose response headers were sent too early to include "Connection: close".
  */
 const IDLE_CHECK_MS = 20;
 
@@ -466,7 +469,8 @@ async function closeServer(
     lane.closeIdle();
     secure?.dropWaiting();
   };
-  // A connection counts as idle while its request has arrived but was not read. After two turns it was.
+  // A connection with a received but unread request counts as idle. After two turns of the event loop, such requests have been
+  // read.
   for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
   await new Promise<void>((resolve) => {
     const idle = setInterval(closeIdleAndStreams, IDLE_CHECK_MS);

@@ -1,6 +1,6 @@
 /**
- * Streams of server-sent events, with a heartbeat, a bounded buffer, and an end when the server stops. Events are written
- * to Node's own response; a web stream only keeps the answer open.
+ * Streams of server-sent events, with a heartbeat and a limited buffer. They end when the server stops. Events are written directly
+ * to Node's response; the web stream only keeps the response open.
  */
 
 import type { ServerResponse } from "node:http";
@@ -14,7 +14,7 @@ export interface SseOptions {
   readonly heartbeatMs?: number;
   /** A client with more unread bytes is disconnected; 1 MiB by default. It can resume. */
   readonly bufferBytesMax?: number;
-  /** Headers beyond those of every stream. */
+  /** Headers to send in addition to the standard ones. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Called once when the stream has ended, for whatever reason. */
   readonly onEnd?: () => void;
@@ -35,7 +35,7 @@ interface SseEvent {
  */
 export const HEARTBEAT_MS = 10_000;
 const BUFFER_BYTES_MAX = 1_048_576;
-/** Clients reconnect after this time. */
+/** The first bytes of every stream. They tell clients to wait 1 s before reconnecting. */
 const PREAMBLE = Buffer.from("retry: 1000\n\n");
 const HEARTBEAT = Buffer.from(": heartbeat\n\n");
 const LINE_BREAK = /\r\n|\r|\n/;
@@ -47,7 +47,7 @@ const HEADERS: Readonly<Record<string, string>> = {
   "X-Accel-Buffering": "no",
 };
 
-/** An event as it goes over the wire. */
+/** Formats an event for the wire. */
 export function eventText({ event, id, retryMs, data }: SseEvent): string {
   let text = "";
   if (event !== undefined) text += `event: ${event}\n`;
@@ -59,7 +59,7 @@ export function eventText({ event, id, retryMs, data }: SseEvent): string {
   return `${text}\n`;
 }
 
-/** Streams have no HEAD. */
+/** Refuses a HEAD request, which streams do not support. Returns undefined for GET. */
 export function refuseHead(call: Call): Response | undefined {
   if (call.method === "GET") return undefined;
   const detail = `${call.method} does not fit ${pathOf(call.target).slice(0, 200)}; allowed: GET`;
@@ -75,25 +75,24 @@ export function endStreamOf(outgoing: ServerResponse): void {
 }
 
 export class SseStream {
-  /** What the handler returns. */
+  /** The response for the route's handler to return. */
   readonly response: Response;
   readonly #outgoing: ServerResponse | undefined;
   readonly #bufferBytesMax: number;
   readonly #onEnd: (() => void) | undefined;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
-  /** What was sent before the head of the answer was out; undefined from then on. */
+  /** Buffers events until the response headers have been written; undefined after that. */
   #held: Uint8Array[] | undefined;
   readonly #heartbeat: NodeJS.Timeout;
   #isOver = false;
 
-  /** Begins with the time after which to come back. */
   constructor(context: ApiContext, options: SseOptions = {}) {
     const env: ApiContext["env"] | undefined = context.env;
     this.#outgoing = env?.outgoing;
     this.#bufferBytesMax = options.bufferBytesMax ?? BUFFER_BYTES_MAX;
     this.#onEnd = options.onEnd;
-    // The body that the server's library knows of stays empty and open: by it the library tells us that the caller is
-    // gone, and we tell the library that there is no more.
+    // The body that @hono/node-server sees stays empty and open. The library cancels it when the client disconnects, and closing it
+    // ends the response.
     const body = new ReadableStream<Uint8Array>({
       start: (controller) => {
         this.#controller = controller;
@@ -118,29 +117,29 @@ export class SseStream {
     return this.#isOver;
   }
 
-  /** Bytes that the caller has not taken yet, as far as this process holds them. */
+  /** The number of bytes that are buffered in this process for the client. */
   get bufferedBytes(): number {
     const held = this.#held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
     return held + (this.#outgoing?.writableLength ?? 0);
   }
 
   /**
-   * Sends text that {@link eventText} made, or its bytes, for many streams at once. A caller that is too slow for it is
-   * cut off. False if the stream is over.
+   * Sends text from {@link eventText}, or its bytes, which many streams can share. A client that reads too slowly is disconnected.
+   * Returns false if the stream has ended.
    */
   send(text: string | Uint8Array): boolean {
     if (this.#isOver) return false;
     this.#write(typeof text === "string" ? Buffer.from(text) : text);
-    // With something sent, the next sign of life has time.
+    // Any event postpones the next heartbeat.
     this.#heartbeat.refresh();
     return !this.#isOver;
   }
 
-  /** Ends the stream in an orderly way; the caller may come back. */
+  /** Ends the stream cleanly. The client may reconnect. */
   end(): void {
     if (this.#isOver) return;
     this.#finish();
-    // The head is not out: the library writes both, one after the other.
+    // If the headers are not written yet, the buffered events go through the library, which writes them after the headers.
     for (const bytes of this.#held ?? []) this.#controller?.enqueue(bytes);
     this.#held = undefined;
     this.#controller?.close();
@@ -155,13 +154,13 @@ export class SseStream {
     if (this.bufferedBytes > this.#bufferBytesMax) this.#abort();
   }
 
-  /** Ends the connection at once; what waits is forgotten. */
+  /** Destroys the connection, and discards the buffered events. */
   #abort(): void {
     this.#finish();
     this.#outgoing?.destroy();
   }
 
-  /** Sends what was held, as soon as the library has written the head of the answer: within a few turns. */
+  /** Writes the buffered events once the library has written the response headers, which takes a few turns of the event loop. */
   #release(): void {
     const outgoing = this.#outgoing;
     if (outgoing === undefined || outgoing.destroyed) return;

@@ -10,7 +10,7 @@ import { encodingOf, visible } from "../base/index.ts";
 /** How much of a body to show, in characters. */
 const SHOWN_MAX = 80;
 
-/** @param bytes that are not UTF-8. */
+/** @param bytes a body that is not valid UTF-8. */
 export function whyNotUtf8(bytes: Buffer): string {
   if (encodingOf(bytes) !== "utf-8") {
     return "it is UTF-16, as > and Out-File of Windows PowerShell write it; save it as UTF-8, there with -Encoding utf8";
@@ -29,7 +29,7 @@ export function whyNotUtf8(bytes: Buffer): string {
   );
 }
 
-/** V8 repeats short texts at the end of its message. */
+/** Matches the copy of a short input that V8 appends to its JSON error message. */
 const WHOLE_BODY = /, ".*" is not valid JSON$/s;
 
 /** @param reason the message of the parser. */
@@ -37,7 +37,7 @@ export function whyNotJson(text: string, reason: string): string {
   // Skips only the white space of JSON: other kinds may be the error.
   const from = text.search(/[^ \t\r\n]/);
   if (from === -1) return "it is blank";
-  // The patterns see no more than this, because a long body could be made to keep them busy.
+  // The patterns run only on this excerpt, because a crafted long body could make them slow.
   const body = text.slice(from, from + SHOWN_MAX).replace(/[ \t\r\n]+$/, "");
   const got = `${visible(body)}${text.length > from + SHOWN_MAX ? "…" : ""}`;
   const cause = CAUSES.find(({ sign }) => sign.test(body))?.cause ?? visible(reason.replace(WHOLE_BODY, ""));
@@ -45,8 +45,8 @@ export function whyNotJson(text: string, reason: string): string {
 }
 
 /**
- * What shells do to a body on the command line. Windows programs split their own command line, and drop double quotes without
- * a backslash. Windows PowerShell and PowerShell before 7.3 add no backslashes (about_Preference_Variables,
+ * The ways in which shells corrupt a body given on the command line. Windows programs split their own command line, and drop double
+ * quotes that have no backslash. Windows PowerShell and PowerShell before 7.3 add no backslashes (about_Preference_Variables,
  * PSNativeCommandArgumentPassing). For cmd.exe a single quote is an ordinary character.
  */
 const CAUSES: readonly { readonly sign: RegExp; readonly cause: string }[] = [

@@ -1,4 +1,4 @@
-/** What the main thread and the thread that serves HTTP do for each other. */
+/** The calls between the main thread and a front-end thread. */
 
 import type { RefusalCounts, TokenUses } from "../access/index.ts";
 import type {
@@ -33,28 +33,28 @@ import type {
   TelemetryUpdate,
 } from "../service/index.ts";
 
-/** What the door is told when it starts: everything but functions. */
+/** The start-up settings of a front-end thread. They are copied to the thread, so they cannot contain functions. */
 export interface FrontEndSettings {
   readonly id: NodeId;
   readonly version: string;
-  /** The view at the start; `setView` brings the later ones. */
+  /** The initial cluster view. Updates arrive through `setView`. */
   readonly view: ClusterView;
   readonly api: Pick<
     ApiOptions,
     "writes" | "forwardAnswerMs" | "badges" | "origins" | "rateLimit" | "exportCounters" | "page"
   >;
   readonly server: Pick<ServeOptions, "host" | "port" | "reusePort">;
-  /** Those that are derived from the secret of the cluster; none if it has no secret. */
+  /** The operator tokens derived from the cluster's secrets; empty if the cluster has no secret. */
   readonly operatorTokens: readonly string[];
-  /** Where clients of Redis are answered; undefined for nowhere. */
+  /** The address of the Redis port; undefined if that port is disabled. */
   readonly redis?: Pick<RedisOptions, "host" | "port" | "reusePort"> | undefined;
-  /** Of both ports; undefined for none. */
+  /** The TLS settings of both the HTTP and the Redis port; undefined without TLS. */
   readonly tls?: ServerTls | undefined;
-  /** The authorities whose certificates are trusted when a request is passed on, in PEM form; those that Node.js knows, if left out. */
+  /** The certificate authorities to trust when forwarding a request, in PEM format. Defaults to those of Node.js. */
   readonly authorities?: string | undefined;
-  /** Its place among the threads that serve HTTP, from 0. */
+  /** The index of this front-end thread, from 0. */
   readonly threadIndex: number;
-  /** Whether there is more than one, so that what holds for the node is counted in the main thread. */
+  /** Whether there are several front-end threads. If so, node-wide limits are counted in the main thread. */
   readonly hasSeveralThreads: boolean;
   /** Whether to report every request. */
   readonly reportsRequests: boolean;
@@ -65,9 +65,9 @@ export interface HeldBackup extends Omit<Backup, "release"> {
   readonly id: number;
 }
 
-/** What the main thread does for the door. */
+/** The calls that a front-end thread makes to the main thread. */
 export interface NodeCalls extends ForwardedMethods {
-  /** The reply says that the next one may come. What became of it follows as `wrote`. */
+  /** Submits a bundle. The reply only means that the next bundle may be sent; the result follows in a `writeResult` call. */
   readonly write: (
     id: number,
     commands: number,
@@ -84,11 +84,11 @@ export interface NodeCalls extends ForwardedMethods {
   readonly charge: NodeLimits["charge"];
   readonly enter: NodeLimits["enter"];
   readonly leave: NodeLimits["leave"];
-  /** Of the other threads that serve HTTP. */
+  /** The usage statistics of the other front-end threads. */
   readonly otherUses: () => Promise<readonly HttpUse[]>;
-  /** As the other threads know it. */
+  /** When each token was last used in the other front-end threads. */
   readonly otherTokenUses: () => Promise<readonly TokenUses[]>;
-  /** As the first thread writes it. */
+  /** The text of `/metrics`, rendered by the first front-end thread. */
   readonly metrics: (withCounters: boolean) => Promise<string>;
   readonly droppedLogLines: () => number;
   readonly logOmittedCounters: (counters: number) => void;
@@ -106,13 +106,13 @@ export interface ListenFailure {
   readonly message: string;
 }
 
-/** What the door does for the main thread. */
+/** The calls that the main thread makes to a front-end thread. */
 export interface FrontEndCalls {
-  /** Returns the port, or why it does not listen. */
+  /** Opens the HTTP port. Returns the port number, or the reason for the failure. */
   readonly listen: () => Promise<number | ListenFailure>;
   readonly listenRedis: () => Promise<number | ListenFailure>;
   readonly renew: (certificate: Certificate) => void;
-  /** These are the operators' tokens from here on. */
+  /** Replaces the operator tokens. */
   readonly trust: (operatorTokens: readonly string[]) => void;
   readonly setView: (view: ClusterView) => void;
   readonly ping: () => void;
@@ -124,7 +124,10 @@ export interface FrontEndCalls {
   readonly close: (graceMs: number) => Promise<void>;
 }
 
-/** What became of a bundle. Runs that were applied whole are most of all, and cross fastest as numbers. */
+/**
+ * A bundle's result, packed for sending between threads. Fully applied runs are the most common case, and are fastest to send as
+ * plain numbers.
+ */
 export type PackedResult =
   | Exclude<BundleResult, { readonly kind: "applied" }>
   | readonly [index: number, term: number, runs: readonly (number | bigint)[]]
@@ -142,7 +145,7 @@ export function packResult(result: BundleResult): PackedResult {
   return [index, term, runs];
 }
 
-/** @param items of the bundle. */
+/** @param items the items of the bundle that the result belongs to. */
 export function unpackResult(packed: PackedResult, items: Bundle["items"]): BundleResult {
   if ("kind" in packed) return packed;
   const [index, term, rest] = packed;

@@ -1,4 +1,4 @@
-/** The main thread's side of the door: starts the threads that serve HTTP, and answers them. */
+/** The main thread's side of the front end: starts the front-end threads and serves their calls. */
 
 import type { AddressInfo } from "node:net";
 import { createServer } from "node:net";
@@ -15,44 +15,46 @@ import { type FrontEndCalls, type FrontEndSettings, type NodeCalls, packResult }
 export interface FrontEndOptions
   extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities"> {
   readonly hooks: FrontEndHooks;
-  /** Of {@link FrontEndSettings}; none if left out. */
+  /** See {@link FrontEndSettings}. Empty by default. */
   readonly operatorTokens?: readonly string[];
-  /** Threads that serve HTTP; 1 if left out. More than one need a system that spreads the connections to a port. */
+  /**
+   * The number of front-end threads; 1 by default. Several threads need an OS that balances a port's connections (SO_REUSEPORT).
+   */
   readonly threads?: number;
 }
 
-/** Called in the main thread. */
+/** Callbacks for events in the front end. They run in the main thread. */
 export interface FrontEndHooks {
-  /** An unexpected error: of a request, which has an id, or while listening. */
+  /** Called for an unexpected error while serving a request (then with the request's ID) or while listening. */
   readonly onError: (error: Error, requestId?: string) => void;
-  /** An invariant was violated, or the thread of the door has ended by itself. The process must stop. */
+  /** An invariant was violated, or a front-end thread exited unexpectedly. The process must stop. */
   readonly onFatal: (error: Error) => void;
   readonly onLeftOut: NonNullable<ApiOptions["onLeftOut"]>;
-  /** The port for clients of Redis could not be opened. @throws to refuse the start. */
+  /** The Redis port could not be opened. The hook may throw to abort the start. */
   readonly onNoRedis?: (error: ListenError) => void;
   readonly droppedLogLines: () => number;
-  /** Called for every answered request, which costs a little. */
+  /** Called for every completed request. Setting this hook has a small cost per request. */
   readonly onRequest?: NonNullable<ApiOptions["onRequest"]>;
   readonly onOperated?: NonNullable<ApiOptions["onOperated"]>;
-  /** Requests were refused for want of a token or a right. */
+  /** Requests were refused because they lacked a token or a permission. */
   readonly onRefused?: (counts: RefusalCounts) => void;
 }
 
 export interface FrontEnd extends ApiServer {
-  /** The secrets of the cluster have changed, and with them the operators' tokens. */
+  /** Replaces the operator tokens after the cluster's secrets have changed. */
   trust(operatorTokens: readonly string[]): void;
-  /** How long a thread of the door has not answered, ms. Asks it. */
+  /** Pings the front-end threads, and returns the age of the oldest unanswered ping, ms. */
   silentMs(): number;
 }
 
-/** What the threads of a door have in common. */
+/** State that is shared by all front-end threads. */
 interface SharedState {
   readonly limits: NodeLimits;
   readonly links: Link<FrontEndCalls>[];
 }
 
 /**
- * Serves the API of `service` in threads of its own.
+ * Serves the API of `service` in separate threads.
  * @throws {ListenError} (rejects)
  */
 export async function startFrontEnd(service: LocalService, options: FrontEndOptions): Promise<FrontEnd> {
@@ -117,8 +119,8 @@ function newThread(settings: FrontEndSettings): Worker {
 }
 
 /**
- * The port, once it is certain that nobody listens on it. Those who share a port are not told of each other: a second node
- * would start at the same one, and take some of the connections.
+ * Returns the port after checking that it is free. With SO_REUSEPORT, listening on a port in use does not fail, so a second node
+ * could start on the same port and receive some of the connections.
  * @throws {ListenError} (rejects)
  */
 function unusedPort({ host, port }: FrontEndSettings["server"]): Promise<number> {
@@ -132,7 +134,7 @@ function unusedPort({ host, port }: FrontEndSettings["server"]): Promise<number>
   });
 }
 
-/** Answers one thread of a door, and lets it listen. */
+/** Serves the calls of one front-end thread, and makes the thread open its ports. */
 export async function connectThread(
   worker: Worker,
   service: LocalService,
@@ -164,9 +166,9 @@ export async function connectThread(
   const listening = await frontEnd.call("listen");
   const end = async (graceMs: number): Promise<void> => {
     isClosing = true;
-    // A thread that has ended does not answer.
+    // A thread that has exited never replies.
     await Promise.race([frontEnd.call("close", graceMs).catch(() => undefined), exited]);
-    // It may still wait for other nodes, on behalf of clients that were cut off.
+    // The thread may still be waiting for other nodes on behalf of clients that were disconnected.
     await worker.terminate();
   };
   let ended: Promise<void> | undefined;
@@ -213,7 +215,7 @@ export async function connectThread(
 
 type SharedCalls = "charge" | "enter" | "leave" | "otherUses" | "otherTokenUses" | "metrics";
 
-/** What a thread asks of the others, or of what they have in common. */
+/** Handlers for the calls that involve the other front-end threads or the limits that they share. */
 function sharedHandlers(
   { limits, links }: SharedState,
   frontEnd: Link<FrontEndCalls>,
@@ -238,7 +240,7 @@ function nodeHandlers(
   const subscriptions = new Map<number, () => void>();
   const backups = new Map<number, () => void>();
   let lastBackupId = 0;
-  // The other thread gets a copy of the error, which has lost its class.
+  // Invariant violations are detected here, because the front-end thread only gets a copy of the error without its class.
   const checkInvariants = <T>(result: T): T => {
     if (!(result instanceof Promise)) return result;
     result.catch((error: unknown) => {
@@ -256,7 +258,7 @@ function nodeHandlers(
       const bundle = { ...rest, items: unpackBundle(items), commands, bytes };
       service.writeBundle(bundle, (result) => {
         frontEnd.notify("writeResult", id, packResult(result));
-        // The core has more to do in this turn, and callers are waiting.
+        // Send the result now: clients are waiting, and the main thread has more work in this turn of the event loop.
         frontEnd.flush();
       });
     },

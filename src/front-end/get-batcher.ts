@@ -1,9 +1,9 @@
-/** Gathers the reads of single counters that arrive within one turn of the event loop into one query. */
+/** Batches the single-counter reads that arrive in one turn of the event loop into one query. */
 
 import { assert } from "../base/index.ts";
 import type { ReadResult } from "../service/index.ts";
 
-/** Counters in one query. */
+/** The maximum number of counters in one query. */
 const KEYS_MAX = 256;
 
 interface PendingGet {
@@ -22,7 +22,7 @@ export class GetBatcher {
   readonly #defer: (send: () => void) => void;
   #pending: PendingGet[] = [];
 
-  /** @param defer calls its argument when all reads of this turn are here. */
+  /** @param defer runs its argument once all reads of this turn have arrived. */
   constructor(runQuery: RunQuery, defer: (send: () => void) => void) {
     this.#runQuery = runQuery;
     this.#defer = defer;
@@ -55,7 +55,7 @@ function resolveAll(gets: readonly PendingGet[], result: ReadResult): void {
     return;
   }
   const { answer, ...rest } = result;
-  assert(answer.kind === "getMany", "front end: many counters are answered as such");
+  assert(answer.kind === "getMany", "front end: a getMany query has a getMany result");
   for (const [at, { key, resolve }] of gets.entries()) {
     const [value, revision = 0] = [answer.values[at], answer.revisions[at]];
     const expiresAt = answer.ends?.[at];

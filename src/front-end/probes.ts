@@ -1,6 +1,6 @@
 /**
- * `--listen-probes`: `/livez` and `/readyz` at an address of their own, answered by the main thread. They answer at
- * once however many clients fill the other port. Kubernetes gives up a probe after a second.
+ * `--listen-probes`: serves `/livez` and `/readyz` from the main thread on a separate port, so that they respond at once even when
+ * the API port is saturated. Kubernetes times a probe out after one second.
  */
 
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -12,7 +12,7 @@ import { type Check, leadsCheck, type ProbeResult, probeAnswer } from "../servic
 export interface ProbeOptions {
   readonly host: string;
   readonly port: number;
-  /** How long the thread that serves HTTP has not answered, ms. */
+  /** Returns how long the front-end threads have been unresponsive, ms. */
   readonly silentMs: () => number;
 }
 
@@ -21,7 +21,10 @@ export interface ProbeServer {
   close(): void;
 }
 
-/** A thread that has been silent for longer hangs, ms. A wave of 20,000 requests keeps it busy for some seconds. */
+/**
+ * A thread that is unresponsive for longer than this counts as hung, ms. A burst of 20,000 requests keeps it busy for a few
+ * seconds.
+ */
 const HUNG_MS = 30_000;
 /** Probes need few connections. */
 const CONNECTIONS_MAX = 64;
@@ -48,7 +51,7 @@ export function listenForProbes(service: LocalService, options: ProbeOptions): P
   server.unref();
   server.on("connection", (socket) => socket.unref());
   return new Promise((resolve, reject) => {
-    // Later errors are those of single connections, as when the process has too many files open.
+    // Errors after the start concern single connections (too many open files, for example), and are ignored.
     server.on("error", (error) => reject(new ListenError({ host, port }, error)));
     server.listen(port, host, () => {
       resolve({

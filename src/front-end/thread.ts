@@ -1,4 +1,4 @@
-/** The thread of the door: serves the API, and asks the node. */
+/** The entry point of a front-end thread, which serves the API by calling the node in the main thread. */
 
 import { parentPort, workerData } from "node:worker_threads";
 import { Authenticator, memberToken } from "../access/index.ts";
@@ -13,7 +13,7 @@ import { remoteService } from "./remote-service.ts";
 const settings = workerData as FrontEndSettings;
 if (settings.authorities !== undefined) trustOnly(settings.authorities);
 const port = defined(parentPort ?? undefined, "front end: this module runs in a thread of its own");
-// At the end of the turn, so that requests from several connections share a message.
+// Calls are sent at the end of the event loop's turn, so that requests from several connections share a message.
 const node = new Link<NodeCalls>(port, setImmediate);
 const service = remoteService(settings, node);
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
@@ -25,7 +25,7 @@ const metrics = new Metrics(service, {
   others: () => node.call("otherUses"),
   ...(settings.threadIndex === 0 ? {} : { elsewhere: (withCounters) => node.call("metrics", withCounters) }),
 });
-/** Of HTTP and of Redis clients together. */
+/** HTTP and Redis clients count against the same limits. */
 const limits: NodeLimits = settings.hasSeveralThreads
   ? {
       charge: (address, token) => node.call("charge", address, token),
@@ -52,7 +52,7 @@ const api = createApi(service, {
 });
 let server: ApiServer | undefined;
 let redis: RedisServer | undefined;
-/** How long a write of a Redis client may take at the leader if nobody has said, ms. */
+/** The default timeout for a Redis write that is forwarded to the leader, ms. */
 const WRITE_MS = 6_000;
 
 async function portOrFailure(listening: Promise<number>): Promise<number | ListenFailure> {
@@ -78,11 +78,11 @@ node.serve<FrontEndCalls>({
       }),
     ),
   listenRedis: async () => {
-    // Loaded once HTTP is served.
+    // The Redis code is loaded lazily, so that it does not delay the HTTP port.
     const { serveRedis } = await import("../resp/index.ts");
     const { rateLimit, forwardAnswerMs = WRITE_MS } = settings.api;
     const options = {
-      ...defined(settings.redis, "front end: it is told where to listen"),
+      ...defined(settings.redis, "front end: the settings have the address of the Redis port"),
       tls: settings.tls,
       writeMs: forwardAnswerMs,
       access,
@@ -113,7 +113,7 @@ node.serve<FrontEndCalls>({
   metrics: (withCounters) => metrics.text(withCounters),
   close: async (graceMs) => {
     await Promise.all([server?.close(graceMs), redis?.close(graceMs)]);
-    // Nothing else keeps this thread alive. The reply still leaves.
+    // Let the thread exit. The reply to this call is still sent.
     port.unref();
   },
 });

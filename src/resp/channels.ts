@@ -1,12 +1,12 @@
 /**
- * `SUBSCRIBE` and its kin, for clients that cannot do without: StackExchange.Redis keeps a connection for it. Nothing is ever
- * published here.
+ * `SUBSCRIBE` and related commands, for clients that require them: StackExchange.Redis keeps a subscriber connection open. No
+ * message is ever published.
  */
 
 import { CommandError, type CommandInput } from "./plan.ts";
 import { array, bulk, integer, nil, type Protocol } from "./replies.ts";
 
-/** What a subscriber may still do with the older protocol, which has no other place for messages. */
+/** The commands that a subscriber may use in RESP2, which cannot distinguish messages from replies. */
 const SUBSCRIBER_COMMANDS: ReadonlySet<string> = new Set([
   ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe"],
   ...["ping", "quit", "reset"],
@@ -24,7 +24,7 @@ export class Channels {
     return this.#names.channels.size + this.#names.patterns.size;
   }
 
-  /** Why a command has to wait until nothing is subscribed; undefined if it need not. */
+  /** Returns the error for a command that is not allowed while the client has subscriptions, or undefined. */
   checkCommand(command: string, protocol: Protocol): string | undefined {
     if (protocol === 3 || this.#count === 0 || SUBSCRIBER_COMMANDS.has(command)) return undefined;
     const allowed =
@@ -32,7 +32,7 @@ export class Channels {
     return `ERR Can't execute '${command}': ${allowed}`;
   }
 
-  /** `PING` of a subscriber has the form of a message. */
+  /** A RESP2 subscriber gets the reply to `PING` in the form of a message. Returns undefined for other clients. */
   pong(protocol: Protocol, text: string): string | undefined {
     return protocol === 3 || this.#count === 0 ? undefined : array([bulk("pong"), bulk(text)]);
   }
@@ -49,7 +49,7 @@ export class Channels {
     return replies.join("");
   }
 
-  /** Without names it takes all. */
+  /** Unsubscribes from the given names, or from all names if none are given. */
   remove(kind: Kind, { args, protocol }: CommandInput): string {
     const word = kind === "channels" ? "unsubscribe" : "punsubscribe";
     const names = args.length === 0 ? [...this.#names[kind]] : args;

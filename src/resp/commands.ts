@@ -1,6 +1,6 @@
 /**
- * Every command: its name, what `COMMAND` says of it, and what it does. The errors of arity come from here, and so does the table
- * in docs/redis.md.
+ * The table of commands, with the metadata for `COMMAND` and the implementation of each. The arity checks and the table in
+ * docs/redis.md are derived from it.
  */
 
 import type { Permission } from "../access/index.ts";
@@ -12,14 +12,14 @@ import type { Session } from "./session.ts";
 
 export interface CommandRow {
   readonly name: string;
-  /** Arguments with the name; negative: at least so many. As in `COMMAND`. */
+  /** The number of arguments including the command's name, as in `COMMAND`. A negative number is a minimum. */
   readonly arity: number;
   readonly flags: readonly ("write" | "readonly" | "fast" | "loading" | "noscript" | "denyoom")[];
-  /** Places of the keys: the first, the last (from the end if negative), and the distance between two. */
+  /** The positions of the keys among the arguments: the first, the last (from the end if negative), and the step. */
   readonly keys: readonly [first: number, last: number, step: number];
-  /** The rights to its keys that it needs once access is required; more with some options, as `SET` with `GET`. */
+  /** The permissions that the command needs on its keys. Some options need more, such as `GET` in `SET`. */
   readonly needs: readonly Permission[];
-  /** For people. */
+  /** A short description for the documentation. */
   readonly description: string;
   readonly plan: (input: CommandInput, session: Session) => Plan;
 }
@@ -211,8 +211,8 @@ function arityError(name: string): CommandError {
 }
 
 /**
- * The row of a request.
- * @throws {CommandError} if there is no such command, or it has another number of arguments.
+ * Looks up the command of a request.
+ * @throws {CommandError} if the command is unknown or has the wrong number of arguments.
  */
 export function findCommand(request: readonly string[]): CommandRow {
   const [name = "", ...args] = request;

@@ -1,4 +1,4 @@
-/** One client: its requests in, its replies out in the same order. */
+/** One client connection: parses its requests, runs them, and writes the replies in the same order. */
 
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
@@ -10,13 +10,13 @@ import { error } from "./replies.ts";
 import { isPlainAdd, type Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
 
-/** Operations that are carried out together. */
+/** The maximum number of operations that run as one batch. */
 const BATCH_OPERATIONS_MAX = 10_000;
-/** Commands with an identity each that are under way at the same time. */
+/** The maximum number of commands with an idempotency key that are in flight at once. */
 const IDEMPOTENT_IN_FLIGHT_MAX = 256;
-/** Commands that wait. Then the client waits, too. */
+/** The socket is paused while this many commands are queued. */
 const WAITING_MAX = 20_000;
-/** Refusals that wait. The client is cut off that sends more. */
+/** A client is disconnected once more than this many OVERLOADED replies are queued for it. */
 const REFUSED_MAX = 1_000_000;
 /** Parsing stops once this many bytes of replies are queued, or of requests received, until all queued commands are answered. */
 const QUEUED_REPLY_BYTES_MAX = 1_048_576;
@@ -30,16 +30,16 @@ const UNPARSED_BYTES_MAX = 65_536;
 const UNAUTHENTICATED_REPLY_BYTES_MAX = 65_536;
 /** A client that needs to authenticate is disconnected if it has not done so after this many ms. */
 export const AUTH_TIMEOUT_MS = 10_000;
-/** How often a client that waits is looked at, ms. */
+/** How often a paused connection checks whether it can resume, ms. */
 const RESUME_CHECK_MS = 100;
-/** A client that reads no replies is not read either once so many bytes wait for it, and is cut off after a while. */
+/** The socket is paused once this many bytes of replies are unread, and closed if the client then reads nothing for `UNREAD_MS`. */
 const UNREAD_BYTES_MAX = 1_048_576;
 const UNREAD_MS = 30_000;
-/** How long a connection that has ended on this side is kept for what the client still sends, ms. */
+/** How long the socket stays open after this side has closed it, so that late input does not cause a reset, ms. */
 const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands wait for a leader. Nothing was changed");
-/** A web page can make a browser send these. */
+/** These "commands" are lines of an HTTP request, which a web page can make a browser send. They close the connection. */
 const HTTP_LINE = /^(?:post|host:)$/i;
 /** The limits and permissions of later requests depend on the result of these commands. */
 const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
@@ -49,14 +49,14 @@ export interface ConnectionParts {
   readonly runner: Runner;
   /** Undefined without a rate limit. */
   readonly admit: Admit | undefined;
-  /** Hears the name of each command, and how often it came in a row. */
+  /** Called with the name of each command, and the number of times that it was repeated in a row. */
   readonly count: (name: string, times: number) => void;
   readonly onError: (failure: Error) => void;
   /** {@link AUTH_TIMEOUT_MS} by default. */
   readonly authTimeoutMs?: number | undefined;
 }
 
-/** What can be carried out with others, or is a reply already. */
+/** A plan that can run in a batch with others, or a finished reply. */
 type Batchable = string | OperationPlan;
 
 export class Connection {
@@ -68,7 +68,7 @@ export class Connection {
   #isParsing = false;
   /** Whether the socket is paused until the parser has caught up. */
   #isBacklogged = false;
-  /** Both count from the last time that no command was queued. */
+  /** Both byte counts are reset whenever the queue becomes empty. */
   #replyBytes = 0;
   #receivedBytes = 0;
   /** Whether the queued commands have to be answered before another is planned. */
@@ -77,7 +77,7 @@ export class Connection {
   #isOver = false;
   #authTimer: NodeJS.Timeout | undefined;
   #plans: Plan[] = [];
-  /** Commands in them. */
+  /** The number of commands in `#plans`, counted by `weightOf`. */
   #waiting = 0;
   #refused = 0;
   #isBusy = false;
@@ -85,13 +85,13 @@ export class Connection {
   #drained: Promise<void> | undefined;
   /** Whether no more bytes are accepted. Requests that were received are still answered. */
   #isEnding = false;
-  /** The reply behind all others, if the client has sent what makes no sense. */
+  /** The error for a protocol violation, which is sent after all other replies. */
   #finalError: string | undefined;
   #out = "";
-  /** Whether the client has to read before anything else is done for it. */
+  /** Whether execution is suspended until the client reads its replies. */
   #isUnread = false;
   #onDrain: (() => void) | undefined;
-  /** While the client waits for its commands. */
+  /** Set while the socket is paused because too many commands are queued. */
   #pauseTimer: NodeJS.Timeout | undefined;
 
   constructor(socket: Socket, parts: ConnectionParts) {
@@ -104,21 +104,21 @@ export class Connection {
       this.#onDrain?.();
       this.#resume();
     });
-    // Node.js does not count the time while the client still takes something of a write.
+    // Node.js does not time out while the client is still reading part of a write.
     socket.on("timeout", () => socket.destroy());
-    // It may still read.
+    // A client that has half-closed the connection may still read replies.
     socket.on("end", () => this.end());
     socket.on("close", () => {
       this.#onDrain?.();
       clearInterval(this.#pauseTimer);
       clearTimeout(this.#authTimer);
     });
-    // What it says is told by `close`.
+    // A `close` event follows every socket error.
     socket.on("error", () => undefined);
     this.#startAuthTimer();
   }
 
-  /** Ends it as soon as no reply is due. */
+  /** Closes the connection once all pending replies are written. */
   end(): void {
     this.#isEnding = true;
     if (!this.#isBusy && !this.#isParsing) this.#finish();
@@ -222,7 +222,7 @@ export class Connection {
     return undefined;
   }
 
-  /** Nobody could tell which reply belongs to which command from here on. */
+  /** After an unexpected error the replies could no longer be matched to their commands, so the connection is closed. */
   #fail(failure: unknown): void {
     this.#parts.onError(failure as Error);
     this.#socket.destroy();
@@ -230,7 +230,7 @@ export class Connection {
 
   #plan(request: readonly string[]): void {
     const { session, runner } = this.#parts;
-    // Only without a leader: the socket is read on then, so that its end is noticed.
+    // Without a leader the socket is not paused, so that a disconnect is noticed. Excess commands are refused instead.
     if (this.#waiting >= WAITING_MAX && runner.waitsForLeader) {
       this.#push(session.refuse(request, OVERLOADED));
       this.#refused += 1;
@@ -238,7 +238,7 @@ export class Connection {
       return;
     }
     const { name, plan } = session.plan(request);
-    // One add for all that are equal.
+    // Identical consecutive adds become one plan with a repeat count.
     const combines = isPlainAdd(plan) && this.#parts.admit === undefined;
     const times = combines ? 1 + this.#parser.repeats(BATCH_OPERATIONS_MAX - 1) : 1;
     this.#parts.count(name, times);
@@ -259,7 +259,7 @@ export class Connection {
     return this.#parts.session.identity.needsAuth ? UNAUTHENTICATED_REPLY_BYTES_MAX : bytes;
   }
 
-  /** Lets the client wait until most of its commands are carried out, or no leader is known. */
+  /** Pauses the socket until half of the queued commands have run, or no leader is known. */
   #pause(): void {
     if (this.#pauseTimer !== undefined || this.#parts.runner.waitsForLeader) return;
     this.#socket.pause();
@@ -308,7 +308,7 @@ export class Connection {
     if (this.#isEnding && !this.#isParsing) this.#finish();
   }
 
-  /** The first of the waiting plans that can be carried out together; none if the next one has to be alone. */
+  /** Dequeues the leading plans that can run as one batch. Returns none if the next plan must run separately. */
   #takeBatch(): readonly Batchable[] {
     const group: Batchable[] = [];
     let [size, bytes, replyBytes] = [0, 0, 0];
@@ -320,7 +320,7 @@ export class Connection {
         size += plan.operations.length * times;
         bytes += listBytes(plan.operations) * times;
       }
-      // A single command may have more.
+      // A single command may exceed the limits of a batch.
       if (group.length > 0 && (size > BATCH_OPERATIONS_MAX || bytes > LIST_BYTES_MAX)) break;
       group.push(plan);
       this.#waiting -= weightOf(plan);
@@ -329,7 +329,7 @@ export class Connection {
     return group;
   }
 
-  /** The first of the waiting plans that each have an identity of their own. */
+  /** Dequeues the leading plans that have an idempotency key. */
   #takeIdempotent(): readonly OperationPlan[] {
     const group: OperationPlan[] = [];
     for (const plan of this.#plans) {
@@ -353,7 +353,7 @@ export class Connection {
   async #runNext(): Promise<string> {
     const plan = this.#plans.shift() ?? "";
     this.#waiting -= weightOf(plan);
-    assert(typeof plan === "object" && plan.kind === "ask", "resp: all others are carried out together");
+    assert(typeof plan === "object" && plan.kind === "ask", "resp: every other kind of plan runs in a batch");
     try {
       return await plan.ask();
     } catch (refusal) {
@@ -388,7 +388,7 @@ function timesOf(plan: Plan): number {
   return typeof plan === "object" && plan.kind === "count" ? (plan.times ?? 1) : 1;
 }
 
-/** In commands; one with several operations counts for each of them. */
+/** How many commands a plan counts as in the queue. A command with several operations counts once for each. */
 function weightOf(plan: Plan): number {
   if (typeof plan === "string" || plan.kind === "ask") return 1;
   return Math.max(1, plan.operations.length) * timesOf(plan);

@@ -1,4 +1,4 @@
-/** The commands that count, set, read and end counters. */
+/** The commands that increment, set, read and expire counters. */
 
 import { createHash } from "node:crypto";
 import {
@@ -31,7 +31,7 @@ function read(key: string): Read {
   return { kind: "read", key };
 }
 
-/** Why an operation was refused, where that is no part of the command's meaning. */
+/** The error reply for a refusal that the command has no specific reply for. */
 function refusalReply(outcome: Outcome | undefined): string {
   if (outcome?.kind !== "refused") return error("ERR the operation gave nothing");
   return outcome.code === "COUNTER_OVERFLOW" ? OVERFLOW : error(`${outcome.code} ${outcome.detail}`);
@@ -45,7 +45,7 @@ function count(operations: readonly ListedOperation[], reply: OperationPlan["rep
 
 export function makeAdd(key: string, by: bigint): Add {
   const add = { kind: "add", key, by } as const;
-  // Redis makes the counter then too.
+  // Redis creates a missing key even when it adds 0, and `strict` does the same.
   return by === 0n ? { ...add, strict: true } : add;
 }
 
@@ -74,7 +74,7 @@ export function decrby({ args }: CommandInput): OperationPlan {
   return addCommand(args[0], -by);
 }
 
-/** Printable and short, whatever the two are: other nodes get it in a header. */
+/** Hashes the producer and the ID into a short, printable key, because it is forwarded to other nodes in an HTTP header. */
 function idempotencyToken(producer: string, id: string): IdempotencyToken {
   const hash = createHash("sha256").update(`${producer.length} ${producer}${id}`, "latin1");
   return { kind: "key", key: `idmp-${hash.digest("base64url")}` };
@@ -217,7 +217,7 @@ export function getset({ args, protocol }: CommandInput): OperationPlan {
 
 function parsePairs(args: readonly string[], command: string): readonly SetValue[] {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
-  // The last value of a key counts.
+  // If a key is repeated, its last value wins.
   const values = new Map<string, bigint>();
   for (let at = 0; at < args.length; at += 2) values.set(parseKey(args[at]), parseInt64(args[at + 1]));
   return [...values].map(([key, value]) => makeSet(key, value));
@@ -229,7 +229,7 @@ export function mset({ args }: CommandInput): OperationPlan {
 
 export function msetnx({ args }: CommandInput): OperationPlan {
   const changes = parsePairs(args, "msetnx").map((change) => ({ ...change, ifRevision: 0 }));
-  // Here, because commands that came with it share its fate later.
+  // The size is checked here, because a later refusal would also hit the other commands in the same batch.
   if (changes.length > BATCH_MAX)
     throw new CommandError(`ERR too much for one step: at most ${BATCH_MAX} counters, all or none`);
   return count([{ kind: "batch", changes }], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));
@@ -268,7 +268,7 @@ export function getex({ args, protocol }: CommandInput): OperationPlan {
     return count([read(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex") }], reply);
   } catch (refusal) {
     if (!(refusal instanceof CommandError)) throw refusal;
-    // Redis looks for the counter first.
+    // Redis looks the key up before it validates the expiry, so a missing key returns nil instead of the error.
     const refused = error(refusal.message);
     return count([read(key)], ([before]) =>
       before !== undefined && exists(before) ? refused : nil(protocol),
@@ -305,7 +305,7 @@ export function type({ args }: CommandInput): OperationPlan {
   );
 }
 
-/* Ends. */
+/* Expiry. */
 
 const CONDITIONS: Readonly<Record<string, NonNullable<SetExpiry["ifExpiry"]>>> = {
   NX: "none",
@@ -314,7 +314,7 @@ const CONDITIONS: Readonly<Record<string, NonNullable<SetExpiry["ifExpiry"]>>> =
   LT: "earlier",
 };
 
-/** `EXPIRE key n [NX | XX | GT | LT]`, and the same in ms or at a moment. */
+/** `EXPIRE key n [NX | XX | GT | LT]`, and its variants that take milliseconds or a timestamp. */
 export function expire(
   unit: "EX" | "PX" | "EXAT" | "PXAT",
   command: string,

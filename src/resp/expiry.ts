@@ -1,9 +1,9 @@
-/** How commands say when a counter ends, and how they hear of it. */
+/** Parses the expiry options of commands, and computes the TTLs for replies. */
 
 import { EXPIRY_MS_MAX, type Expiry, INT64_MIN } from "../counter/index.ts";
 import { CommandError, parseInt64, SYNTAX } from "./plan.ts";
 
-/** Long before the first count. An end that is over takes its counter along. */
+/** A timestamp far in the past. Setting an expiry in the past deletes the counter. */
 const LONG_AGO: Expiry = { at: 1 };
 
 type Unit = "EX" | "PX" | "EXAT" | "PXAT";
@@ -19,7 +19,10 @@ export function isUnit(word: string): word is Unit {
   return Object.hasOwn(UNITS, word);
 }
 
-/** The end that an option such as `EX 60` gives. @throws {CommandError} if it has no value, or not more than 0. */
+/**
+ * Parses an option such as `EX 60`.
+ * @throws {CommandError} if the value is missing or not positive.
+ */
 export function parseExpiry(unit: Unit, argument: string | undefined, command: string): Expiry {
   if (argument === undefined) throw new CommandError(SYNTAX);
   const expiry = parseAnyExpiry(unit, argument, command);
@@ -27,11 +30,11 @@ export function parseExpiry(unit: Unit, argument: string | undefined, command: s
   return expiry;
 }
 
-/** As {@link parseExpiry}, but one that is over is no error. */
+/** Like {@link parseExpiry}, but accepts zero and negative values, which expire the counter at once. */
 export function parseAnyExpiry(unit: Unit, argument: string | undefined, command: string): Expiry {
   const { ms, isTimestamp } = UNITS[unit];
   const total = parseInt64(argument) * ms;
-  // Redis takes every time that fits into 64 bits of ms. A past one is not stored, so only future ones are limited further.
+  // Redis accepts any time that fits into 64 bits of ms. Past times are not stored, so only future ones get a lower limit.
   if (total > EXPIRY_MS_MAX || total < INT64_MIN) throw invalid(command);
   if (total <= 0n) return LONG_AGO;
   return isTimestamp ? { at: Number(total) } : { afterMs: Number(total) };
@@ -41,7 +44,7 @@ function invalid(command: string): CommandError {
   return new CommandError(`ERR invalid expire time in '${command}' command`);
 }
 
-/** What is left at `time`, in ms; as in Redis, -1 without an end and -2 without a counter. */
+/** The TTL at `time`, in ms. As in Redis, it is -1 for a counter without an expiry and -2 for a missing counter. */
 export function leftMs(
   counter: { readonly revision: number; readonly expiresAt?: number } | undefined,
   time: number,

@@ -1,4 +1,4 @@
-/** Who a connection belongs to, and what that one may not do. */
+/** The authentication state of a connection, and the checks of its permissions. */
 
 import {
   type Authenticator,
@@ -30,7 +30,10 @@ export class Identity {
     this.#access = authenticator;
   }
 
-  /** From here on the connection is that of whoever has the token. @throws {CommandError} if nobody has it. */
+  /**
+   * Authenticates the connection with `token`.
+   * @throws {CommandError} if the token is invalid or cannot be verified.
+   */
   async signIn(token: string): Promise<void> {
     const caller = await this.#access.find(token);
     if (caller === "unknown") throw new CommandError(WRONG);
@@ -70,8 +73,10 @@ export class Identity {
   }
 
   /**
-   * A promise only when something has to be asked for. Undefined for those who may do everything; a refusal if the node cannot say.
-   * Uses the cluster's current tokens: this node forwards writes with its own token, so the leader does not check the client's.
+   * Returns the client's restrictions: undefined if it has all permissions, or a refusal if the node cannot verify the token now.
+   * The result is a promise only if the node has to be queried.
+   * The check uses the cluster's current tokens, because this node forwards writes with its own token, so the leader never checks
+   * the client's.
    */
   restrictions(): Restricted | Promise<Restricted> {
     const caller = this.#access.identify(this.#token, "current");
@@ -104,7 +109,7 @@ export class Restrictions {
     this.#refusals = refusals;
   }
 
-  /** Why a command is refused; undefined if it is not. */
+  /** Returns the error for a command that the client may not run, or undefined. */
   checkPlan({ operations }: Pick<OperationPlan, "operations">): string | undefined {
     return this.checkNeeds(operations.flatMap(needsOfListed));
   }

@@ -1,6 +1,6 @@
 /**
- * The port that speaks Redis' protocol (RESP 2 and 3), beside the one for HTTP: the same counters, for every client that speaks to
- * Redis. A command goes this way:
+ * The Redis port (RESP2 and RESP3), which gives Redis clients access to the same counters as the HTTP API. A command passes
+ * through these files in order:
  *
  * | file | contents |
  * |---|---|
@@ -9,9 +9,9 @@
  * | session.ts | protocol, name and transaction of a connection |
  * | rate-limit.ts | charges commands to a token or an address |
  * | commands.ts | the table of all commands |
- * | counting.ts, expiry.ts, scripts.ts, keyspace.ts, info.ts | what they do |
+ * | counting.ts, expiry.ts, scripts.ts, keyspace.ts, info.ts | the implementations of the commands |
  * | plan.ts | a command as operations on counters |
- * | runner.ts, to-leader.ts | has the operations carried out, here or at the leader |
+ * | runner.ts, to-leader.ts | executes the operations, on this node or at the leader |
  */
 export { COMMANDS } from "./commands.ts";
 export type { PortUse } from "./info.ts";

@@ -3,7 +3,7 @@
 import type { NodeService } from "../service/index.ts";
 import { REDIS_VERSION } from "./session.ts";
 
-/** What a thread has counted. */
+/** The statistics of the Redis port in one thread. */
 export interface PortUse {
   readonly connections: number;
   readonly connectionsAccepted: number;
@@ -30,7 +30,7 @@ export async function infoText(
     ],
     Clients: [
       ["connected_clients", use.connections],
-      // There are no commands that wait for others.
+      // Raftally has no blocking commands.
       ["blocked_clients", 0],
     ],
     Memory: [
@@ -54,7 +54,7 @@ export async function infoText(
     ],
     Commandstats: [...use.commands].map(([name, calls]) => [
       `cmdstat_${name}`,
-      // Monitors skip lines without these. Times are in the metrics of the node.
+      // Monitoring tools skip lines that lack these fields. Real timings are in the node's metrics.
       `calls=${calls},usec=0,usec_per_call=0.00,rejected_calls=0,failed_calls=0`,
     ]),
     Cluster: [["cluster_enabled", 0]],

@@ -6,14 +6,14 @@ import { type AsyncPlan, CommandError, type CommandInput, SYNTAX } from "./plan.
 import { array, bulk, bytesOf, integer } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
-/** Keys that `KEYS` gives at most, and that are looked at for one page of `SCAN`. */
+/** The maximum number of keys that `KEYS` returns. `PAGE_MAX` limits the keys that one `SCAN` call examines. */
 const KEYS_MAX = 100_000;
 const PAGE_MAX = 1_000;
 const PAGE_DEFAULT = 10;
-/** Cursors that are remembered. Others are found by reading all keys. */
+/** The number of cached cursors. Any other cursor is resolved by reading all keys. */
 const CURSORS_MAX = 10_000;
 
-/** Reads as the client may. */
+/** Runs reads with the client's permissions. */
 type Reader = Pick<Runner, "read">;
 
 interface Pattern {
@@ -38,7 +38,7 @@ export class Keyspace {
     return {
       kind: "ask",
       ask: async () => {
-        // A node that has answered has applied every acknowledged write.
+        // After a linearizable read, this node has applied every acknowledged write, so its count is current.
         await readPage(runner, ALL_KEYS, undefined, 1);
         return integer((await this.#service.status()).counters);
       },
@@ -62,8 +62,8 @@ export class Keyspace {
   }
 
   /**
-   * `SCAN cursor [MATCH glob] [COUNT n] [TYPE name]`: by key, so that each that is there all the time comes once. A cursor is a hash of
-   * the last key: it is remembered here, and other nodes find it again.
+   * `SCAN cursor [MATCH glob] [COUNT n] [TYPE name]`. The scan is in key order, so a key that exists throughout is returned exactly
+   * once. A cursor is a hash of the last key: this node caches it, and other nodes find the key by searching.
    */
   scan({ args }: CommandInput, runner: Reader): AsyncPlan {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
@@ -97,7 +97,10 @@ export class Keyspace {
     return cursor;
   }
 
-  /** Undefined if that key is gone: then the client begins again, and may get keys twice, but misses none. */
+  /**
+   * Resolves a cursor to its key. Returns undefined if that key was deleted: the scan then restarts, so the client may get keys
+   * twice but misses none.
+   */
   async #keyAt(cursor: number, runner: Reader, prefix: string): Promise<string | undefined> {
     const known = this.#cursors.get(cursor);
     if (known !== undefined) return known;
@@ -146,7 +149,7 @@ async function readPage(
   return { keys, last: answer.more ? keys.at(-1) : undefined };
 }
 
-/** From 1, and exact in JavaScript. */
+/** A cursor is a safe integer, and never 0, which marks the start and the end of a scan. */
 function cursorOf(key: string): number {
   return hash52([key]) + 1;
 }

@@ -1,21 +1,21 @@
 /**
- * Takes requests out of the bytes of a connection: arrays of bulk strings, as clients send them, or lines of words, as people
- * type them. Arguments are strings with one character for each byte, so that nothing is lost before it is known what they are.
+ * Parses requests from the bytes of a connection: arrays of bulk strings, as clients send them, or inline commands, as people type
+ * them. Arguments are latin1 strings, with one character per byte, so no data is lost before their type is known.
  *
- * The limits are ours; the texts of errors are those of Redis 7 (src/networking.c), by which some clients go.
+ * The limits are Raftally's own. The error texts are those of Redis 7 (src/networking.c), because some clients match on them.
  */
 
-/** Arguments of one request, its name included. */
+/** The maximum number of arguments in a request, including the command's name. */
 const ARGUMENTS_MAX = 20_000;
 const ARGUMENT_BYTES_MAX = 65_536;
 const REQUEST_BYTES_MAX = 1_048_576;
-/** Of a line without its end. */
+/** The maximum length of a line, without its terminator. */
 const LINE_BYTES_MAX = 65_536;
 /** The limits of Redis for a client that still has to authenticate. */
 const UNAUTHENTICATED_ARGUMENTS_MAX = 10;
 const UNAUTHENTICATED_ARGUMENT_BYTES_MAX = 16_384;
 
-/** The stream makes no sense from here on: the connection has to end. */
+/** The rest of the input cannot be parsed, so the connection must be closed. */
 export class ProtocolError extends Error {
   override readonly name: string = "ProtocolError";
 }
@@ -24,16 +24,16 @@ const DOLLAR = 36;
 const STAR = 42;
 const MINUS = 45;
 const ZERO = 48;
-/** Of a number of arguments or bytes. */
+/** The maximum number of digits in an array length or a bulk length. */
 const DIGITS_MAX = 10;
 
 export class RequestParser {
-  /** What has come and was not taken: one string for all of it, because one for each part would take most of the time. */
+  /** The buffered input. It is one string, because creating a string for each part would take most of the parsing time. */
   #text = "";
   #at = 0;
-  /** Where the latest request began, if it came whole. */
+  /** The offset of the latest request, if all of it is in `#text`. */
   #start: number | undefined;
-  /** The arguments so far of an array that has not come whole. */
+  /** The arguments parsed so far of an incomplete request. */
   #arguments: string[] = [];
   #missing = 0;
   #requestBytes = 0;
@@ -51,7 +51,7 @@ export class RequestParser {
   }
 
   /**
-   * The next request; undefined if it has not come whole. Never an empty one.
+   * Returns the next request, or undefined if it is incomplete. Empty requests are skipped.
    * @param needsAuth applies the limits for unauthenticated clients.
    * @throws {ProtocolError}
    */
@@ -106,7 +106,7 @@ export class RequestParser {
       if (this.#requestBytes + length > REQUEST_BYTES_MAX) throw new ProtocolError("invalid bulk length");
       const end = this.#at + length;
       if (this.#text.length < end + 2) {
-        // Read again when more has come.
+        // Rewind, and parse this argument again when more input has arrived.
         this.#at = start;
         return undefined;
       }
@@ -120,7 +120,7 @@ export class RequestParser {
     return request;
   }
 
-  /** Goes behind the next line, and says where its text ends; undefined if the line has not come whole. */
+  /** Advances past the next line, and returns the offset at which its text ends; undefined if the line is incomplete. */
   #lineEnd(tooLong: string): number | undefined {
     const start = this.#at;
     const end = this.#text.indexOf("\n", start);
@@ -131,7 +131,7 @@ export class RequestParser {
   }
 }
 
-/** NaN if it is no number. */
+/** Parses the integer between `from` and `to`. Returns NaN if it is invalid. */
 function parseLength(text: string, from: number, to: number): number {
   const isNegative = text.charCodeAt(from) === MINUS;
   const start = isNegative ? from + 1 : from;
@@ -152,7 +152,7 @@ const SPACE = /[ \t\n\v\f\r]/;
 /** As in Redis, a vertical tab or form feed inside a word is part of it. */
 const WORD_END = /[ \t\n\r]/;
 
-/** The words of a line, with quotes as a shell has them. */
+/** Splits an inline command into words, with shell-like quoting. */
 function splitInline(line: string): readonly string[] {
   const words: string[] = [];
   let at = 0;

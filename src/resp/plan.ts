@@ -1,4 +1,4 @@
-/** What a command comes to: a reply, or operations on counters and how their outcomes are told. */
+/** The plan of a command: either a finished reply, or operations on counters and a function that formats their outcomes. */
 
 import {
   type IdempotencyToken,
@@ -15,25 +15,28 @@ export interface OperationPlan {
   readonly kind: "count";
   readonly operations: readonly ListedOperation[];
   /**
+   * Builds the reply.
    * @param outcomes one for each operation.
-   * @param time the cluster's when they were carried out, ms since 1970.
+   * @param time the cluster's time when the operations ran, ms since 1970.
    */
   readonly reply: (outcomes: readonly Outcome[], time: number) => string;
-  /** Whether `answer` looks at the time. */
+  /** Whether `reply` uses its `time` argument. */
   readonly needsTime?: true;
-  /** Makes it count once, however often it is sent. */
+  /** Makes the command take effect only once, however often it is sent. */
   readonly idempotency?: IdempotencyToken;
-  /** Resolves when the command before it is done. It may begin sooner where both then keep their order. */
+  /**
+   * Resolves when the previous command has finished. This command may start earlier if the order of the two is still guaranteed.
+   */
   readonly after?: Promise<unknown>;
-  /** Whether it is a transaction, whose reply is an array. */
+  /** Whether the plan is a transaction, whose reply is an array. */
   readonly isTransaction?: true;
-  /** How often it came in a row, of an add that answers with the value; 1 if left out. */
+  /** How many identical plain adds in a row this plan stands for; 1 by default. */
   readonly times?: number;
   /** For a transaction: the size of the replies that are already built. */
   readonly replyBytes?: number;
 }
 
-/** What needs more than operations. It is asked when all commands before it are done. */
+/** A command that is more than a list of operations. It runs alone, after all earlier commands have finished. */
 export interface AsyncPlan {
   readonly kind: "ask";
   readonly ask: () => Promise<string>;
@@ -41,25 +44,25 @@ export interface AsyncPlan {
   readonly replyBytes?: number;
 }
 
-/** A string is the whole reply. */
+/** A plan that is a string is the finished reply. */
 export type Plan = string | OperationPlan | AsyncPlan;
 
-/** Refuses one command. The connection goes on. */
+/** Fails one command. The connection stays open. */
 export class CommandError extends Error {
   override readonly name: string = "CommandError";
-  /** Whether there is no such command, or it has another number of arguments: that breaks a transaction. */
+  /** Whether the command is unknown or has the wrong number of arguments. Such an error aborts a transaction. */
   readonly isUnknown: boolean;
 
-  /** @param text begins with its code, as in `ERR syntax error`. */
+  /** @param text starts with the error code, as in `ERR syntax error`. */
   constructor(text: string, isUnknown: boolean = false) {
     super(text);
     this.isUnknown = isUnknown;
   }
 }
 
-/** What a command is planned with. */
+/** The input from which a command is planned. */
 export interface CommandInput {
-  /** Without the name of the command. */
+  /** The arguments after the command's name. */
   readonly args: readonly string[];
   readonly protocol: Protocol;
 }
@@ -70,7 +73,7 @@ export const NO_INTEGER = "ERR value is not an integer or out of range";
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const ASCII = /^[\x20-\x7e]*$/;
 
-/** @throws {CommandError} if no counter can have this key. */
+/** @throws {CommandError} if the argument is not a valid key. */
 export function parseKey(argument = ""): string {
   const key = ASCII.test(argument) ? argument : decoded(argument);
   const problem = keyProblem(key);
@@ -88,14 +91,14 @@ function decoded(argument: string): string {
 
 const CANONICAL = /^(?:0|-?[1-9][0-9]{0,18})$/;
 
-/** @throws {CommandError} unless it is an integer as Redis writes it. */
+/** @throws {CommandError} unless the argument is a 64-bit integer in canonical form, as Redis requires. */
 export function parseInt64(argument = "", otherwise: string = NO_INTEGER): bigint {
   const value = CANONICAL.test(argument) ? BigInt(argument) : undefined;
   if (value === undefined || value < INT64_MIN || value > INT64_MAX) throw new CommandError(otherwise);
   return value;
 }
 
-/** The result of an operation that gives one; undefined if it was refused. */
+/** The first counter in an operation's outcome; undefined if the operation was refused. */
 export function firstResult(outcome: Outcome | undefined): CounterResult | undefined {
   return outcome?.kind === "done" ? outcome.results[0] : undefined;
 }
@@ -111,7 +114,7 @@ interface CounterResult {
 
 export const SHOWN_MAX = 128;
 
-/** As Redis shows what a client wrote. */
+/** Truncates and sanitizes an argument for an error message, as Redis does. */
 export function shown(argument: string): string {
   return argument.slice(0, SHOWN_MAX).replace(/[\r\n]/g, " ");
 }

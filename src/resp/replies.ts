@@ -1,11 +1,11 @@
-/** Replies of both protocols, as strings with one character for each byte. */
+/** Encodes RESP2 and RESP3 replies as latin1 strings, with one character per byte. */
 
-/** The version of the protocol: `HELLO 3` asks for the later one. */
+/** The RESP version. A connection starts with 2, and `HELLO 3` switches to 3. */
 export type Protocol = 2 | 3;
 
 const ASCII = /^[\x20-\x7e]*$/;
 
-/** A text in the form of replies and arguments. */
+/** Encodes text as UTF-8 with one character per byte, which is how replies and arguments are represented. */
 export function bytesOf(text: string): string {
   return ASCII.test(text) ? text : Buffer.from(text, "utf8").toString("latin1");
 }
@@ -16,7 +16,7 @@ export function simple(text: string): string {
   return `+${text}\r\n`;
 }
 
-/** @param text begins with its code, as in `ERR syntax error`. */
+/** @param text starts with the error code, as in `ERR syntax error`. */
 export function error(text: string): string {
   return `-${text.replace(/[\r\n]+/g, " ")}\r\n`;
 }
@@ -25,12 +25,12 @@ export function integer(value: bigint | number): string {
   return `:${value}\r\n`;
 }
 
-/** `count` integers, each `by` more than the one before. */
+/** Encodes `count` integer replies, starting at `first` and increasing by `by`. */
 export function integers(first: bigint, by: bigint, count: number): string {
   let text = "";
   const last = first + by * BigInt(count);
   if (isSafe(first) && isSafe(last)) {
-    // Several times as fast.
+    // Numbers are several times faster than bigints.
     const step = Number(by);
     for (let value = Number(first), left = count; left > 0; left--, value += step) text += `:${value}\r\n`;
     return text;
@@ -56,12 +56,12 @@ export function nilArray(protocol: Protocol): string {
   return protocol === 3 ? "_\r\n" : "*-1\r\n";
 }
 
-/** @param items encoded. */
+/** @param items replies that are already encoded. */
 export function array(items: readonly string[]): string {
   return `*${items.length}\r\n${items.join("")}`;
 }
 
-/** @param entries names, and values that are encoded. */
+/** @param entries pairs of a plain name and an encoded value. */
 export function map(protocol: Protocol, entries: readonly (readonly [string, string])[]): string {
   const head = protocol === 3 ? `%${entries.length}` : `*${2 * entries.length}`;
   return `${head}\r\n${entries.map(([name, value]) => bulk(name) + value).join("")}`;

@@ -1,8 +1,8 @@
 /**
- * Carries out the operations of commands at this node, or at the leader.
+ * Executes the operations of commands, on this node or at the leader.
  *
- * Commands that are only plain adds go into the same runs as those of other ports. Those that only look are read without the
- * log. All others that come together are one list, under one entry of the log: a list takes as long as one of its operations.
+ * Plain adds are combined into runs, together with those from HTTP. Read-only commands bypass the log. All other commands of a
+ * batch become one list operation in one log entry, which takes about as long as a single operation.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -44,17 +44,17 @@ type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
 /** How long a command waits for a leader, ms. */
 const HOLD_MS = 3_000;
-/** Refusals that pass, and after which nothing was changed. */
+/** Temporary refusals, after which nothing was changed and a retry is safe. */
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
-/** How long a command waits before it asks a full node again, ms. */
+/** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
-/** Adds that are handed on together, by their bytes: some hundred counters. Equal ones count once. */
+/** Adds are submitted in bundles of about this many bytes, which is a few hundred counters. Identical adds count once. */
 const BUNDLE_BYTES = 16_384;
 
 /** Refuses an operation that must not enter the log. Nothing was changed. */
 class Inadmissible extends CommandError {}
 
-/** What became of a list. */
+/** The outcome of each operation of a list, and the cluster's time when the list ran. */
 interface ListDone {
   readonly parts: readonly Outcome[];
   readonly time: number;
@@ -66,7 +66,7 @@ export interface RunnerParts {
   readonly leadership: Leadership;
 }
 
-/** For the commands of one connection. */
+/** Executes the commands of one connection. */
 export class Runner {
   readonly #service: NodeService;
   readonly #writeLocally: NodeService["write"];
@@ -75,7 +75,7 @@ export class Runner {
   readonly #leadership: Leadership;
   readonly #identity: Pick<Identity, "restrictions">;
 
-  /** @param isGone whether nobody waits for the outcome any more. */
+  /** @param isGone returns whether the client has disconnected. */
   constructor(
     { service, toLeader, leadership }: RunnerParts,
     identity: Pick<Identity, "restrictions">,
@@ -99,7 +99,7 @@ export class Runner {
     return this.#leadership.isAwaited;
   }
 
-  /** The replies to commands that came together: one for each, of all its times. */
+  /** Runs a batch of commands. Returns one string for each plan, with the replies to all of its repetitions. */
   async run(given: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
       const restrictions = this.#restrictions();
@@ -111,7 +111,10 @@ export class Runner {
     }
   }
 
-  /** Waits while the node cannot say. @throws {CommandError} */
+  /**
+   * Returns the client's restrictions, and retries while the node cannot verify the token.
+   * @throws {CommandError}
+   */
   #restrictions(): Restrictions | undefined | Promise<Restrictions | undefined> {
     const own = this.#identity.restrictions();
     return own instanceof Promise || isFailed(own) ? this.#restrictionsLater(own) : own;
@@ -147,8 +150,8 @@ export class Runner {
     try {
       if (operations.every(isRead)) return await this.#read(plans, operations);
       const [first] = operations;
-      const { idempotency, needsTime, after } = defined(plans[0], "resp: there is a command");
-      // With an identity it is a list too: that is what the leader hears from other nodes.
+      const { idempotency, needsTime, after } = defined(plans[0], "resp: a batch has at least one command");
+      // A command with an idempotency key is always sent as a list, to match the form in which other nodes forward it.
       const isAlone =
         operations.length === 1 &&
         first !== undefined &&
@@ -168,7 +171,10 @@ export class Runner {
     }
   }
 
-  /** Commands with identities. On the leader they share its entries, in their order; elsewhere each waits for the one before. */
+  /**
+   * Runs commands that have idempotency keys. On the leader they run concurrently and share log entries, in order. On a follower
+   * each waits for the previous one.
+   */
   async runEach(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const areAhead = this.#leadership.writesLocally;
     let before: Promise<readonly string[]> = Promise.resolve([]);
@@ -180,7 +186,10 @@ export class Runner {
     return (await Promise.all(replies)).flat();
   }
 
-  /** A transaction; undefined if a watched counter has changed. @throws {CommandError} */
+  /**
+   * Runs a transaction. Returns undefined if a watched counter has changed.
+   * @throws {CommandError}
+   */
   async transact(
     operations: readonly ListedOperation[],
     watched: readonly Watched[],
@@ -204,7 +213,10 @@ export class Runner {
     return isUnchanged ? { parts: outcomes.slice(watched.length), time: await this.time() } : undefined;
   }
 
-  /** Several are read at one moment. @throws {CommandError} */
+  /**
+   * Reads counters from one consistent state.
+   * @throws {CommandError}
+   */
   async readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
     await this.#permit(() => needsOfQuery({ kind: "getMany", keys }));
     return await this.#readCounters(keys);
@@ -227,7 +239,7 @@ export class Runner {
     return this.#leadership.time();
   }
 
-  /** Other nodes that had every write before it was answered, at least. */
+  /** The minimum number of other nodes that have a write when it is acknowledged. */
   followers(): number {
     return Math.floor(this.#service.cluster.view.configuration.voters.length / 2);
   }
@@ -247,7 +259,7 @@ export class Runner {
     return this.#replies(plans, outcomes, time);
   }
 
-  /** Those of all connections are gathered. */
+  /** Reads one counter. The service batches such reads across all connections. */
   async #readCounter(key: string): Promise<Outcome> {
     const answer = await this.#query({ kind: "get", key });
     if (answer.kind !== "get") throw new CommandError("ERR the node gave another answer");
@@ -255,7 +267,7 @@ export class Runner {
     return readOutcome(row);
   }
 
-  /** Equal ones become runs, which cost as much as a single one. Those that fail do not concern the others. */
+  /** Runs plain adds. Identical adds become a run, which costs as much as one add. A failed add does not affect the others. */
   async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const replies: Promise<readonly string[]>[] = [];
     let combiner = new Combiner();
@@ -276,7 +288,7 @@ export class Runner {
     tickets: readonly Ticket[],
   ): Promise<readonly string[]> {
     const result = await this.#service.writeNow(bundle);
-    // Nothing was done. Another way leads to the leader, or waits for one, or for room.
+    // Nothing was applied. Retry as a list, which is forwarded to the leader, or waits for a leader or for capacity.
     if (result.kind === "redirect" || (result.kind === "failed" && TRANSIENT.has(result.code)))
       return joinRepeats(plans, await this.#list(plans.flatMap(expandRepeats)));
     if (result.kind === "failed") {
@@ -290,7 +302,7 @@ export class Runner {
     });
   }
 
-  /** Each is done or refused by itself. */
+  /** Runs the plans as one list, in which each operation succeeds or fails independently. */
   async #list(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const operations = plans.flatMap((plan) => plan.operations);
     try {
@@ -302,8 +314,8 @@ export class Runner {
   }
 
   /**
-   * @param after what has to be done before a second attempt, and before another node is asked.
-   * @throws {CommandError} if the cluster did not carry it out, or does not know.
+   * @param after must resolve before the write is retried or forwarded, to keep the commands in order.
+   * @throws {CommandError} if the write was not applied or its outcome is unknown.
    */
   async #write(
     operation: Operation,
@@ -322,7 +334,10 @@ export class Runner {
     return await this.#toLeader.write(command);
   }
 
-  /** The current state. @throws {CommandError} */
+  /**
+   * Runs a linearizable query with the client's permissions.
+   * @throws {CommandError}
+   */
   async read(query: Query): Promise<QueryAnswer> {
     await this.#permit(() => needsOfQuery(query));
     return await this.#query(query);
@@ -337,7 +352,7 @@ export class Runner {
   async #query(query: Query): Promise<QueryAnswer> {
     const { answer } = await this.#withRetries(async (): Promise<ReadResult> => {
       const result = await this.#service.read(query, "linearizable");
-      // The queue of the scan worker is full.
+      // `busy` means that the scan worker's queue is full, so the query is retried.
       if (result.kind === "answer" && result.answer.kind === "tooMuch" && result.answer.busy === true)
         return {
           kind: "failed",
@@ -350,7 +365,10 @@ export class Runner {
     return answer;
   }
 
-  /** Tries again while no leader is known or the node is full, as long as the client is there. @throws {CommandError} */
+  /**
+   * Retries while no leader is known or the node is overloaded, for up to `HOLD_MS` and only while the client is connected.
+   * @throws {CommandError}
+   */
   async #withRetries<R extends { readonly kind: string }>(
     attempt: () => Promise<R | NodeRefusal>,
     after?: Promise<unknown>,
@@ -363,7 +381,7 @@ export class Runner {
       if (result.code === "NO_LEADER") await this.#leadership.nextRetry();
       else await sleep(OVERLOAD_RETRY_MS);
       await after;
-      // It may send the same again over another connection.
+      // A disconnected client may resend the command on another connection, so it must not be retried here.
       if (this.#isGone()) throw toCommandError(result);
     }
   }
@@ -393,7 +411,10 @@ export function isPlainAdd(plan: Plan): plan is OperationPlan {
   return plan.operations.length === 1 && operation?.kind === "add" && isPlain(operation);
 }
 
-/** @param replies one for each time of each plan. */
+/**
+ * Joins the replies of each repeated plan.
+ * @param replies one for each repetition of each plan.
+ */
 function joinRepeats(plans: readonly OperationPlan[], replies: readonly string[]): readonly string[] {
   if (plans.length === replies.length) return replies;
   let at = 0;
@@ -408,7 +429,7 @@ function expandRepeats(plan: OperationPlan): readonly OperationPlan[] {
   return times === undefined ? [plan] : Array.from({ length: times }, () => one);
 }
 
-/** The replies to an add that came several times. */
+/** The replies to an add that was repeated `times` times. */
 function repliesOf(plan: OperationPlan, times: number, outcome: ItemOutcome): string {
   assert(outcome.kind === "run", "resp: plain adds are a run");
   const { first, by, applied, refusal } = outcome;
@@ -424,8 +445,8 @@ function listResult(outcome: Outcome): ListDone {
 }
 
 /**
- * No client sends a command again by itself because of these codes. Where nothing was changed and some do, they may: that
- * is what CLUSTERDOWN is for.
+ * Converts a refusal to a Redis error. Some clients retry automatically on CLUSTERDOWN, so that code is used only if nothing was
+ * changed. No client retries the other codes by itself.
  */
 export function toCommandError({ code, detail }: Pick<NodeRefusal, "code" | "detail">): CommandError {
   if (code === "OUTCOME_UNKNOWN")

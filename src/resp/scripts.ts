@@ -1,6 +1,7 @@
 /**
- * The scripts of popular rate limiters, known by the SHA-1 of their text: each is carried out as one step. There is no Lua here.
- * A test compares the hashes with those of the installed packages, for a changed space makes another script.
+ * Native implementations of the Lua scripts of popular rate limiters, identified by the SHA-1 of their text. Each runs atomically;
+ * there is no Lua interpreter. A test compares the hashes with the installed packages, because even a changed space changes the
+ * hash.
  */
 
 import { createHash } from "node:crypto";
@@ -24,13 +25,13 @@ function until(unit: "EX" | "PX", argument: string | undefined): Expiry {
 
 const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
   [
-    // rate-limiter-flexible: adds, with an end if there is none, and tells the value and what is left.
+    // rate-limiter-flexible: adds, sets an expiry if the counter has none, and returns the value and the TTL.
     "a1de965f42e177aa339706bd580f049065eca79a",
     (key, [by, seconds]) =>
       counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], valueAndTtl),
   ],
   [
-    // rate-limit-redis, increment: a counter without an end begins anew.
+    // rate-limit-redis, increment: a counter without an expiry restarts from 0.
     "895b92e1712734e1b464999be23953485475357b",
     (key, [windowMs]) =>
       counted(
@@ -52,7 +53,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
       }),
   ],
   [
-    // limits, for Python: a fixed window.
+    // The Python package `limits`: a fixed window.
     "628bd136a573a06b346879695681af12ccef300f",
     (key, [seconds, by]) =>
       counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], ([outcome]) => {
@@ -80,7 +81,7 @@ function overflow(): string {
   return error("ERR increment or decrement would overflow");
 }
 
-/** limits, for Python: a sliding window, which has two keys. */
+/** The sliding-window scripts of the Python package `limits`, which take two keys. */
 const SLIDING = {
   read: "e7a0a27d4101baabb124af209bb0245197a359a1",
   acquire: "e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7",
@@ -92,14 +93,15 @@ export function isScript(sha: string): boolean {
   return SCRIPT_HASHES.includes(sha.toLowerCase());
 }
 
-/** @param text with one character for each byte. */
+/** @param text a latin1 string, with one character per byte. */
 export function sha1(text: string): string {
   return createHash("sha1").update(text, "latin1").digest("hex");
 }
 
 /**
- * @param args the number of keys, the keys, and the arguments.
- * @throws {CommandError} if the script is not known: clients then send its text, which is told apart by `unknown`.
+ * @param args the number of keys, then the keys, then the other arguments.
+ * @throws {CommandError} with the text `unknown` if the script is not known. EVALSHA and EVAL need different texts, because clients
+ *   fall back to EVAL after NOSCRIPT.
  */
 export function runScript(
   sha: string,

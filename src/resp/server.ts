@@ -1,4 +1,4 @@
-/** Listens for clients that speak the protocol of Redis. */
+/** The server for Redis clients. */
 
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import type { Authenticator } from "../access/index.ts";
@@ -27,15 +27,15 @@ export interface RedisOptions {
   readonly host: string;
   readonly port: number;
   readonly reusePort?: boolean;
-  /** Takes connections with TLS too, or those only. */
+  /** Accepts TLS connections, and with `only` refuses plain ones. */
   readonly tls?: { readonly certificate: Certificate; readonly only: boolean } | undefined;
-  /** How long a write may take at the leader, ms. */
+  /** The timeout for a write that is forwarded to the leader, ms. */
   readonly writeMs: number;
   /** How long a client may take to authenticate where that is required, ms; 10 s by default. */
   readonly authTimeoutMs?: number;
   readonly rateLimit?: { readonly limit: RateLimit; readonly limits: NodeLimits } | undefined;
   readonly access: Pick<Authenticator, "identify" | "find" | "refusals">;
-  /** With which this node passes writes on; undefined in a cluster without a secret. */
+  /** Returns the token with which this node forwards writes; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
   readonly onError: (failure: Error) => void;
 }
@@ -45,14 +45,14 @@ export interface RedisServer {
   use(): PortUse;
   /** Replaces the certificate for new connections. Does nothing without TLS. */
   renew(certificate: Certificate): void;
-  /** Ends connections between two replies, and cuts those off that are left after `graceMs`. */
+  /** Closes each connection once its pending replies are written, and destroys those that remain after `graceMs`. */
   close(graceMs: number): Promise<void>;
 }
 
-/** Connections that may wait until they are accepted, as for HTTP. */
+/** The listen backlog, the same as for HTTP. */
 const BACKLOG = 4_096;
 
-/** A handshake takes no longer, ms. */
+/** The timeout for a TLS handshake, ms. */
 const HANDSHAKE_MS = 10_000;
 
 /** @throws {ListenError} */
@@ -82,7 +82,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     socket.on("close", () => open.delete(socket));
   };
   const secure = options.tls && securePort(options.tls, serve);
-  // A client that writes no more may still read.
+  // A client that has half-closed the connection may still read replies.
   const settings = { noDelay: true, keepAlive: true, allowHalfOpen: true };
   const server = createServer(settings, secure?.accept ?? serve);
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
@@ -141,14 +141,16 @@ function securePort(
   return new SecurePort({
     certificate,
     handshakeMs: HANDSHAKE_MS,
-    // Pools open connections before there is something to ask.
+    // Connection pools open connections long before they send a command.
     mayStaySilent: true,
     onPlain: only ? refuse : serve,
     onSecure: serve,
   });
 }
 
-/** Knows all members, so that it finds the next leader when one dies. */
+/**
+ * Creates the forwarding client on first use. It gets the URLs of all members, so that it finds the next leader after a failure.
+ */
 function forwardingClient(
   service: NodeService,
   { writeMs: timeoutMs, token }: RedisOptions,

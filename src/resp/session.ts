@@ -1,4 +1,4 @@
-/** What a connection is in the middle of: its protocol, its name, and its transaction. */
+/** The state of a connection: its protocol version, its name and its open transaction. */
 
 import type { Watched } from "../counter/index.ts";
 import { Channels } from "./channels.ts";
@@ -17,13 +17,13 @@ import {
 import { array, bulk, error, integer, map, nil, nilArray, OK, type Protocol, simple } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
-/** Commands, or their operations if they have more, of one transaction. */
+/** The maximum size of a transaction. A command with several operations counts once for each. */
 const TRANSACTION_MAX = 10_000;
-/** Bytes of replies that are known before EXEC, as those of ECHO. */
+/** The maximum bytes of replies in a transaction that are built before EXEC, such as those of ECHO. */
 const KNOWN_BYTES_MAX = 1_048_576;
-/** Keys of WATCH. */
+/** The maximum number of watched keys. */
 const WATCHED_MAX = 10_000;
-/** Clients choose commands by it. Valkey says the same for them. */
+/** The Redis version that the server reports. Clients choose their commands by it, and Valkey reports the same one. */
 export const REDIS_VERSION = "7.2.4";
 
 export interface SessionParts {
@@ -40,9 +40,9 @@ export interface SessionParts {
 }
 
 const ABORTED = "EXECABORT Transaction discarded because of previous errors.";
-/** These are about the connection, which only EXEC may change. */
+/** These commands concern the connection's state, so in a transaction they are not evaluated until EXEC. */
 const DEFERRED: ReadonlySet<string> = new Set(["hello", "ping", "select", "auth"]);
-/** What a transaction does while it is queued, by name: these are carried out at once. */
+/** These commands run at once inside a transaction, instead of being queued. */
 const NEVER_QUEUED: ReadonlySet<string> = new Set(["exec", "discard", "multi", "watch", "quit", "reset"]);
 /** The commands that Redis allows before authentication. */
 const BEFORE_AUTH: ReadonlySet<string> = new Set(["auth", "hello", "quit", "reset"]);
@@ -58,7 +58,7 @@ export class Session {
   readonly #parts: SessionParts;
   #protocol: Protocol = 2;
   #name = "";
-  /** Of a transaction that has begun. */
+  /** The queued commands of the open transaction; undefined outside a transaction. */
   #queued: (string | OperationPlan | (() => string))[] | undefined;
   #size = 0;
   #knownBytes = 0;
@@ -76,7 +76,7 @@ export class Session {
     this.identity = parts.identity;
   }
 
-  /** What to do for a request. */
+  /** Turns a request into a plan, and returns it with the command's name. */
   plan(request: readonly string[]): { readonly name: string; readonly plan: Plan } {
     let name = "unknown";
     try {
@@ -89,7 +89,7 @@ export class Session {
       const input = { args: request.slice(1), protocol: this.#protocol };
       if (this.#queued === undefined || NEVER_QUEUED.has(name))
         return { name, plan: command.plan(input, this) };
-      // What is carried out later keeps its arguments until then.
+      // A deferred command keeps its arguments in memory until EXEC, so they count towards the limit.
       if (DEFERRED.has(name)) this.#knownBytes += input.args.reduce((sum, { length }) => sum + length, 0);
       return { name, plan: this.#queue(name, () => command.plan(input, this)) };
     } catch (refusal) {
@@ -100,9 +100,9 @@ export class Session {
   }
 
   /**
-   * A request that is not looked at. A transaction that has lost one of its commands is not carried out: without its MULTI, the
-   * others could be on their way already, so EXEC is what refuses then.
-   * @param reply why.
+   * Refuses a request without planning it. A transaction that loses a command this way is aborted. A refused MULTI still opens the
+   * transaction and makes EXEC fail, because the commands that follow it would otherwise run individually.
+   * @param reply the error to send.
    */
   refuse([name = ""]: readonly string[], reply: string): Plan {
     const word = name.toLowerCase();
@@ -135,7 +135,7 @@ export class Session {
     try {
       plan = DEFERRED.has(name) ? () => this.#runDeferred(make) : make();
     } catch (refusal) {
-      // As in Redis, what is wrong with the arguments is told by EXEC, and the others are carried out.
+      // As in Redis, invalid arguments are reported by EXEC, and the other commands still run.
       if (!(refusal instanceof CommandError) || refusal.isUnknown) throw refusal;
       plan = error(refusal.message);
     }
@@ -175,7 +175,7 @@ export class Session {
     if (queued === undefined) throw new CommandError("ERR EXEC without MULTI");
     this.#queued = undefined;
     if (this.#isBroken) return this.#unwatchThenReply(error(ABORTED));
-    // At this point, because requests that are here already depend on the protocol.
+    // Deferred commands are evaluated now, because they can change the protocol of requests that have already arrived.
     const plans = queued.map((plan) => (typeof plan === "function" ? plan() : plan));
     const reply = (outcomes: Parameters<OperationPlan["reply"]>[0], time: number): string => {
       let at = 0;
@@ -214,7 +214,10 @@ export class Session {
     };
   }
 
-  /** What was watched is known only once the commands before are carried out. */
+  /**
+   * Clears the watched keys and then sends `reply`. This must wait for earlier commands, because a WATCH among them may not have
+   * run yet.
+   */
   #unwatchThenReply(reply: string): Plan {
     if (!this.#watches) return reply;
     this.#watches = false;
@@ -252,7 +255,7 @@ export class Session {
   }
 
   unwatch(): Plan {
-    // Within a transaction it comes too late: EXEC has looked by then.
+    // UNWATCH has no effect inside a transaction, because EXEC checks the watched keys first.
     return this.#queued === undefined ? this.#unwatchThenReply(OK) : OK;
   }
 
@@ -292,7 +295,7 @@ export class Session {
     }
     const before = [this.#name, this.#protocol] as const;
     if (name !== undefined) this.#name = name;
-    // At once, because replies to the requests behind it depend on it.
+    // The protocol changes at once, because the replies to later pipelined requests depend on it.
     if (version !== undefined) this.#protocol = version === "3" ? 3 : 2;
     const greeting = this.#greeting();
     if (token === undefined) return greeting;
@@ -356,7 +359,7 @@ export class Session {
     this.#watches = false;
     return {
       kind: "ask",
-      // Commands that came before may still wait, an AUTH among them.
+      // This waits for earlier commands, which may include an AUTH.
       ask: async () => {
         this.identity.signOut();
         this.#watched.clear();

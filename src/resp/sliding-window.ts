@@ -1,6 +1,6 @@
 /**
- * The scripts of limits for Python that keep a sliding window in two counters, for the current window and the one before. The
- * current one lives for two windows: once its own is over, it counts as the one before.
+ * The sliding-window scripts of the Python package `limits`. They use two counters, for the current and the previous window. The
+ * current counter lives for two window lengths, and counts as the previous one during the second.
  */
 
 import { makeAdd } from "./counting.ts";
@@ -14,14 +14,14 @@ type Seen = ReturnType<typeof firstResult>;
 interface Window {
   /** Undefined if there is no such counter. */
   readonly count: bigint | undefined;
-  /** As `PTTL` says it. */
+  /** The TTL in ms, as `PTTL` returns it. */
   readonly leftMs: number;
 }
 
 interface Windows {
   readonly before: Window;
   readonly current: Window;
-  /** Whether the current counter has become the one before, and nobody has written this yet. */
+  /** Whether the current counter now represents the previous window, but has not been moved to that key yet. */
   readonly isShifted: boolean;
 }
 
@@ -40,7 +40,7 @@ function parseLengthMs(seconds: string | undefined): number {
   return Number(parseInt64(seconds)) * 1_000;
 }
 
-/** Both counts, and how long they are kept. */
+/** Returns the count and the TTL of both windows. */
 export function slidingWindow(
   keys: readonly string[],
   [seconds]: readonly string[],
@@ -60,7 +60,7 @@ export function slidingWindow(
   };
 }
 
-/** Counts `amount` if the limit allows it: the window before weighs as much of its count as still overlaps. */
+/** Adds `amount` if the limit allows it. The previous window's count is weighted by how much of that window still overlaps. */
 export function acquireInWindow(
   keys: readonly string[],
   [limit, seconds, amount]: readonly string[],
@@ -84,7 +84,7 @@ export function acquireInWindow(
             { kind: "set", key, value: by, expiry: { at: expiresAt + lengthMs } },
           ]
         : [{ ...makeAdd(key, by), max: room, expiry: { afterMs: 2 * lengthMs } }],
-      // Others may count meanwhile, but the window must be the same.
+      // Concurrent increments are allowed, but the transaction fails if another client has shifted the window.
       [beforeKey, ...(isShifted ? [key] : [])].map((name, at) => ({
         key: name,
         revision: seen[at]?.revision ?? 0,

@@ -1,6 +1,6 @@
 /**
- * Passes the writes of a follower's clients on to the leader: those of one moment as one list, in a session of this node, so that
- * an attempt whose answer was lost is made again and counts once.
+ * Forwards the writes of a follower's clients to the leader. Concurrent writes are sent as one list, in a session of this node, so
+ * that a request whose response was lost can be retried and still counts once.
  */
 
 import { distrust, OutcomeUnknown, type RaftallyClient, Refused, Unavailable } from "../client/index.ts";
@@ -30,8 +30,8 @@ export class ToLeader {
   #waiting: PendingWrite[] = [];
 
   /**
-   * @param self the id of this node.
-   * @param client with sessions, for the members of the cluster.
+   * @param self the ID of this node.
+   * @param client returns a client that uses sessions and knows all members.
    */
   constructor(self: string, client: () => RaftallyClient) {
     this.#self = self;

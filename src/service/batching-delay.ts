@@ -1,17 +1,17 @@
 /**
- * Group commit under load: when the waiting writes leave as the next bundle.
+ * Group commit under load: decides when the waiting writes are sent as the next bundle.
  *
- * A bundle usually becomes one log entry, which costs each node about as much with sixty increments as with one. Left
- * alone, many concurrent callers split into two halves: one half's entry is under way while the other half gathers. So
- * after a large bundle the next one waits for its answers, and then until about as many writes are here again. 64 callers on
- * two processors then share one entry in place of two, which saves a fifth of the work for each increment.
+ * A bundle usually becomes one log entry, and an entry with sixty increments costs a node about as much as an entry with one.
+ * Without a delay, concurrent callers split into two groups: one group's entry is in flight while the other group's writes queue
+ * up. So after a large bundle, the next bundle waits for the previous results, and then until about as many writes have arrived
+ * again. With 64 callers on two CPUs this makes one entry instead of two, and saves 20% of the work per increment.
  *
- * Small bundles leave at once, and so do writes behind an entry that takes long, as over a slow network.
+ * There is no delay after a small bundle, or behind an entry that is slow to commit, as on a slow network.
  */
 
-/** Size of a bundle from which on waiting pays. */
+/** The next bundle is delayed only after a bundle with at least this many writes. */
 const LARGE_BUNDLE = 16;
-/** This share of the previous bundle is enough for the next. Waiting for all of it would always end in the timeout. */
+/** The delay ends when this fraction of the previous bundle's size is waiting. Waiting for the full size would always time out. */
 const ENOUGH_FRACTION = 15 / 16;
 /** Maximum wait for the previous bundle's answers, ms. */
 const FLIGHT_MS_MAX = 10;
@@ -24,10 +24,10 @@ export class BatchingDelay {
   /** Writes in the latest bundle. */
   #latestSize = 0;
   #sentMs = 0;
-  /** Since when the next bundle only waits for more writes. */
+  /** When the previous bundle stopped delaying the next one, which since then only waits for more writes. */
   #readyMs: number | undefined;
 
-  /** @param writes in the bundle; 0 if it was full, because what it left behind need not wait for more. */
+  /** @param writes the size of the bundle; 0 if it was full, because the writes that did not fit need no delay. */
   sent(writes: number, nowMs: number): void {
     this.#latestSize = writes;
     this.#sentMs = nowMs;
@@ -35,8 +35,8 @@ export class BatchingDelay {
   }
 
   /**
-   * Whether the waiting writes should leave now.
-   * @param inFlight whether a bundle still waits for its answers.
+   * Whether the waiting writes should be sent now.
+   * @param inFlight whether an earlier bundle has no result yet.
    */
   isOver(
     { waiting, inFlight }: { readonly waiting: number; readonly inFlight: boolean },

@@ -1,4 +1,4 @@
-/** Gathers writes into bundles, and gives each caller its own result. */
+/** Batches writes into bundles, and gives each caller its own result. */
 
 import {
   type Bundle,
@@ -12,12 +12,12 @@ import {
 import { BatchingDelay } from "./batching-delay.ts";
 import type { BundleResult, WriteResult } from "./types.ts";
 
-/** Commands in one bundle. What takes bundles has to do other work between two of them. */
+/** The maximum number of commands in a bundle. The receiving thread needs time for other work between two bundles. */
 const COMMANDS_MAX = 256;
-/** A bundle ends with the command that reaches this many bytes. */
+/** A bundle is full as soon as it reaches this many bytes. */
 const BYTES_MAX = 262_144;
 
-/** Hears what became of the bundle that its commands are in. */
+/** Receives the result of the bundle that contains the caller's commands. */
 type ResultCallback = (result: BundleResult) => void;
 
 interface PendingBundle {
@@ -26,8 +26,8 @@ interface PendingBundle {
 }
 
 /**
- * Takes a bundle and calls `answer` once, with what became of it. After a full one, resolves when it can take the next,
- * which is usually sooner.
+ * Submits a bundle, and calls `onResult` once with its result. For a full bundle, the returned promise resolves when the next
+ * bundle may be submitted, which is usually before the result arrives.
  */
 export type SubmitBundle = (
   bundle: Bundle,
@@ -35,22 +35,22 @@ export type SubmitBundle = (
   isFull: boolean,
 ) => void | Promise<void>;
 
-/** How often a bundle that is being gathered is looked at if nothing else happens, ms. */
+/** How often a delayed bundle is rechecked if no new write arrives, ms. */
 const RECHECK_MS = 5;
 
 export class Bundler {
   readonly #submit: SubmitBundle;
   readonly #combiner = new Combiner();
   #callbacks: ResultCallback[] = [];
-  /** Full bundles that were not taken yet, oldest first. */
+  /** Full bundles that have not been submitted yet, oldest first. */
   readonly #full: PendingBundle[] = [];
   readonly #delay = new BatchingDelay();
-  /** Bundles without an answer. */
+  /** The number of submitted bundles that have no result yet. */
   #inFlight = 0;
   /** Commands in the latest bundle. */
   #latestSize = 0;
   #isScheduled = false;
-  /** Whether a full bundle is being taken. */
+  /** Whether a full bundle was submitted and has not been accepted yet. */
   #isSubmitting = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -70,16 +70,16 @@ export class Bundler {
     });
   }
 
-  /** For commands that their caller has gathered. */
+  /** Writes commands that the caller has already bundled. */
   writeAll(bundle: Bundle): Promise<BundleResult> {
     return new Promise((resolve) => {
       const tickets = this.#combiner.join(bundle);
-      // A run costs as much as one command.
+      // A run of identical adds costs as much as one command, so the size is counted in items.
       this.#enqueue((result) => resolve(extractBundleResult(result, bundle, tickets)), this.#combiner.items);
     });
   }
 
-  /** @param size what is waiting, in commands. */
+  /** @param size the number of commands in the open bundle. */
   #enqueue(callback: ResultCallback, size: number): void {
     this.#callbacks.push(callback);
     if (size >= COMMANDS_MAX || this.#combiner.bytes >= BYTES_MAX) this.#full.push(this.#closeBundle());
@@ -92,7 +92,10 @@ export class Bundler {
     return { bundle: this.#combiner.take(), callbacks };
   }
 
-  /** Looks at the end of this turn of the event loop, when all of its writes are here. A lone caller need not wait for it. */
+  /**
+   * Schedules a check for the end of this turn of the event loop, when all of the turn's writes have arrived. With a single caller,
+   * the check runs at once.
+   */
   #scheduleCheck(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -131,14 +134,14 @@ export class Bundler {
     this.#latestSize = bundle.commands;
     const onResult = (result: BundleResult): void => {
       this.#inFlight -= 1;
-      // What waits is looked at when the first of them writes again: by then others have, too.
+      // No check is scheduled here. The next write triggers one, and by then the other callers have written again too.
       for (const callback of callbacks) callback(result);
     };
     await this.#submit(bundle, onResult, isFull);
   }
 }
 
-/** What became of one bundle that others have joined. */
+/** Extracts the result of one caller's bundle from the result of the larger bundle that it was merged into. */
 function extractBundleResult(
   result: BundleResult,
   { items }: Bundle,
@@ -152,7 +155,7 @@ function extractBundleResult(
   return { ...result, outcomes };
 }
 
-/** What became of one command of a bundle. */
+/** Extracts the result of one command from the result of its bundle. */
 export function resultOf(result: BundleResult, ticket: Ticket): WriteResult {
   if (result.kind !== "applied") return result;
   const { outcomes, index, term } = result;

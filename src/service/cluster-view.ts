@@ -6,7 +6,7 @@
 
 import type { Configuration, NodeId } from "../raft/index.ts";
 
-/** All fields but `isLeader` are those of `NodeStatus`, and are described there. */
+/** All fields but `isLeader` have the same meaning as in `NodeStatus`. */
 export interface ClusterView {
   readonly state: "joining" | "forming" | "running";
   readonly apiUrl: string;

@@ -1,21 +1,21 @@
 /**
- * What a node does for its callers, as seen from any thread: the interface, and what both sides of it share. Loads neither the
- * store nor the transport, so that the thread of HTTP is there soon.
+ * The interface between a node and its callers in any thread, and the code that both sides share. This folder loads neither the
+ * store nor the transport, so that front-end threads start quickly.
  *
  * | file | contents |
  * |---|---|
- * | types.ts | `NodeService`: what the HTTP API asks of a node |
- * | bundler.ts, batching-delay.ts | gathers the writes of a moment into bundles; when the next one leaves |
+ * | types.ts | `NodeService`: the requests that a node accepts, and their results |
+ * | bundler.ts, batching-delay.ts | batches concurrent writes into bundles, and decides when to send the next bundle |
  * | cluster-view.ts | the leader, members, version and settings revision, pushed to every thread |
- * | limits.ts | limits that hold for a node, whichever of its threads a request meets |
- * | probes.ts | what `/livez` and `/readyz` answer |
- * | secure-port.ts, trust.ts | TLS for clients, and whose certificates are trusted |
+ * | limits.ts | node-wide limits on requests and streams |
+ * | probes.ts | the responses of `/livez` and `/readyz` |
+ * | secure-port.ts, trust.ts | TLS for clients, and the trusted certificate authorities |
  * | telemetry.ts | the counts, durations and events that a node reports |
  * | thread-use.ts | how busy a thread is |
- * | upgrade-gate.ts | which commands wait until every member understands them |
- * | time-zones.ts | which hour, day or month it is somewhere |
+ * | upgrade-gate.ts | refuses commands that need a later cluster version |
+ * | time-zones.ts | the current hour, day or month in a time zone |
  */
-/** The types in which requests name members. */
+/** Re-exported for callers, whose requests refer to members. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
 export { BatchingDelay } from "./batching-delay.ts";
 export { Bundler, resultOf, type SubmitBundle } from "./bundler.ts";

@@ -1,4 +1,4 @@
-/** Limits that hold for a node as a whole, though several threads may serve its clients. */
+/** Node-wide limits, shared by all threads that serve the node's clients. */
 
 import { isIPv6 } from "node:net";
 import type { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
@@ -11,17 +11,17 @@ export interface RateLimit {
   readonly seconds: number;
 }
 
-/** What is left of a client's share after one more request. */
+/** The state of a client's quota after a request was counted. */
 export interface Charge {
-  /** Whose share it was. */
+  /** Whether the request was counted against an address or a token. */
   readonly of: "address" | "token";
   readonly isRefused: boolean;
   readonly remaining: number;
-  /** Until the full share is available again, ms. */
+  /** The time until the quota resets, ms. */
   readonly resetMs: number;
 }
 
-/** Streams of which a node has a limited number. */
+/** The kinds of streams whose number is limited per node. */
 export type StreamKind = "watch" | "events";
 
 export interface NodeLimits {
@@ -30,12 +30,12 @@ export interface NodeLimits {
    * @param token the name of a token that has been verified.
    */
   charge(address: string, token: string | undefined): Charge | Promise<Charge>;
-  /** Whether there was room for one more stream. It has to {@link leave}. */
+  /** Reserves a slot for a stream, unless `max` are open. After a success the caller must call {@link leave}. */
   enter(kind: StreamKind, max: number): boolean | Promise<boolean>;
   leave(kind: StreamKind): void;
 }
 
-/** Addresses with an account of their own. Others share a few accounts until older ones expire. */
+/** The maximum number of addresses with their own account. Further addresses share accounts until older ones expire. */
 const CLIENTS_MAX = 100_000;
 const SHARED_ACCOUNTS = 1_024;
 
@@ -56,7 +56,7 @@ export function networkOf(address: string | undefined): string {
     .join(":")}::/64`;
 }
 
-/** Counts in the thread that it is made in. */
+/** Keeps the counts in the current thread. */
 export class OwnLimits implements NodeLimits {
   readonly #accounts: Promise<RateLimiterMemory> | undefined;
   readonly #clients: Clients | undefined;
@@ -65,7 +65,7 @@ export class OwnLimits implements NodeLimits {
   constructor(limit: RateLimit | undefined) {
     if (limit === undefined) return;
     this.#clients = new Clients(limit.seconds * 1_000, CLIENTS_MAX);
-    // Most nodes have no limit, and start sooner without the package.
+    // The package is loaded lazily, because most nodes have no rate limit and start faster without it.
     this.#accounts = import("rate-limiter-flexible").then(
       (limiter) => new limiter.RateLimiterMemory({ points: limit.requests, duration: limit.seconds }),
     );
@@ -97,18 +97,18 @@ async function consume(accounts: RateLimiterMemory, account: string, of: Charge[
   try {
     return charge(await accounts.consume(account), false);
   } catch (error) {
-    // What refuses is no error, but the same as what admits.
+    // The library signals a refusal by rejecting with an ordinary result object, not with an Error.
     if (error instanceof Error) throw error;
     return charge(error as RateLimiterRes, true);
   }
 }
 
-/** The accounts of clients, never more than a fixed number of them at a time. */
+/** Maps clients to rate-limit accounts, and limits the number of accounts that exist at a time. */
 export class Clients {
   readonly #windowMs: number;
   readonly #max: number;
   readonly #now: () => number;
-  /** Seen in this window, and in the one before it: an account is no older than a window. */
+  /** The clients seen in the current and in the previous window. An account expires after one window. */
   #recent = new Set<string>();
   #earlier = new Set<string>();
   #sinceMs: number;
@@ -120,7 +120,7 @@ export class Clients {
     this.#sinceMs = now();
   }
 
-  /** An account of its own while there is room, else one that it shares with others. */
+  /** Returns the client's own account if there is room, and a shared account otherwise. */
   accountOf(client: string): string {
     this.#rotate();
     if (this.#recent.has(client)) return client;

@@ -1,10 +1,10 @@
-/** What `/livez` and `/readyz` answer, in the format of Kubernetes' own components. */
+/** The responses of `/livez` and `/readyz`, in the format of Kubernetes' own components. */
 
 import type { Check, NodeStatus } from "./types.ts";
 
 export interface ProbeResult {
   readonly status: 200 | 503;
-  /** "ok", or on failure and if `verbose` one line for each check. */
+  /** "ok", or one line for each check if a check failed or `verbose` is set. */
   readonly text: string;
 }
 
@@ -19,7 +19,7 @@ export function probeAnswer(
   return { status: passed ? 200 : 503, text: passed && !verbose ? "ok" : lines.join("\n") };
 }
 
-/** For load balancers that send all requests to the leader. */
+/** Passes only on the leader. It is meant for load balancers that send all requests to the leader. */
 export function leadsCheck({ id, role, leader }: NodeStatus): Check {
   // A former leader may still know itself as the leader, but its role is up to date.
   const ok = role === "leader" && leader?.id === id;

@@ -3,34 +3,34 @@
 import type { Socket } from "node:net";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 
-/** A certificate with those that lead to its authority, and its private key, in PEM form. */
+/** A certificate chain and its private key, in PEM format. */
 export interface Certificate {
   readonly cert: string;
   readonly key: string;
-  /** When it ends, ms since 1970. */
+  /** When the certificate expires, ms since 1970. */
   readonly expiresMs: number;
 }
 
 export interface SecurePortOptions {
   readonly certificate: Certificate;
-  /** By then a connection must be ready for requests, ms. */
+  /** The time that a connection has to send its first byte and finish any TLS handshake, ms. */
   readonly handshakeMs: number;
-  /** Whether a client may stay silent for longer before it says anything. */
+  /** If set, `handshakeMs` starts only with the client's first byte. */
   readonly mayStaySilent?: true;
-  /** Takes a connection whose bytes can be read as they come. */
+  /** Receives each unencrypted connection. */
   readonly onPlain: (socket: Socket) => void;
-  /** Takes a connection after the handshake. */
+  /** Receives each TLS connection after its handshake. */
   readonly onSecure: (socket: TLSSocket) => void;
 }
 
 /** The type of a TLS record that begins a handshake (RFC 8446, section 5.1). Neither HTTP nor Redis begins with it. */
 const HANDSHAKE = 0x16;
 
-/** Sorts the connections of one server. */
+/** Dispatches the connections of one server to `onPlain` or `onSecure`. */
 export class SecurePort {
   readonly #options: SecurePortOptions;
   #context: SecureContext;
-  /** Connections that neither side has taken yet. */
+  /** Connections that have not been passed to `onPlain` or `onSecure` yet. */
   readonly #waiting = new Set<Socket>();
 
   constructor(options: SecurePortOptions) {
@@ -38,7 +38,7 @@ export class SecurePort {
     this.#context = createSecureContext(options.certificate);
   }
 
-  /** For new connections. Open ones go on. */
+  /** Replaces the certificate for new connections. Open connections are not affected. */
   renew(certificate: Certificate): void {
     this.#context = createSecureContext(certificate);
   }
@@ -94,7 +94,7 @@ export class SecurePort {
     });
   }
 
-  /** Ends connections that have not sent a request yet. */
+  /** Closes the connections that have sent nothing yet or are still in the handshake. */
   dropWaiting(): void {
     for (const socket of this.#waiting) socket.destroy();
   }

@@ -1,15 +1,15 @@
 /**
- * The hour, day or month that a moment belongs to in a time zone. Only the leader works it out, when it proposes an entry, and
- * writes it into the entry: the time zone data of the nodes may differ.
+ * Finds the hour, day or month of a timestamp in a time zone. Only the leader does this, when it proposes an entry, and it writes
+ * the result into the entry, because nodes may have different time zone data.
  */
 
 import { defined } from "../base/index.ts";
 import type { Period, PeriodUnit } from "../counter/index.ts";
 
 interface Unit {
-  /** Characters of a local time in ISO 8601 that name the period. */
+  /** The length of the prefix of an ISO 8601 local time that names the period. */
   readonly characters: number;
-  /** More than the longest one, or as much, in minutes. */
+  /** An upper limit for the length of a period, in minutes. */
   readonly minutes: number;
 }
 
@@ -23,7 +23,7 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 
 const ZONE = /^[A-Za-z][A-Za-z0-9_+/-]{0,63}$/;
-/** There are some 600 names, in lower case. */
+/** The valid zone names seen so far, in lower case. Only about 600 exist, so the set needs no limit. */
 const known = new Set<string>();
 
 /** Whether this is the name of a time zone, such as Europe/Berlin or UTC. */
@@ -41,19 +41,19 @@ export function isTimeZone(text: string): boolean {
 }
 
 interface CachedPeriod extends Period {
-  /** The earliest moment for which it was looked up, ms. */
+  /** The start of the range for which this cached period is known to be valid, ms since 1970. */
   readonly from: number;
 }
 
 /** The latest period for each `per`. */
 const latest = new Map<string, CachedPeriod>();
 
-/** {@link periodAt} */
+/** The type of {@link periodAt}. */
 export type PeriodAt = (per: string, time: number) => Period;
 
 /**
- * The period at a moment.
- * @param per from `perOf`.
+ * Returns the period that contains `time`.
+ * @param per the unit and the time zone, separated by a space.
  * @param time ms since 1970.
  * @throws {RangeError} if there is no such time zone.
  */
@@ -68,11 +68,11 @@ export function periodAt(per: string, time: number): Period {
 function findPeriod(per: string, time: number): CachedPeriod {
   const [unit, timeZone] = per.split(" ");
   const { characters, minutes } = UNITS[unit as PeriodUnit];
-  const offset = offsetFinder(defined(timeZone, "periods: they are of a time zone"));
+  const offset = offsetFinder(defined(timeZone, "periods: `per` includes a time zone"));
   const local = (at: number): string => new Date(at + offset(at)).toISOString().slice(0, characters);
   const nameAt = (at: number): string => {
     const name = local(at);
-    // Clocks went back, and this hour comes for the second time.
+    // The suffix marks the hour that repeats when daylight saving time ends.
     return unit === "hour" && local(at - HOUR_MS) === name ? `${name}b` : name;
   };
   // Time zones change their offset at whole minutes.
@@ -89,7 +89,7 @@ function findPeriod(per: string, time: number): CachedPeriod {
 
 const OFFSET = /GMT(?:([+-])([0-9]{2}):([0-9]{2}))?/;
 
-/** Gives how far the clocks of a time zone are ahead of UTC at a moment, ms. */
+/** Returns a function that gives the time zone's offset from UTC at a timestamp, ms. */
 function offsetFinder(timeZone: string): (at: number) => number {
   const format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
   return (at) => {

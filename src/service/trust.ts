@@ -1,4 +1,4 @@
-/** The authorities whose certificates this thread trusts when it connects to others. */
+/** Sets the certificate authorities that this thread trusts for outgoing connections. */
 
 import tls from "node:tls";
 

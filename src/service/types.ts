@@ -1,6 +1,6 @@
 /**
- * What a node offers to the HTTP API: requests, status, and what it tells of itself. Plain data throughout, because the
- * API runs in another thread.
+ * The interface that a node offers to the HTTP API and the Redis port: requests, status and telemetry. All arguments and results
+ * are plain data, because the callers run in another thread.
  */
 
 import type { ErrorCode } from "../base/index.ts";
@@ -11,7 +11,7 @@ import type { Query, QueryAnswer, SnapshotManifest } from "../store/index.ts";
 import type { ClusterWatch } from "./cluster-view.ts";
 import type { ClusterEvent, Counts, DiskSpace, Durations, Tally, ThreadUse, Traffic } from "./telemetry.ts";
 
-/** Every request resolves, with what came of it or with a refusal. */
+/** Requests resolve with a result or a refusal; a refusal is never a rejected promise. */
 export interface NodeService {
   readonly id: NodeId;
   readonly version: string;
@@ -22,8 +22,8 @@ export interface NodeService {
    */
   write(command: Command): Promise<WriteResult>;
   /**
-   * For callers that gather commands, and hold them themselves: refused with NO_LEADER at once while no leader is known. `resultOf`
-   * finds the result of each command. The caller must check the cluster version.
+   * Writes a bundle, for callers that batch and retry commands themselves. It fails at once with NO_LEADER while no leader is
+   * known. The caller must check the cluster version. `resultOf` extracts the result of each command.
    */
   writeNow(bundle: Bundle): Promise<BundleResult>;
   /**
@@ -32,14 +32,14 @@ export interface NodeService {
    *   its own write from any node.
    */
   read(query: Query, consistency: Consistency, minIndex?: number): Promise<ReadResult>;
-  /** Resolves when the change is in force, or at the latest after the write timeout. */
+  /** Resolves when the change has taken effect, or at the latest after the write timeout. */
   changeMembership(request: MembershipRequest): Promise<MembershipResult>;
-  /** What the change would mean, without making it. */
+  /** A dry run: reports the effect of the change without making it. */
   planMembership(request: MembershipRequest): Promise<PlanResult>;
   /**
-   * Hands leadership to `to`, or to the voter whose log reaches furthest. Resolves when that one leads.
-   * @param from without `to`: hand over only if this node leads; if another does, answer with that one. A retry after a
-   *   lost answer then hands over only once.
+   * Transfers leadership to `to`, or to the voter with the longest log. Resolves when the target is the leader.
+   * @param from used without `to`: transfer only if `from` is the leader, and otherwise return the current leader. A retry after a
+   *   lost response then does not transfer twice.
    */
   transferLeadership(to: NodeId | undefined, from?: NodeId): Promise<TransferResult>;
   /** Takes a snapshot of this node's state. @throws {StorageFailure} (rejects) the disk failed. */
@@ -84,7 +84,7 @@ export interface NodeRefusal {
   readonly retryAfterMs: number;
 }
 
-/** Not done here: the leader takes such requests, at this URL. */
+/** This node did nothing. The request must be sent to the leader at `url`. */
 interface Redirect {
   readonly kind: "redirect";
   readonly leader: NodeId;
@@ -96,7 +96,7 @@ export type WriteResult =
   | Redirect
   | NodeRefusal;
 
-/** What became of a bundle: an outcome for each of its items, or one end for all. */
+/** The result of a bundle: an outcome for each item, or one redirect or refusal for the whole bundle. */
 export type BundleResult =
   | {
       readonly kind: "applied";
@@ -113,7 +113,7 @@ export type ReadResult =
   | {
       readonly kind: "answer";
       readonly answer: QueryAnswer;
-      /** The state that answered had applied the log up to here. */
+      /** The last log index that had been applied to the state that was read. */
       readonly index: number;
       readonly term: number;
       /**
@@ -125,7 +125,7 @@ export type ReadResult =
   | NodeRefusal;
 
 export type MembershipRequest =
-  /** Becomes a learner: it receives the log and has no vote. */
+  /** Adds the member as a learner, which receives the log but does not vote. */
   | { readonly kind: "add"; readonly member: Member }
   | { readonly kind: "promote"; readonly id: NodeId }
   | { readonly kind: "remove"; readonly id: NodeId }
@@ -134,7 +134,7 @@ export type MembershipRequest =
   /** A member has new addresses. */
   | { readonly kind: "move"; readonly member: Member };
 
-/** Why the cluster is not changed, and what to do. */
+/** A refused membership change. `detail` gives the reason and the remedy. */
 export interface MembershipRefusal {
   readonly kind: "failed";
   readonly code: Extract<
@@ -152,7 +152,7 @@ export interface MembershipRefusal {
 }
 
 export type MembershipResult =
-  /** Committed and in force, with no joint configuration left. */
+  /** The change is committed, and the cluster has left the joint configuration. */
   | { readonly kind: "changed"; readonly configuration: Configuration; readonly index: number }
   | Redirect
   | MembershipRefusal
@@ -175,10 +175,10 @@ export type TransferResult =
   | MembershipRefusal
   | NodeRefusal;
 
-/** A node that has no state yet, or a wrong one, refuses. */
+/** A node refuses a backup if it has no state yet, or if its state has diverged. */
 export type BackupResult = Backup | NodeRefusal;
 
-/** A consistent copy of the state, to be read while the node goes on. Call `release` when done, in any case. */
+/** A consistent copy of the state, which can be read while the node keeps running. The caller must always call `release`. */
 export interface Backup {
   readonly kind: "backup";
   readonly manifest: SnapshotManifest;
@@ -200,34 +200,37 @@ export interface NodeStatus
 
 export type PeerStatus = NodeStatus["peers"][number];
 
-/** One member as this node sees it. What only the leader knows is undefined elsewhere. */
+/** One member as this node sees it. Fields that only the leader knows are undefined on other nodes. */
 export type MemberStatus = Complete<ResponseBody<"MemberStatus">>;
 
 /** One condition of readiness. */
 export type Check = ResponseBody<"NodePicture">["checks"][number];
 
-/** What a node tells of itself while it works. */
+/** The metrics and events of a running node. */
 export interface TelemetrySource {
-  /** Everything that is counted and measured. */
+  /** Returns the current values of all metrics. */
   measures(): Promise<NodeMeasures>;
-  /** Calls `hear` at once with what the watcher has missed, and then with what happens. @returns ends it. */
+  /**
+   * Calls `listener` at once with the events that the subscriber has missed, and then with each new update.
+   * @returns a function that unsubscribes.
+   */
   follow(options: FollowOptions, listener: (update: TelemetryUpdate) => void): () => void;
 }
 
 export interface FollowOptions {
-  /** The id of the last event that the watcher has; undefined for all that are remembered. */
+  /** The ID of the last event that the subscriber has received; undefined to get all retained events. */
   readonly lastId: string | undefined;
-  /** With pictures at this interval, ms. */
+  /** The interval at which to send status snapshots, ms; undefined for no snapshots. */
   readonly snapshotsMs: number | undefined;
 }
 
 export type TelemetryUpdate =
   | { readonly kind: "event"; readonly id: string; readonly event: ClusterEvent }
-  /** Events after `lastId` are missing; continues after `id`. */
+  /** Some events after `lastId` are no longer available. The stream continues after `id`. */
   | { readonly kind: "resync"; readonly id: string; readonly reason: string }
   | { readonly kind: "picture"; readonly picture: StatusSnapshot };
 
-/** What `/metrics` shows of a node, taken at one moment. */
+/** A snapshot of the values that `/metrics` shows for a node. */
 export interface NodeMeasures {
   readonly status: NodeStatus;
   readonly checks: readonly Check[];
@@ -236,7 +239,7 @@ export interface NodeMeasures {
   readonly proposalsPending: number;
   /** All zero while the node is starting. */
   readonly traffic: Traffic;
-  /** Undefined until it has been measured. */
+  /** Undefined until the first measurement. */
   readonly diskSpace: DiskSpace | undefined;
   /** Bytes of log, state and snapshots on this node's disk; 0 while it is starting. */
   readonly diskBytes: number;
@@ -244,7 +247,7 @@ export interface NodeMeasures {
   readonly thread: ThreadUse;
 }
 
-/** One node at one moment, for the dashboard. */
+/** A snapshot of a node's status, for the dashboard. */
 export interface StatusSnapshot extends Omit<Complete<ResponseBody<"NodePicture">>, "status"> {
   readonly status: NodeStatus;
   readonly tally: Tally;

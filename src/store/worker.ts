@@ -8,8 +8,8 @@
  *
  *     serveCalls<StateCalls>(() => ({ apply, …, close }), explain)                       // in the thread
  *
- * Calls are begun in order, and answered in order unless the thread returns a promise. The first error of a worker is its last: the
- * call that met it rejects with it, and so does every later one.
+ * Calls start in order, and complete in order unless the handler returns a promise. A worker stops at its first error: the
+ * failing call and all later calls reject with that error.
  */
 
 import { parentPort, Worker, type WorkerOptions } from "node:worker_threads";
@@ -35,32 +35,31 @@ function sendAtOnce(send: () => void): void {
 }
 
 interface WorkerClientOptions {
-  /** The module that the thread runs: its path below this folder, without its extension. */
+  /** The module that the thread runs, as a path relative to this folder and without the extension. */
   readonly module: string;
-  /** The name of the thread. */
   readonly name: string;
-  /** What it works on, for errors. */
+  /** The file or object that the worker operates on, for error messages. */
   readonly subject: string;
   readonly workerData: unknown;
-  /** Called once when it fails, even if no call is waiting. */
+  /** Called once when the worker fails, even if no call is pending. */
   readonly onFailure?: (failure: Error) => void;
 }
 
-/** @param module its path below this folder, without its extension. */
+/** @param module a path relative to this folder, without the extension. */
 export function startThread(module: string, options: WorkerOptions): Worker {
   // TypeScript in the repository, JavaScript in an installed package.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   return new Worker(new URL(`./${module}.${extension}`, import.meta.url), options);
 }
 
-/** A worker thread, as the thread that starts it sees it. */
+/** The parent thread's handle to a worker thread. */
 export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closable> {
   readonly #subject: string;
   readonly #onFailure: ((failure: Error) => void) | undefined;
   readonly #link: Link<WorkerCalls>;
   /**
-   * The worker ends by itself, after `close` or its first error. It is never terminated: Node would do so in the middle
-   * of a call into SQLite, which could bring down the process.
+   * The worker exits by itself, after `close` or its first error. It is never terminated, because Node could stop it in the middle
+   * of a SQLite call, which can crash the process.
    */
   readonly #exited: Promise<void>;
   #failure: Error | undefined;
@@ -83,7 +82,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
     });
   }
 
-  /** Why it has stopped for good; undefined while it works. */
+  /** The error that stopped the worker permanently; undefined while the worker is usable. */
   get failure(): Error | undefined {
     return this.#failure;
   }
@@ -102,21 +101,21 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
   }
 
   /**
-   * Ends the worker after every call made before. Later calls reject. May be called again.
-   * @throws {Error} (rejects) if `close` fails in the worker. An earlier failure is not repeated.
+   * Stops the worker once all earlier calls have completed. Later calls reject. Calling `close` again is harmless.
+   * @throws {Error} (rejects) if `close` fails in the worker. An earlier failure is not thrown again.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
-  /** Ends the worker because of an error outside it. */
+  /** Stops the worker with an error, and rejects all pending calls. */
   fail(failure: Error): void {
-    // After close(), this is why the last calls have no answer.
+    // Calls may still be pending after close(), so they are rejected even if `#failure` is already set.
     this.#link.fail(failure);
     if (this.#failure !== undefined) return;
     this.#failure = failure;
-    // A worker that has ended ignores it.
+    // This is harmless if the worker has already exited.
     this.#link.notify("close", ...([] as never));
     this.#onFailure?.(failure);
   }
@@ -134,9 +133,9 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
 }
 
 /**
- * Answers the calls to this thread.
- * @param begin prepares the worker at its first call. It gets a function that reports an error outside of any call.
- * @param explain turns whatever a call has thrown into an error of the store, and ends what may still be planned.
+ * Serves the calls of the parent thread.
+ * @param begin creates the handlers when the first call arrives. It gets a function for reporting errors that occur outside a call.
+ * @param explain converts a thrown value to a store error, and cancels any scheduled work.
  */
 export function serveCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closable>(
   begin: (fail: (name: string, error: unknown) => void) => WorkerCalls,
@@ -145,7 +144,7 @@ export function serveCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closab
   const port = defined(parentPort ?? undefined, "worker: this module runs in one");
   const link = new Link<OwnerCalls>(port, sendAtOnce);
   let calls: Handlers | undefined;
-  /** Lets the thread end once its replies are on their way. */
+  /** Lets the thread exit. Replies that were already posted are still delivered. */
   const end = (): void => {
     port.removeAllListeners("message");
     port.unref();
@@ -162,7 +161,7 @@ export function serveCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closab
   }, fail);
 }
 
-/** An error on its way between threads: structured cloning would lose its class. */
+/** An error in serialized form. Structured cloning would lose its class. */
 interface SerializedError {
   readonly name: string;
   readonly message: string;

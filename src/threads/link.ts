@@ -1,24 +1,24 @@
 /**
- * Calls between two threads, in both directions. Those that are made within one turn of the event loop cross as one
- * message, because a message costs more than a call.
+ * Remote calls between two threads, in both directions. Calls and replies can be batched into one message, because a message costs
+ * more than a call.
  */
 
 import { inspect } from "node:util";
 import type { MessagePort, Worker } from "node:worker_threads";
 import { defined } from "../base/index.ts";
 
-/** What a thread does for the other one, by name. Arguments and results are copied. */
+/** The functions that a thread offers to the other one, by name. Arguments and results are copied between the threads. */
 export type Calls<Names extends PropertyKey> = {
   readonly [Name in Names]: (...args: never[]) => unknown;
 };
 
 /**
- * Everything that one side says in a turn, three places for each: small flat arrays cross in half of the time of
- * objects.
+ * A batch of calls and replies, with three array elements for each. Small flat arrays are copied between threads twice as
+ * fast as objects.
  *
  *     id, name, args            a call; without a reply if the id is 0
  *     -id, result, undefined    its reply
- *     -id, undefined, error     it failed
+ *     -id, undefined, error     the call failed
  */
 type Message = readonly unknown[];
 
@@ -43,22 +43,20 @@ export class Link<Peer extends Calls<keyof Peer>> {
   readonly #pending: Map<number, PendingCall> = new Map();
   #lastId = 0;
   #outbox: unknown[] = [];
-  /** Called before the next message leaves. */
+  /** Hooks that run once, before the next message is sent. */
   #flushHooks: (() => void)[] = [];
   #isFlushScheduled = false;
   /** Buffers that the next message moves to the other thread instead of copying them. */
   #transfer: ArrayBuffer[] = [];
   #hasFailed = false;
 
-  /**
-   * @param defer calls its argument when everything of this turn has been said.
-   */
+  /** @param defer schedules the sending of a message. Everything that is queued until then shares that message. */
   constructor(port: MessagePort | Worker, defer: (send: () => void) => void) {
     this.#port = port;
     this.#defer = defer;
   }
 
-  /** Answers the calls of the other thread from now on. */
+  /** Serves the other thread's calls with `handlers`, and starts to receive replies. */
   serve<Local extends Calls<keyof Local>>(handlers: Local): void {
     const calls = handlers as unknown as Handlers;
     this.listen((name, args) => calls[name]?.(...args));
@@ -123,7 +121,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
     this.#enqueue(0, name, args);
   }
 
-  /** Calls `say` before the next message leaves, so that what it says is part of that message. */
+  /** Runs `hook` just before the next message is sent, so that the hook's calls are part of that message. */
   beforeFlush(hook: () => void): void {
     this.#flushHooks.push(hook);
     this.#scheduleFlush();
@@ -136,7 +134,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
     this.#pending.clear();
   }
 
-  /** Replies with what a call has returned. */
+  /** Sends a call's return value to the caller, after awaiting it if it is a promise. */
   #reply(id: number, name: string, value: unknown, onError: OnError | undefined): void {
     if (id === 0) return;
     if (!(value instanceof Promise)) return this.#enqueue(-id, value, undefined);
@@ -157,7 +155,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
     else reject(error);
   }
 
-  /** Sends what was said now, and not at the end of this turn. */
+  /** Sends the queued calls and replies now, without waiting for the scheduled flush. */
   flush(): void {
     const hooks = this.#flushHooks;
     this.#flushHooks = [];
@@ -189,7 +187,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
   }
 }
 
-/** What was thrown, as an error that can cross: its `cause` may be anything, and not everything can be copied. */
+/** Converts a thrown value to an error that can be sent to another thread. An error's `cause` may be impossible to clone. */
 export function toCloneableError(thrown: unknown): Error {
   if (!(thrown instanceof Error)) return new Error(inspect(thrown));
   try {
