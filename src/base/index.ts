@@ -21,7 +21,7 @@ export {
 } from "./health.ts";
 export { ListenError } from "./listening.ts";
 export { parseLongIntegers } from "./long-integers.ts";
-export { type ConfigurationFields, type MemberFields, readConfiguration, readMember } from "./membership.ts";
+export { type ConfigurationFields, type MemberFields, readMember } from "./membership.ts";
 export { plainFault } from "./msgpack.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { Prng } from "./prng.ts";

@@ -1,6 +1,4 @@
-/**
- * Reads members and configurations from parsed JSON, in responses of nodes and in their files, and checks every field.
- */
+/** Members and configurations as they appear in JSON, in the responses of nodes and in their files. */
 
 export interface MemberFields {
   readonly id: string;
@@ -27,23 +25,10 @@ export function readMember(value: unknown): MemberFields | undefined {
     : undefined;
 }
 
-/** Undefined if a field is missing or of the wrong type. */
-export function readConfiguration(value: unknown): ConfigurationFields | undefined {
-  const { voters, outgoing, learners, members } = fieldsOf(value);
-  if (!isTexts(voters) || !isTexts(outgoing) || !isTexts(learners) || !Array.isArray(members))
-    return undefined;
-  const known = members.map(readMember).filter((member) => member !== undefined);
-  return known.length === members.length ? { voters, outgoing, learners, members: known } : undefined;
-}
-
 function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null ? (value as Readonly<Record<string, unknown>>) : {};
 }
 
 function isText(value: unknown): value is string {
   return typeof value === "string";
-}
-
-function isTexts(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every(isText);
 }

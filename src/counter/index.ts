@@ -138,7 +138,6 @@ export {
   isInt64,
   KEY_BYTES_MAX,
   keyProblem,
-  settingProblem,
   utf8Bytes,
 } from "./validate.ts";
 export { MalformedBytes } from "./wire.ts";

@@ -144,7 +144,7 @@ export interface Watched {
 
 /**
  * Changes a cluster setting: a named text that the state machine stores for other parts of the program. A setting has
- * no revision. `settingProblem` checks names and values.
+ * no revision. `settingTooLong` limits the length of names and values.
  */
 export interface SetSetting {
   readonly kind: "setting";

@@ -59,15 +59,7 @@ export function idempotencyKeyProblem(key: string): string | undefined {
   return undefined;
 }
 
-/** Returns why a setting cannot have this name or value, or undefined if it can. */
-export function settingProblem(name: string, value: string): string | undefined {
-  if (hasLoneSurrogate(name) || hasLoneSurrogate(value)) {
-    return "A setting must be valid Unicode, but has a surrogate without its other half.";
-  }
-  return settingTooLong(name, value);
-}
-
-/** The part of {@link settingProblem} that the state machine checks too. Its limits and texts are replicated state. */
+/** Returns why a setting's name or value is too long, or undefined. The limits and texts are replicated state. */
 export function settingTooLong(name: string, value: string): string | undefined {
   if (name.length > SETTING_NAME_MAX) {
     return `The name of a setting has at most ${SETTING_NAME_MAX} characters, not ${name.length}.`;

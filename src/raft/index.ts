@@ -69,7 +69,7 @@ export type {
   RoleKind,
   TraceEvent,
 } from "./events.ts";
-export { initialMeta, isUpToDate } from "./log.ts";
+export { isUpToDate } from "./log.ts";
 export type { Progress } from "./progress.ts";
 export { Raft, type RaftStatus } from "./raft.ts";
 export {

@@ -17,11 +17,9 @@ import {
   type EntryId,
   entryBytes,
   type Index,
-  index,
   next,
   type SnapshotMeta,
   type Term,
-  term,
 } from "./types.ts";
 
 interface ConfigurationAt {
@@ -312,11 +310,6 @@ export function sliceByBytes(entries: readonly Entry[], start: number, bytesMax:
     if (bytes > bytesMax && end > start) break;
   }
   return entries.slice(start, end);
-}
-
-/** The position before the first entry of a new cluster. */
-export function initialMeta(configuration: Configuration): SnapshotMeta {
-  return { index: index(0), term: term(0), chain: 0, configuration, configurationIndex: index(0) };
 }
 
 /** Whether a log ending in `candidate` is at least as up-to-date as one ending in `own` (§5.4.1). */

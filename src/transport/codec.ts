@@ -97,11 +97,6 @@ export function encodeFrame(content: FrameContent): Buffer {
   return sealFrame(packr.pack(encodeContent(content), RESERVE_START_SPACE + FRAME_HEADER_BYTES));
 }
 
-/** Encodes `content` as a frame payload, without the frame header. */
-export function encodePacket(content: FrameContent): Uint8Array {
-  return packr.pack(encodeContent(content));
-}
-
 /**
  * Decodes a payload and validates every field. The result shares no memory with `payload`. Never
  * throws, whatever the input.

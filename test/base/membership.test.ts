@@ -1,8 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { readConfiguration, readMember } from "../../src/base/index.ts";
+import { readMember } from "../../src/base/index.ts";
 
 const n1 = { id: "n1", incarnation: "a", peer: "127.0.0.1:4100", api: "http://127.0.0.1:4000" };
-const CONFIGURATION = { voters: ["n1"], outgoing: [], learners: [], members: [n1] };
 
 describe("reading a member", () => {
   it("takes its fields and leaves out others", () => {
@@ -11,21 +10,5 @@ describe("reading a member", () => {
 
   it.each([undefined, null, "n1", [], { ...n1, api: undefined }, { ...n1, id: 1 }])("refuses %j", (value) => {
     expect(readMember(value)).toBeUndefined();
-  });
-});
-
-describe("reading a configuration", () => {
-  it("takes its fields and leaves out others", () => {
-    expect(readConfiguration({ ...CONFIGURATION, removed: [] })).toEqual(CONFIGURATION);
-  });
-
-  it.each([
-    null,
-    {},
-    { ...CONFIGURATION, voters: undefined },
-    { ...CONFIGURATION, learners: [1] },
-    { ...CONFIGURATION, members: [n1, { id: "n2" }] },
-  ])("refuses %j", (value) => {
-    expect(readConfiguration(value)).toBeUndefined();
   });
 });

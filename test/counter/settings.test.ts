@@ -1,11 +1,6 @@
 import { describe, expect, it } from "vitest";
-import {
-  decodePayload,
-  encodePayload,
-  type Outcome,
-  requiredVersion,
-  settingProblem,
-} from "../../src/counter/index.ts";
+import { decodePayload, encodePayload, type Outcome, requiredVersion } from "../../src/counter/index.ts";
+import { settingTooLong } from "../../src/counter/validate.ts";
 import { add, apply, item, keyed, setting } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -65,16 +60,14 @@ describe("a setting", () => {
     const table = new MemoryTable();
     const [name, value] = ["n".repeat(255), "v".repeat(4_096)];
     expect(apply(table, setting(name, value))).toEqual(DONE);
-    expect(settingProblem(name, value)).toBeUndefined();
+    expect(settingTooLong(name, value)).toBeUndefined();
     for (const [longName, longValue] of [
       [`${name}n`, ""],
       ["", `${value}v`],
     ] as const) {
       expect(apply(table, setting(longName, longValue))).toMatchObject({ code: "SETTINGS_LIMIT" });
-      expect(settingProblem(longName, longValue)).toMatch(/^The (name|value) of a setting has at most/);
+      expect(settingTooLong(longName, longValue)).toMatch(/^The (name|value) of a setting has at most/);
     }
-    expect(settingProblem("\ud800", "")).toContain("Unicode");
-    expect(settingProblem("", "\udc00")).toContain("Unicode");
   });
 
   it("is one of at most 1,000", () => {

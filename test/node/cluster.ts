@@ -23,7 +23,6 @@ import {
 } from "../../src/node/index.ts";
 import {
   type Entry,
-  initialMeta,
   type LogWrite,
   type Message,
   NO_CONFIGURATION,
@@ -45,6 +44,7 @@ import {
 import type { Applied, Query, StateDigest } from "../../src/store/index.ts";
 import { isScanQuery, runScan } from "../../src/store/state/scan.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
+import { initialMeta } from "../raft/initial-meta.ts";
 import { memorySource } from "../store/memory-source.ts";
 
 export const TICK_MS = 10;

@@ -3,9 +3,10 @@
 import { EMPTY_TOTALS } from "../../src/counter/index.ts";
 import { NodeDriver } from "../../src/node/driver.ts";
 import { type Effects, LocalService, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
-import { index, initialMeta, nodeId, type SnapshotMeta, term } from "../../src/raft/index.ts";
+import { index, nodeId, type SnapshotMeta, term } from "../../src/raft/index.ts";
 import type { NodeStore } from "../../src/store/index.ts";
 import type { Packet, Transport } from "../../src/transport/index.ts";
+import { initialMeta } from "../raft/initial-meta.ts";
 
 const ONE = nodeId("n1");
 const OWN = { id: ONE, incarnation: "0".repeat(32), peer: "127.0.0.1:1", api: "http://127.0.0.1:2" };

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { SnapshotKeeper, SnapshotTransfers } from "../../src/node/snapshots.ts";
-import { index, initialMeta, type NodeId, nodeId, type SnapshotMeta, term } from "../../src/raft/index.ts";
+import { index, type NodeId, nodeId, type SnapshotMeta, term } from "../../src/raft/index.ts";
 import {
   type IncomingSnapshot,
   type NodeStore,
@@ -8,6 +8,7 @@ import {
   type SnapshotManifest,
 } from "../../src/store/index.ts";
 import type { Packet, SnapshotOffer, Transport } from "../../src/transport/index.ts";
+import { initialMeta } from "../raft/initial-meta.ts";
 import { until } from "../support/until.ts";
 
 const PEER = nodeId("n2");

@@ -5,18 +5,10 @@
 
 import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
-import {
-  type Index,
-  index,
-  initialMeta,
-  type Message,
-  nodeId,
-  Raft,
-  type Ready,
-  term,
-} from "../../src/raft/index.ts";
+import { type Index, index, type Message, nodeId, Raft, type Ready, term } from "../../src/raft/index.ts";
 import { cases, least } from "../support/cases.ts";
 import { Disk } from "./disk.ts";
+import { initialMeta } from "./initial-meta.ts";
 import { SETTINGS } from "./kit.ts";
 import { buildLog, configurationOf, message } from "./words.ts";
 

@@ -6,7 +6,6 @@ import { DurabilityTracker } from "../../src/raft/durability.ts";
 import {
   type Configuration,
   index,
-  initialMeta,
   isQuorum,
   majority,
   type NodeId,
@@ -30,6 +29,7 @@ import {
 import { Proposals } from "../../src/raft/proposals.ts";
 import { ReadRounds } from "../../src/raft/reads.ts";
 import { cases } from "../support/cases.ts";
+import { initialMeta } from "./initial-meta.ts";
 import { configurationOf, entryId } from "./words.ts";
 
 const IDS = ["a", "b", "c", "d", "e", "f"].map(nodeId);

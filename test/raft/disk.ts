@@ -7,10 +7,10 @@ import {
   type HardState,
   type Index,
   index,
-  initialMeta,
   type LogWrite,
   type SnapshotMeta,
 } from "../../src/raft/index.ts";
+import { initialMeta } from "./initial-meta.ts";
 
 /** The state is the history of all applied entries, so that two states can be compared exactly. */
 export interface Machine {

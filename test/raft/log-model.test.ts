@@ -7,12 +7,12 @@ import {
   type EntryBody,
   entryBytes,
   index,
-  initialMeta,
   type SnapshotMeta,
   term,
 } from "../../src/raft/index.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import { cases } from "../support/cases.ts";
+import { initialMeta } from "./initial-meta.ts";
 import { configurationOf, entryId } from "./words.ts";
 
 const CONFIGURATIONS = [

@@ -1,16 +1,9 @@
 /** The log, step by step; `log-model.test.ts` shows that it is what a plain array is. */
 
 import { describe, expect, it } from "vitest";
-import {
-  type Configuration,
-  type Entry,
-  entryBytes,
-  index,
-  initialMeta,
-  isUpToDate,
-  term,
-} from "../../src/raft/index.ts";
+import { type Configuration, type Entry, entryBytes, index, isUpToDate, term } from "../../src/raft/index.ts";
 import { RaftLog } from "../../src/raft/log.ts";
+import { initialMeta } from "./initial-meta.ts";
 import { buildLog, configurationOf, entryId } from "./words.ts";
 
 const FIRST = configurationOf(["a"]);

@@ -2,8 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { DurabilityTracker, Outbox } from "../../src/raft/durability.ts";
-import { index, initialMeta, type Message, term } from "../../src/raft/index.ts";
+import { index, type Message, term } from "../../src/raft/index.ts";
 import { RaftLog } from "../../src/raft/log.ts";
+import { initialMeta } from "./initial-meta.ts";
 import { buildLog, configurationOf, entryId, message } from "./words.ts";
 
 const BASE = initialMeta(configurationOf(["a", "b"]));

@@ -12,7 +12,6 @@ import {
   type Event,
   entryBytes,
   index,
-  initialMeta,
   type Message,
   type NodeId,
   nodeId,
@@ -21,6 +20,7 @@ import {
   type SnapshotMeta,
   term,
 } from "../../src/raft/index.ts";
+import { initialMeta } from "./initial-meta.ts";
 import { configurationOf } from "./words.ts";
 
 const MB = 1_000_000;

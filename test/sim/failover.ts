@@ -6,8 +6,9 @@
 import { hash52, Prng } from "../../src/base/index.ts";
 import { type Command, LIMITS } from "../../src/counter/index.ts";
 import { NODE_SETTINGS, type NodeReducer, RAFT_SETTINGS, TICK_MS } from "../../src/node/index.ts";
-import { initialMeta, type Message, nodeId } from "../../src/raft/index.ts";
+import { type Message, nodeId } from "../../src/raft/index.ts";
 import type { WriteResult } from "../../src/service/index.ts";
+import { initialMeta } from "../raft/initial-meta.ts";
 import { EventQueue } from "./event-queue.ts";
 import { all } from "./observer.ts";
 import type { Perils } from "./sim-node.ts";

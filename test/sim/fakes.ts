@@ -8,7 +8,6 @@ import {
   type Entry,
   type EntryBody,
   index,
-  initialMeta,
   type LogWrite,
   type NodeId,
   nodeId,
@@ -17,6 +16,7 @@ import {
   term,
 } from "../../src/raft/index.ts";
 import type { WriteResult } from "../../src/service/index.ts";
+import { initialMeta } from "../raft/initial-meta.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
 import { exactlyOnce } from "./checkers/exactly-once.ts";
 import { Reference } from "./checkers/reference.ts";

@@ -5,7 +5,8 @@
 
 import { assert, type Prng } from "../../src/base/index.ts";
 import { type Message, type NodeId, nodeId } from "../../src/raft/index.ts";
-import { decodePacket, encodePacket } from "../../src/transport/codec.ts";
+import { decodePacket } from "../../src/transport/codec.ts";
+import { encodePacket } from "../transport/encode-packet.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Profile } from "./profile.ts";

@@ -6,13 +6,13 @@
 import { NEWEST_VERSION, type Prng } from "../../src/base/index.ts";
 import {
   type Configuration,
-  initialMeta,
   type Member,
   NO_CONFIGURATION,
   type NodeId,
   nodeId,
   type SnapshotMeta,
 } from "../../src/raft/index.ts";
+import { initialMeta } from "../raft/initial-meta.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { configurationsOf, hasQuorum, hasRemoved, names } from "./checkers/configurations.ts";
 import type { Coverage } from "./coverage.ts";

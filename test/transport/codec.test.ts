@@ -3,10 +3,11 @@ import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { crc32c } from "../../src/base/index.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
-import { decodePacket, encodeFrame, encodePacket, MESSAGE_CODES } from "../../src/transport/codec.ts";
+import { decodePacket, encodeFrame, MESSAGE_CODES } from "../../src/transport/codec.ts";
 import { FRAME_HEADER_BYTES } from "../../src/transport/frame.ts";
 import type { Packet } from "../../src/transport/index.ts";
 import { cases } from "../support/cases.ts";
+import { encodePacket } from "./encode-packet.ts";
 import { announcement, MESSAGE_KINDS, message, onePacketOfEachKind, otherPackets } from "./samples.ts";
 
 const packr = new Packr({ useRecords: false });
@@ -41,12 +42,12 @@ describe("the codec", () => {
     );
   });
 
-  it("puts the same payload into a frame as it gives without one", () => {
+  it("frames a payload with its length and checksum", () => {
     fc.assert(
       fc.property(anyPacket, (packet) => {
         const frame = encodeFrame(packet);
         const payload = frame.subarray(FRAME_HEADER_BYTES);
-        expect(Buffer.compare(payload, encodePacket(packet))).toBe(0);
+        expect(decodePacket(payload)).toEqual(packet);
         expect(frame.readUInt32BE(0)).toBe(payload.length);
         expect(frame.readUInt32BE(4)).toBe(crc32c(payload));
       }),

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
-import { encodePacket } from "../../src/transport/codec.ts";
 import { cases, some } from "../support/cases.ts";
+import { encodePacket } from "./encode-packet.ts";
 import { incarnationOf, isUp, type TestNode, until, World } from "./nodes.ts";
 import { frame, introduce, macOf, RawAcceptor, RawPeer, sealedAnswer, UPGRADE } from "./raw-peer.ts";
 import { onePacketOfEachKind } from "./samples.ts";

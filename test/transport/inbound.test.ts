@@ -1,13 +1,13 @@
 import { Socket } from "node:net";
 import { describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { encodePacket } from "../../src/transport/codec.ts";
 import type { Context } from "../../src/transport/context.ts";
 import { VERSIONS } from "../../src/transport/handshake.ts";
 import { InboundLink } from "../../src/transport/links.ts";
 import { DEFAULT_SETTINGS } from "../../src/transport/options.ts";
 import { Roster } from "../../src/transport/roster.ts";
 import type { TransportHandlers } from "../../src/transport/types.ts";
+import { encodePacket } from "./encode-packet.ts";
 import { incarnationOf } from "./nodes.ts";
 import { frame } from "./raw-peer.ts";
 

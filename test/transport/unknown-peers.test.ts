@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { type Member, nodeId } from "../../src/raft/index.ts";
-import { encodePacket } from "../../src/transport/codec.ts";
 import type { Packet } from "../../src/transport/index.ts";
+import { encodePacket } from "./encode-packet.ts";
 import { incarnationOf, isUp, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
 import { frame, introduce, type RawPeer } from "./raw-peer.ts";
 import { Relay } from "./relay.ts";

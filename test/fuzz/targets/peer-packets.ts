@@ -2,8 +2,9 @@
 
 import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
-import { decodePacket, encodePacket, type FrameContent } from "../../../src/transport/codec.ts";
+import { decodePacket, type FrameContent } from "../../../src/transport/codec.ts";
 import type { Packet } from "../../../src/transport/index.ts";
+import { encodePacket } from "../../transport/encode-packet.ts";
 import { announcement, MESSAGE_KINDS, message, otherPackets } from "../../transport/samples.ts";
 import { msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";

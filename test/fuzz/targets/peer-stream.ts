@@ -4,8 +4,9 @@
  */
 
 import { crc32c, Prng } from "../../../src/base/index.ts";
-import { decodePacket, encodePacket } from "../../../src/transport/codec.ts";
+import { decodePacket } from "../../../src/transport/codec.ts";
 import { FrameReader, toFrame } from "../../../src/transport/frame.ts";
+import { encodePacket } from "../../transport/encode-packet.ts";
 import { mutateBytes } from "../bytes.ts";
 import { msgpack } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";

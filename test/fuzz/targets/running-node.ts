@@ -5,9 +5,10 @@
 
 import { connect, type Socket } from "node:net";
 import type { Prng } from "../../../src/base/index.ts";
-import { decodePacket, encodePacket } from "../../../src/transport/codec.ts";
+import { decodePacket } from "../../../src/transport/codec.ts";
 import { FrameReader, toFrame } from "../../../src/transport/frame.ts";
 import { encodeJson, seal } from "../../../src/transport/handshake.ts";
+import { encodePacket } from "../../transport/encode-packet.ts";
 import { incarnationOf } from "../../transport/nodes.ts";
 import { mutateBytes, randomBytes } from "../bytes.ts";
 import { GROWTH_BYTES_MAX } from "../fuzz.ts";
