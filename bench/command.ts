@@ -50,7 +50,7 @@ const OPTIONS = {
   "rtt-ms": { type: "string" },
 } as const;
 
-export const HELP: string = `Usage: npm run bench -- [options]
+const HELP: string = `Usage: npm run bench -- [options]
 
 Measures Raftally and its peers on this machine: starts each with everything that it needs,
 puts it to work, compares what it has counted with what it acknowledged, and stops it; then

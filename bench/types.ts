@@ -179,7 +179,7 @@ export interface WorkloadOf<System> extends WorkloadInfo {
 }
 
 /** A contender as the tables describe it. */
-export interface ContenderInfo {
+interface ContenderInfo {
   /** Unique: `etcd`. Together with a workload's id it names a series: `etcd/put`. */
   readonly id: string;
   readonly name: string;

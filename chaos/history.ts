@@ -33,7 +33,7 @@ interface End extends Step {
 }
 
 /** Decimal text, because a value may exceed the range of exact numbers. */
-export type Value = string;
+type Value = string;
 
 export type Operation =
   /** `key += by`. With a bound, the counter refuses a result outside `min` to `max` with LIMIT_REACHED. */

@@ -8,7 +8,7 @@ import type { Played } from "./play.ts";
 import type { Gap } from "./samples.ts";
 
 /** `kept`: every promise held. `broken`: one did not. `invalid`: there were too few operations or faults to tell. */
-export type Outcome = "kept" | "broken" | "invalid";
+type Outcome = "kept" | "broken" | "invalid";
 
 export interface Judged {
   readonly played: Played;

@@ -78,7 +78,7 @@ const STYLE = `
 `;
 
 /** Escapes text for SVG. */
-export function escaped(text: string): string {
+function escaped(text: string): string {
   return text.replace(/[&<>"]/g, (one) => `&#${one.charCodeAt(0)};`);
 }
 

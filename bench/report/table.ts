@@ -44,7 +44,7 @@ function others(series: Series, all: readonly Series[]): string {
 }
 
 /** The failures, one sentence for each kind in each series. */
-export function troublesOf({ series }: Pick<Result, "series">): readonly string[] {
+function troublesOf({ series }: Pick<Result, "series">): readonly string[] {
   return series.flatMap(({ series: name, rounds }) => {
     const troubles = rounds.flatMap((round) => {
       if (round.outcome === "failed")
@@ -57,7 +57,7 @@ export function troublesOf({ series }: Pick<Result, "series">): readonly string[
 }
 
 /** The table of figures: medians and ranges. */
-export function figuresTable({ series }: Result): string {
+function figuresTable({ series }: Result): string {
   const head = [
     "series",
     "what",
@@ -100,7 +100,7 @@ function comparedText({ bar: { figure, times, is } }: BarVerdict): string {
 }
 
 /** The table of targets, one row for each comparison. */
-export function targetsTable({ series, targets }: Result): string {
+function targetsTable({ series, targets }: Result): string {
   const verdicts = targets.map((target) => judge(series, target));
   const rows = verdicts.flatMap((verdict: TargetVerdict) =>
     verdict.bars.map((bar, at) => [
@@ -116,7 +116,7 @@ export function targetsTable({ series, targets }: Result): string {
 }
 
 /** The list of the machine, the versions and the contenders. */
-export function headText(result: Result): string {
+function headText(result: Result): string {
   const { machine, versions, participants, world } = result;
   const slow = [
     world.fsyncMs > 0 ? `each sync ${world.fsyncMs} ms slower` : "",

@@ -3,9 +3,9 @@
 import { type Call, NEVER, type RecordedOutcome, textOf } from "../history-reader.ts";
 
 /** Error codes which say that the operation ran and the counter refused it. */
-export const DECIDED: ReadonlySet<string> = new Set(["LIMIT_REACHED", "COUNTER_OVERFLOW"]);
+const DECIDED: ReadonlySet<string> = new Set(["LIMIT_REACHED", "COUNTER_OVERFLOW"]);
 
-export type OkOutcome = Extract<RecordedOutcome, { type: "ok" }>;
+type OkOutcome = Extract<RecordedOutcome, { type: "ok" }>;
 
 /** A call that succeeded. */
 export type Answered = Call & { readonly outcome: OkOutcome };

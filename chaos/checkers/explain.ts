@@ -14,7 +14,7 @@ export function explain({ checker, valid, operations, detail, offenders, ms }: V
 }
 
 /** One call: when it ran, its process, the operation and the outcome. */
-export function tell(call: Call): string {
+function tell(call: Call): string {
   const { op, process, invoked, ended, invokedAt, endedAt, outcome } = call;
   const lines = Number.isFinite(ended) ? `lines ${invoked + 1} and ${ended + 1}` : `line ${invoked + 1}`;
   return `${secondsOf(invokedAt)} to ${secondsOf(endedAt)}, process ${process}, ${lines}: ${textOf(op)} -> ${told(outcome)}`;

@@ -3,7 +3,7 @@
 import type { Call } from "../history-reader.ts";
 
 /** `unknown` means that the checker gave up. It counts as a failure. */
-export type Validity = true | false | "unknown";
+type Validity = true | false | "unknown";
 
 export interface Verdict {
   readonly checker: string;

@@ -34,7 +34,7 @@ const SYNC_PATTERN_AT = KILL_PATTERN_AT + PATTERN_BYTES;
 export type ShimCounts = Readonly<Record<keyof typeof COUNTERS, number>>;
 
 /** Points at which a process can kill itself. The numbers are those of control.h. */
-export const SHIM_POINTS = {
+const SHIM_POINTS = {
   beforeWrite: 1,
   /** Written but not yet synced, even if one call does both (O_DSYNC). */
   afterWrite: 2,

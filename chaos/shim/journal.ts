@@ -22,7 +22,7 @@ const KINDS = [
   "mkdir",
 ] as const;
 
-export type RecordKind = NonNullable<(typeof KINDS)[number]>;
+type RecordKind = NonNullable<(typeof KINDS)[number]>;
 
 export interface JournalRecord {
   readonly kind: RecordKind;

@@ -13,7 +13,6 @@
 export {
   Authenticator,
   type Caller,
-  type Freshness,
   type Identified,
   type TokenUses,
   validTokenName,
@@ -42,6 +41,5 @@ export {
   newToken,
   operatorToken,
   TOKEN_SETTING,
-  type Token,
   tokenNameProblem,
 } from "./tokens.ts";

@@ -280,7 +280,7 @@ async function readInProcess(request: Request, bytesMax: number): Promise<Buffer
 }
 
 /** `OPTIONS` is not listed, because app.ts handles it for all routes. */
-export type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
+type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 
 /**
  * The permission that is checked before the request is parsed.

@@ -73,7 +73,7 @@ export function redirectWithinScheme(forward: ToLeader): ToLeader {
 }
 
 /** Answers 307 with the URL of the leader. */
-export async function redirectToLeader<T extends LeaderResult>({
+async function redirectToLeader<T extends LeaderResult>({
   call,
   ask,
   answer,
@@ -175,7 +175,7 @@ export function forwarding(
   return new Forwarder({ self: service.id, leader, responseMs, holdMs, orRedirect }).serve;
 }
 
-export class Forwarder {
+class Forwarder {
   readonly #options: ForwardOptions;
   readonly #relay = new Relay();
   /**

@@ -16,16 +16,11 @@
  */
 export type { OperatorRequest } from "./access.ts";
 export { type ApiOptions, createApi } from "./app.ts";
-export type { BackupWriter } from "./backup.ts";
-export { type Api, BODY_BYTES_MAX } from "./call.ts";
+export type { Api } from "./call.ts";
 export type { PageControl } from "./control.ts";
-
 export { parseExpiry } from "./expiry.ts";
-export { FORWARDED_BY } from "./forward.ts";
 export { Metrics } from "./metrics.ts";
 export type { HttpUse } from "./metrics-node.ts";
 export type { PageOptions } from "./page.ts";
-export { PAGE_MAX } from "./read.ts";
 export type { AnsweredRequest } from "./request-log.ts";
-export { type IncrementBody, incrementBody } from "./routes/increment.ts";
-export { type ApiServer, type ServeOptions, type ServerLimits, type ServerTls, serveApi } from "./server.ts";
+export { type ApiServer, type ServeOptions, type ServerTls, serveApi } from "./server.ts";

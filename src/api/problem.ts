@@ -26,7 +26,7 @@ interface ProblemDetails {
 }
 
 /** The state of a counter whose minimum or maximum refused an add. */
-export interface LimitFields {
+interface LimitFields {
   readonly value: bigint;
   /** The amount that could still be added before the limit is reached. */
   readonly remaining: bigint;

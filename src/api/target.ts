@@ -6,7 +6,7 @@
 import { keyProblem } from "../counter/index.ts";
 import { ProblemError } from "./problem.ts";
 
-export const COUNTERS_PATH = "/v1/counters/";
+const COUNTERS_PATH = "/v1/counters/";
 
 const ABSOLUTE = /^https?:\/\/[^/?#]*/i;
 

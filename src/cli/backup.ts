@@ -86,7 +86,7 @@ export async function copyState(
 }
 
 /** Describes a backup. Every node that has applied the same index reports the same digest. */
-export function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
+function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
   const { clusterId, meta, counters, revision, digest } = manifest;
   return [
     `${file}: cluster ${clusterId}, index ${meta.index} of term ${meta.term}`,
@@ -94,7 +94,7 @@ export function formatManifest(manifest: BackupManifest, file: string): readonly
   ];
 }
 
-export function manifestJson(manifest: BackupManifest, file: string): Json {
+function manifestJson(manifest: BackupManifest, file: string): Json {
   const { clusterId, meta, counters, revision, digest, bytes, sha256, createdBy } = manifest;
   const { index, term } = meta;
   return { file, clusterId, index, term, counters, revision, digest, bytes, sha256, createdBy };

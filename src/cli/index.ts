@@ -10,10 +10,9 @@
  * command that needs much code, or the modules of a node, loads it with `import()` when it runs, and keeps its options
  * in commands/lazy-options.ts.
  */
-export { type Adapt, type Command, type CommandGroup, EXIT, UsageError } from "./command.ts";
+export { type Adapt, EXIT, UsageError } from "./command.ts";
 export { COMMANDS, GROUPS, OPTIONS } from "./commands.ts";
 export { CONSOLE } from "./output.ts";
 export { parseCommandLine } from "./parse.ts";
 export { runCommandLine } from "./run.ts";
 export { keepHangupIgnored } from "./signals.ts";
-export type { Terminal } from "./terminal.ts";

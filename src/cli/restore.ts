@@ -271,7 +271,7 @@ const ADDRESS_OPTIONS = [
 ] as const;
 
 /** Repeats the address options that were given to `raftally restore`. */
-export function flagsFromArguments({ values, source }: ParsedBy<typeof RESTORE_OPTIONS>): AddressFlags {
+function flagsFromArguments({ values, source }: ParsedBy<typeof RESTORE_OPTIONS>): AddressFlags {
   const flags = ADDRESS_OPTIONS.flatMap(([name, flag]) => {
     const value = values[name];
     if (value === undefined || source(name) === "default") return [];

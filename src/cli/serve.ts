@@ -68,7 +68,7 @@ export async function serve(
  * a joining node takes its ID from the host name and learns the cluster ID from the cluster.
  * @throws {StartRefusal} if the directory cannot be read, or if its node has not been admitted to its cluster yet.
  */
-export async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
+async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
   const { id, clusterId, join, discover, data } = values;
   const isComplete = id !== undefined && clusterId !== undefined;
   if (isComplete || join !== undefined || discover !== undefined) return values;
@@ -496,7 +496,7 @@ function isRefusal(error: unknown): error is Error {
  * @throws {IdentityError} if the directory cannot be read.
  * @throws {StartRefusal} if the node would bootstrap alone without --new-cluster.
  */
-export async function checkBootstrap(
+async function checkBootstrap(
   config: Pick<ServeConfig, "id" | "data" | "join" | "members" | "newCluster">,
 ): Promise<{ readonly isFlagUnused: boolean }> {
   const { id, data, join, members, newCluster } = config;

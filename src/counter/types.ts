@@ -215,7 +215,7 @@ export interface InvalidItem {
 
 export type Item = Run | { readonly kind: "command"; readonly command: Command };
 
-export interface Run {
+interface Run {
   readonly kind: "run";
   readonly key: string;
   readonly by: bigint;
@@ -223,7 +223,7 @@ export interface Run {
 }
 
 /** A command that is already encoded as a log item, so that the main thread can pass it on without decoding it. */
-export interface PackedCommand {
+interface PackedCommand {
   readonly kind: "packed";
   readonly bytes: Uint8Array;
 }
@@ -288,7 +288,7 @@ export interface MetLimit {
 }
 
 /** A timestamp (ms since 1970), and the time left until then as of the entry that produced this outcome. */
-export interface CounterExpiry {
+interface CounterExpiry {
   readonly at: number;
   readonly inMs: number;
 }
@@ -381,13 +381,13 @@ export interface ExpiryRow {
  * A counter can be deleted with more `once` IDs than one entry may remove. It then starts a new generation: IDs added
  * later go into a new set (see `idSetName`), and each entry removes some IDs of the earlier sets.
  */
-export interface Generation {
+interface Generation {
   /** The revision at which the current set of IDs began. */
   readonly since: number;
 }
 
 /** A `once` ID whose amount is subtracted again when the ID expires. */
-export interface Hold {
+interface Hold {
   readonly id: string;
   /** The amount that the ID added. */
   readonly by: bigint;

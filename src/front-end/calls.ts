@@ -61,7 +61,7 @@ export interface FrontEndSettings {
 }
 
 /** A backup that the main thread holds until it is released. */
-export interface HeldBackup extends Omit<Backup, "release"> {
+interface HeldBackup extends Omit<Backup, "release"> {
   readonly id: number;
 }
 

@@ -24,7 +24,7 @@ export interface FrontEndOptions
 }
 
 /** Callbacks for events in the front end. They run in the main thread. */
-export interface FrontEndHooks {
+interface FrontEndHooks {
   /** Called for an unexpected error while serving a request (then with the request's ID) or while listening. */
   readonly onError: (error: Error, requestId?: string) => void;
   /** An invariant was violated, or a front-end thread exited unexpectedly. The process must stop. */

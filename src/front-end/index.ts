@@ -14,5 +14,5 @@
  * | probes.ts | `/livez` and `/readyz` on a separate port, which client load cannot block |
  * | calls.ts | the calls between the two sides |
  */
-export { type FrontEnd, type FrontEndHooks, type FrontEndOptions, startFrontEnd } from "./front-end.ts";
-export { listenForProbes, type ProbeServer } from "./probes.ts";
+export { type FrontEnd, type FrontEndOptions, startFrontEnd } from "./front-end.ts";
+export { listenForProbes } from "./probes.ts";

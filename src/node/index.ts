@@ -59,12 +59,10 @@ export {
   type NodeTrace,
   type Response,
 } from "./decide/events.ts";
-export { NodeReducer, type ReducerOptions } from "./decide/reducer.ts";
-export { RemovedFromCluster } from "./errors.ts";
+export { NodeReducer } from "./decide/reducer.ts";
 export type { MemberAddress } from "./node-info.ts";
 export type { NodeNotice } from "./notices.ts";
 export { type NodeOptions, REAL_PARTS } from "./options.ts";
 export { LocalService } from "./service.ts";
 export { RAFT_SETTINGS, type RunningNode, startNode, TICK_MS } from "./start.ts";
-export { LOOP_WATCHED_MS } from "./telemetry/loop-delay.ts";
-export { Telemetry, type TelemetryParts } from "./telemetry.ts";
+export { Telemetry } from "./telemetry.ts";

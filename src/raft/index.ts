@@ -66,11 +66,9 @@ export type {
   RaftOptions,
   RaftSettings,
   Ready,
-  RoleKind,
   TraceEvent,
 } from "./events.ts";
 export { isUpToDate } from "./log.ts";
-export type { Progress } from "./progress.ts";
 export { Raft, type RaftStatus } from "./raft.ts";
 export {
   before,
@@ -92,7 +90,6 @@ export {
   type MessageOf,
   minIndex,
   type NodeId,
-  next,
   nodeId,
   type ProposalId,
   type ReadId,

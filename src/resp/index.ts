@@ -13,6 +13,5 @@
  * | plan.ts | a command as operations on counters |
  * | runner.ts, to-leader.ts | executes the operations, on this node or at the leader |
  */
-export { COMMANDS } from "./commands.ts";
-export type { PortUse } from "./info.ts";
+
 export { type RedisOptions, type RedisServer, serveRedis } from "./server.ts";

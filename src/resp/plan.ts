@@ -68,7 +68,7 @@ export interface CommandInput {
 }
 
 export const SYNTAX = "ERR syntax error";
-export const NO_INTEGER = "ERR value is not an integer or out of range";
+const NO_INTEGER = "ERR value is not an integer or out of range";
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const ASCII = /^[\x20-\x7e]*$/;

@@ -448,7 +448,7 @@ function listResult(outcome: Outcome): ListDone {
  * Converts a refusal to a Redis error. Some clients retry automatically on CLUSTERDOWN, so that code is used only if nothing was
  * changed. No client retries the other codes by itself.
  */
-export function toCommandError({ code, detail }: Pick<NodeRefusal, "code" | "detail">): CommandError {
+function toCommandError({ code, detail }: Pick<NodeRefusal, "code" | "detail">): CommandError {
   if (code === "OUTCOME_UNKNOWN")
     return new CommandError("UNKNOWNOUTCOME It may or may not have been carried out.");
   if (code === "NO_LEADER" || code === "SHUTTING_DOWN" || code === "READ_TIMEOUT")

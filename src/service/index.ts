@@ -17,8 +17,7 @@
  */
 /** Re-exported for callers, whose requests refer to members. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
-export { BatchingDelay } from "./batching-delay.ts";
-export { Bundler, resultOf, type SubmitBundle } from "./bundler.ts";
+export { Bundler, resultOf } from "./bundler.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export {
   type Charge,
@@ -26,10 +25,9 @@ export {
   networkOf,
   OwnLimits,
   type RateLimit,
-  type StreamKind,
 } from "./limits.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
-export { type Certificate, SecurePort, type SecurePortOptions } from "./secure-port.ts";
+export { type Certificate, SecurePort } from "./secure-port.ts";
 export {
   type ClusterEvent,
   COUNTS,

@@ -144,7 +144,7 @@ export type ScanQuery =
     };
 
 /** Sort by key (UTF-8 bytes), by ascending value or by descending value. Ties are sorted by key. */
-export type ScanOrder = "key" | "value" | "-value";
+type ScanOrder = "key" | "value" | "-value";
 
 export type QueryAnswer =
   | {

@@ -11,7 +11,7 @@ import { ANY_HEADERS } from "../../src/api/reference/response-headers.ts";
 import { ROUTES } from "../../src/api/routes/all.ts";
 
 /** Every documented answer as route and status, and also each of its media types and headers. */
-export function describedAnswers(): readonly string[] {
+function describedAnswers(): readonly string[] {
   const document = openApiDocument("", ROUTES);
   return Object.entries(document.paths).flatMap(([path, item]) =>
     Object.entries(item).flatMap(([method, operation]) =>

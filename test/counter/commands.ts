@@ -164,7 +164,7 @@ function half<T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> {
 }
 
 /** Of payloads whose times lie close together. */
-export const anyEnd: fc.Arbitrary<Expiry> = fc.oneof(
+const anyEnd: fc.Arbitrary<Expiry> = fc.oneof(
   fc.nat(200).map((at) => ({ at })),
   fc.nat(60).map((afterMs) => ({ afterMs })),
 );

@@ -2,7 +2,7 @@
 
 import type { NodePicture } from "../../src/client/index.ts";
 
-export type Status = NodePicture["status"];
+type Status = NodePicture["status"];
 
 export interface Change {
   readonly status?: Partial<Status>;

@@ -5,7 +5,7 @@ import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import type { ClusterView } from "../../src/dashboard/model/view.ts";
 import { type Change, changed, healthy, type Seat } from "./recorded.ts";
 
-export const NOW = 1_800_000_000_000;
+const NOW = 1_800_000_000_000;
 
 export function seats(count: number): readonly Seat[] {
   return Array.from({ length: count }, (_, at) => ({

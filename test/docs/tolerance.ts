@@ -33,7 +33,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** The lines without everything that may differ. */
-export function normalised(text: string): readonly string[] {
+function normalised(text: string): readonly string[] {
   const ruled = RULES.reduce(
     (changed, [pattern, replacement]) => changed.replace(pattern, replacement),
     text,

@@ -9,7 +9,7 @@ import { parseAllDocuments } from "yaml";
 
 const FOLDER = fileURLToPath(new URL("../../examples/kubernetes/", import.meta.url));
 
-export type Labels = Readonly<Record<string, string>>;
+type Labels = Readonly<Record<string, string>>;
 
 interface Manifest {
   readonly apiVersion: string;
@@ -26,10 +26,6 @@ export interface Service extends Manifest {
   };
 }
 
-export interface Budget extends Manifest {
-  readonly spec: { readonly maxUnavailable: number; readonly selector: { readonly matchLabels: Labels } };
-}
-
 export interface Secret extends Manifest {
   readonly stringData: Readonly<Record<string, string>>;
 }
@@ -38,7 +34,7 @@ export interface ConfigMap extends Manifest {
   readonly data: Readonly<Record<string, string>>;
 }
 
-export interface Variable {
+interface Variable {
   readonly name: string;
   readonly value?: string;
   readonly valueFrom?: {
@@ -53,7 +49,7 @@ interface Probe {
   readonly failureThreshold: number;
 }
 
-export interface Container {
+interface Container {
   readonly image: string;
   readonly securityContext: Readonly<Record<string, unknown>>;
   readonly command: readonly string[];

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-export const CORPUS: string = join(import.meta.dirname, "corpus");
+const CORPUS: string = join(import.meta.dirname, "corpus");
 const LINE_BYTES = 48;
 
 /** One input that was kept. */

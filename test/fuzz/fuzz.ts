@@ -30,7 +30,7 @@ export interface Tally {
 }
 
 /** An input that breaks a rule. */
-export interface Failure {
+interface Failure {
   /** The number of the input, from 0. Undefined if no single input is responsible. */
   readonly ordinal: number | undefined;
   readonly input: Buffer | undefined;

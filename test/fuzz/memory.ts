@@ -6,7 +6,7 @@ import { runInNewContext } from "node:vm";
 let collect: (() => void) | undefined = globalThis.gc;
 
 /** Collects garbage. This works without `--expose-gc`. */
-export function collectGarbage(): void {
+function collectGarbage(): void {
   if (collect === undefined) {
     setFlagsFromString("--expose-gc");
     collect = runInNewContext("gc") as () => void;

@@ -27,13 +27,13 @@ export interface Mutant {
   readonly changes: readonly Change[];
 }
 
-export interface Change {
+interface Change {
   readonly before: string;
   readonly after: string;
 }
 
 /** A section is malformed, or its text does not occur exactly once in the sources. */
-export class CatalogueError extends Error {
+class CatalogueError extends Error {
   override readonly name: string = "CatalogueError";
 }
 

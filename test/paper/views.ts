@@ -1,14 +1,8 @@
-/** One rule of the paper as one test, and ways to look at a cluster that the tests of several sections share. */
+/** Ways to inspect a cluster that the tests of several sections of the paper share. */
 
-import { it } from "vitest";
 import type { MessageKind, MessageOf } from "../../src/raft/index.ts";
 import type { Cluster, Filter } from "../raft/kit.ts";
 import { termsOf } from "../raft/words.ts";
-
-/** `sentence` is what the extended version of the paper says, in its words or close to them. */
-export function rule(section: string, sentence: string, test: () => void): void {
-  it(`§${section}: ${sentence}`, test);
-}
 
 /** The messages of one kind on the wire. */
 export function onWire<K extends MessageKind>(

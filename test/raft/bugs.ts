@@ -9,7 +9,7 @@ interface Elsewhere {
   readonly title: string;
 }
 
-export type Verdict =
+type Verdict =
   /** A test in this folder whose title begins with the number, and perhaps one of another layer. */
   { readonly tested: string; readonly also?: Elsewhere } | Elsewhere | { readonly absent: string };
 

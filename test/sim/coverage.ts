@@ -13,7 +13,7 @@ import type { Standing } from "./standing.ts";
 import { SqliteState } from "./state-table.ts";
 
 /** Each of these must happen in a large number of seeds. */
-export const COUNTED = [
+const COUNTED = [
   "elections",
   "crashes",
   "crashes with unsynced writes",

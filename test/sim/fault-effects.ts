@@ -93,7 +93,7 @@ export function crashSome(hurt: Hurt, fault: Fault): void {
     crash(hurt, fault, node);
 }
 
-export function crash(hurt: Hurt, fault: Fault, node: SimNode): void {
+function crash(hurt: Hurt, fault: Fault, node: SimNode): void {
   const { coverage } = hurt;
   if (!node.isUp) return;
   coverage.count("crashes");
@@ -411,7 +411,7 @@ interface Partition {
 }
 
 /** A partition into two sides. @param side the nodes of one side. */
-export function split(side: ReadonlySet<NodeId>): Partition {
+function split(side: ReadonlySet<NodeId>): Partition {
   return {
     counted: "partitions in two",
     words: `cut off: ${[...side].join(" ")}`,
@@ -420,7 +420,7 @@ export function split(side: ReadonlySet<NodeId>): Partition {
 }
 
 /** The same, but only in one direction. */
-export function oneWay(side: ReadonlySet<NodeId>, isHeard: boolean): Partition {
+function oneWay(side: ReadonlySet<NodeId>, isHeard: boolean): Partition {
   return {
     counted: "partitions one way",
     words: `cut off one way, ${isHeard ? "hearing nobody" : "heard by nobody"}: ${[...side].join(" ")}`,

@@ -10,7 +10,7 @@ import { createLog } from "../../src/store/log/wal.ts";
 import { readLog } from "../../src/store/log/wal-read.ts";
 import { type Contents, INITIAL_BASE, OWNER } from "./log-model.ts";
 
-export const CHILD: string = fileURLToPath(new URL("append-forever.ts", import.meta.url));
+const CHILD: string = fileURLToPath(new URL("append-forever.ts", import.meta.url));
 
 export function temporaryDirectory(): { readonly path: string; remove(): void } {
   const path = mkdtempSync(join(tmpdir(), "raftally-store-"));
@@ -26,7 +26,7 @@ export async function readContents(directory: string): Promise<Contents & { torn
   return { hardState: shape.hardState, base: shape.base, entries, tornBytes };
 }
 
-export interface Acked {
+interface Acked {
   readonly index: number;
   readonly chain: number;
 }

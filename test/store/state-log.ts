@@ -30,7 +30,7 @@ import { MemoryTable } from "../counter/memory-table.ts";
 export const CLUSTER = "test-cluster";
 
 /** A configuration of one voter whose address ends in `port`. */
-export function configurationAt(port: number): Configuration {
+function configurationAt(port: number): Configuration {
   const id = nodeId("n1");
   const member = {
     id,

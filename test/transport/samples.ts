@@ -29,7 +29,7 @@ const hex = (length: number): fc.Arbitrary<string> => fc.stringMatching(new RegE
 const text = anyText({ minLength: 1, maxLength: 30 });
 const entryId = fc.record({ index: anIndex, term: aTerm }, { noNullPrototype: true });
 
-export const configuration: fc.Arbitrary<Configuration> = fc.record(
+const configuration: fc.Arbitrary<Configuration> = fc.record(
   {
     voters: fc.array(node, { maxLength: 5 }),
     outgoing: fc.array(node, { maxLength: 5 }),
@@ -47,7 +47,7 @@ export const configuration: fc.Arbitrary<Configuration> = fc.record(
   { noNullPrototype: true },
 );
 
-export const meta: fc.Arbitrary<SnapshotMeta> = fc.record(
+const meta: fc.Arbitrary<SnapshotMeta> = fc.record(
   { index: anIndex, term: aTerm, chain: hash, configuration, configurationIndex: anIndex },
   { noNullPrototype: true },
 );
@@ -55,7 +55,7 @@ export const meta: fc.Arbitrary<SnapshotMeta> = fc.record(
 const entryBase = { index: anIndex, term: aTerm, chain: hash };
 const data = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ minLength: 250, maxLength: 300 }));
 
-export const entry: fc.Arbitrary<Entry> = fc.oneof(
+const entry: fc.Arbitrary<Entry> = fc.oneof(
   fc.record({ ...entryBase, kind: fc.constant("noop" as const) }, { noNullPrototype: true }),
   fc
     .record({ ...entryBase, kind: fc.constant("command" as const), data }, { noNullPrototype: true })
@@ -80,7 +80,7 @@ function body<K extends string, T>(
 }
 
 /** A table by kind. A new kind of message does not compile until it is added here. */
-export const bodies: Bodies = {
+const bodies: Bodies = {
   requestPreVote: body("requestPreVote", { last: entryId }),
   preVoteResponse: body("preVoteResponse", { granted: fc.boolean() }),
   requestVote: body("requestVote", { last: entryId, transfer: fc.boolean() }),

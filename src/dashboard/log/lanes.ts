@@ -4,7 +4,7 @@ import { formatInteger } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";
 
 /** The progress of an entry on a node. Each state includes the previous ones. */
-export type EntryState = "appended" | "stable" | "committed" | "applied";
+type EntryState = "appended" | "stable" | "committed" | "applied";
 
 export interface LogCell {
   readonly index: number;
@@ -21,7 +21,7 @@ export interface LogCell {
 }
 
 /** Consecutive cells of the same term. */
-export interface TermRun {
+interface TermRun {
   readonly term: number;
   readonly column: number;
   readonly columns: number;

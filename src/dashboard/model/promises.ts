@@ -3,7 +3,7 @@
 import type { NodePicture } from "../../client/index.ts";
 
 /** The totals of one node since its process started. */
-export interface NodeTotals {
+interface NodeTotals {
   readonly id: string;
   /** Changes that the node acknowledged. */
   readonly acknowledged: number;

@@ -3,7 +3,7 @@
  */
 
 /** A group of counters, or a single counter whose key is the prefix. */
-export interface TreeGroup {
+interface TreeGroup {
   readonly prefix: string;
   readonly sum: bigint;
   readonly counters: number;

@@ -21,7 +21,7 @@ export interface NodePosition extends Point {
 /** The gap between a node's shape and the ring that shows its election timer. */
 export const RING_GAP = 6;
 /** The height of a node's two lines of text. */
-export const LABEL_HEIGHT = 38;
+const LABEL_HEIGHT = 38;
 const NARROW = 480;
 const WIDTH_MIN = 240;
 

@@ -39,7 +39,7 @@ const CATEGORIES: Readonly<Record<string, MessageCategory>> = {
   snapshot: "snapshot",
 };
 
-export function categorize(kind: string): MessageCategory {
+function categorize(kind: string): MessageCategory {
   return CATEGORIES[kind] ?? "response";
 }
 

@@ -38,7 +38,7 @@ export interface SceneNode {
  * `cut`: both nodes respond to the page, and neither reaches the other. `halfCut`: only one of them reports a broken
  * link. `gone`: one node is silent, and the other cannot reach it. `unknown`: neither node reports on the link.
  */
-export type EdgeState = "open" | "cut" | "halfCut" | "gone" | "unknown";
+type EdgeState = "open" | "cut" | "halfCut" | "gone" | "unknown";
 
 export interface SceneEdge {
   readonly key: string;
@@ -84,7 +84,7 @@ function sceneNode(node: ViewedNode, edges: readonly SceneEdge[]): SceneNode {
   };
 }
 
-export function nodeAppearance(node: ViewedNode): Appearance {
+function nodeAppearance(node: ViewedNode): Appearance {
   const { statusSnapshot } = node;
   if (statusSnapshot === undefined) return "unheard";
   if (!node.fresh) return node.link === "connecting" ? "down" : "silent";
@@ -177,7 +177,7 @@ function edgeState(from: ViewedNode, to: ViewedNode, reports: readonly LinkRepor
 }
 
 /** Formats an age: "3 s", "2 min", "1 h". It has no fractions, so the text changes at most once a second. */
-export function ageText(ms: number): string {
+function ageText(ms: number): string {
   const seconds = Math.max(1, Math.round(ms / 1_000));
   if (seconds < 120) return `${seconds} s`;
   const minutes = Math.round(seconds / 60);

@@ -7,7 +7,7 @@ import type { EntryName } from "../entry-failure.ts";
 import { CorruptionError, NewerFormatError } from "../errors.ts";
 import { countField, MalformedJson, parseJsonText, parseObject, stringField } from "../json.ts";
 
-export const SKIP_FILE = "skipped.json";
+const SKIP_FILE = "skipped.json";
 const FORMAT = 1;
 
 export interface Skip extends EntryName {

@@ -34,7 +34,7 @@ export interface SkipResult extends EntryContent {
 }
 
 /** The entry must not be skipped on this node. The message says why, and what to do instead. */
-export class SkipRefused extends Error {
+class SkipRefused extends Error {
   override readonly name: string = "SkipRefused";
 }
 

@@ -9,7 +9,7 @@ import { WorkerClient } from "../worker.ts";
 import type { SnapshotCalls } from "./snapshot-worker.ts";
 
 /** The disk space that must stay free for writes to the log and the state during a copy. */
-export const SPARE_BYTES: number = 16 * 2 ** 20;
+const SPARE_BYTES: number = 16 * 2 ** 20;
 
 /**
  * Copies state.db from `source` to the new file `target`, fsyncs it, and returns its manifest.

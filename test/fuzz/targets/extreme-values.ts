@@ -30,7 +30,7 @@ export const extremeValues: Target = {
   open: async (): Promise<Subject> => ({ draw, feed, close: async () => undefined }),
 };
 
-export function drawSteps(prng: Prng): readonly Step[] {
+function drawSteps(prng: Prng): readonly Step[] {
   return Array.from({ length: prng.between(1, STEPS_MAX) }, () => drawStep(prng));
 }
 

@@ -143,7 +143,7 @@ function judgeElsewhere(status: number, text: string): { verdict: Verdict; code:
 }
 
 /** Checks that an answer is documented. */
-export function judge(
+function judge(
   response: Pick<Response, "status" | "headers">,
   method: string,
   text: string,

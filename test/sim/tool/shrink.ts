@@ -11,7 +11,7 @@ import { featuresOf } from "./features.ts";
 import { type Broken, type Trial, type TrialOptions, tryCase } from "./trial.ts";
 
 /** A failing case and how it fails. */
-export interface Found {
+interface Found {
   readonly case: Case & { readonly profile: Profile; readonly faults: NonNullable<Case["faults"]> };
   readonly broken: Broken;
   readonly trial: Trial;

@@ -7,7 +7,7 @@ import type { Done } from "./worker.ts";
  * Effective faults: those that hit something. For example, a partition alone proves nothing, but a leader cut off with
  * uncommitted entries does. They are reported beside the simulated hours, because idle time is cheap.
  */
-export const EFFECTIVE: readonly Counted[] = [
+const EFFECTIVE: readonly Counted[] = [
   "crashes with unsynced writes",
   "crashes that lost a write",
   "crashes that tore a batch",
