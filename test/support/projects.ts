@@ -11,13 +11,13 @@ export const QUICK: readonly string[] = [
   "test/chaos/checkers/{anomalies,verdicts,witness}.test.ts",
   "test/cli/{discovery,help,member,membership,operations}.test.ts",
   "test/dashboard/{*model,lanes,scene,verdict*}.test.ts",
-  "test/store/{change-history,outcome-index,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-room,wal-shape}.test.ts",
+  "test/store/{change-history,outcome-index,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-preallocation,wal-shape}.test.ts",
 ];
 
 /** Files that match {@link QUICK} but use processes, threads or disks. */
 export const NOT_QUICK: readonly string[] = [
   "test/access/file-modes.test.ts",
-  "test/api/{*cluster,docs,openapi,page}.test.ts",
+  "test/api/{*cluster,docs,openapi,page,zod-loading}.test.ts",
   "test/client/{browser,combine-real,real-node}.test.ts",
   "test/counter/releases.test.ts",
   "test/node/*.integration.test.ts",
