@@ -8,8 +8,9 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   throw error;
 });
 
-// Deny other users access to every file that a command creates. A umask also covers the files that SQLite creates
-// itself. The inner call is there because Node.js can read the current mask safely only by setting a new one.
+// Add 0o007 to the umask, so that users outside the owner's group cannot access the files that a command creates,
+// including SQLite's own files. The inner call returns the current mask, which Node.js can read safely only by setting
+// a new one.
 process.umask(process.umask(0o077) | 0o007);
 
 keepHangupIgnored();

@@ -69,8 +69,8 @@ export function findCommandHint(word: string): string | undefined {
 }
 
 /**
- * Translates a command line of another program, such as `decr k`. Returns undefined if its first words are not a known
- * alias.
+ * Translates a command line of another program, such as `decr k`, to the equivalent raftally command line. Returns
+ * undefined if `words` does not start with a known alias.
  */
 export function translateAlias(words: readonly string[]): readonly string[] | undefined {
   const [first = "", key, ...after] = words;
@@ -89,8 +89,8 @@ export function translateAlias(words: readonly string[]): readonly string[] | un
 }
 
 /**
- * Replaces `-h 10.0.0.1 -p 4000`, as used by redis-cli and psql, with --url. Returns undefined if the line has no such
- * host.
+ * Replaces `-h 10.0.0.1 -p 4000`, as used by redis-cli and psql, with --url. Returns undefined unless `-h` is followed
+ * by an IPv4 address or localhost.
  */
 export function translateHostFlags(words: readonly string[]): readonly string[] | undefined {
   const hostAt = words.indexOf("-h");
@@ -119,8 +119,8 @@ const FLAG_ALIASES: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Returns the flag in `known` for which `name` is an alias. A single letter also matches the only flag that starts with
- * it.
+ * Returns the flag in `known` for which `name` is an alias. If `name` is a single letter and exactly one known flag
+ * starts with that letter, that flag matches too.
  */
 export function findFlagAlias(name: string, known: readonly string[]): string | undefined {
   const alias = known.find((flag) => FLAG_ALIASES[flag]?.includes(name) === true);

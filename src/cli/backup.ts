@@ -1,6 +1,6 @@
 /**
- * `raftally backup`: copies the state of a running cluster to a temporary file, verifies it, and then gives it its
- * final name.
+ * `raftally backup`: copies the state of a running cluster to a temporary file, verifies the file, and then gives the
+ * file its final name.
  */
 
 import { existsSync, linkSync, renameSync, rmSync } from "node:fs";
@@ -58,7 +58,7 @@ export function printManifest(
 }
 
 interface CopyOptions {
-  /** Receives the warning that no node is ready. */
+  /** The terminal on which a warning is printed if no node is ready. */
   readonly terminal: Terminal;
   /** Called with the URL of the chosen node before the download starts. */
   readonly onNode?: (node: string) => void;
@@ -85,7 +85,10 @@ export async function copyState(
   await download(new NodeClient(node, { token }), part, signal);
 }
 
-/** Describes a backup. Every node that has applied the same index reports the same digest. */
+/**
+ * Returns the lines that describe a backup. They include the state digest, which is the same on every node that has
+ * applied the same log index.
+ */
 function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
   const { clusterId, meta, counters, revision, digest } = manifest;
   return [
@@ -100,12 +103,12 @@ function manifestJson(manifest: BackupManifest, file: string): Json {
   return { file, clusterId, index, term, counters, revision, digest, bytes, sha256, createdBy };
 }
 
-/** The initial timeout of a health probe. It doubles in each round, because the nodes may be busy. */
+/** The initial timeout of a node's health probe. It doubles with each pass over the nodes, because they may be busy. */
 const PROBE_TIMEOUT_MS = 3_000;
 
 /**
- * Returns the first ready node. If no node is ready, returns the first live node, which still has the state that it
- * applied.
+ * Returns the first node that passes /readyz. If no node does, returns the first node that passes /livez, because such
+ * a node can still supply the state that it has applied.
  */
 async function firstReady(
   urls: readonly string[],
@@ -182,8 +185,8 @@ export function explainBackupError(error: unknown): CommandFailure | undefined {
 }
 
 /**
- * Gives a temporary file its final name without overwriting anything: creating a hard link fails if the name exists. On
- * file systems without hard links, the file is renamed instead.
+ * Gives the temporary file `part` the name `file`. It uses a hard link, which fails instead of overwriting an existing
+ * file. On file systems without hard links, `part` is renamed instead.
  */
 export function publishFile(part: string, file: string): void {
   try {

@@ -47,11 +47,11 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
   return { cert, key, expiresMs };
 }
 
-/** Returns a warning if a client that connects to `url` would reject the certificate because of its names. */
+/** Returns a warning if the certificate does not cover the host of `url`, so that clients would reject it. */
 export function checkCertificateName({ cert }: Pick<Certificate, "cert">, url: string): string | undefined {
-  // A URL that is derived from --listen may be invalid, for example with the zone of an IPv6 address.
+  // A URL that is derived from --listen may be invalid, for example if it has an IPv6 zone ID such as `%eth0`.
   if (!URL.canParse(url)) return undefined;
-  // A URL has brackets around an IPv6 address, and clients ignore the final dot of a host name.
+  // Strip the brackets around an IPv6 address, and the final dot of a host name, which clients ignore.
   const host = new URL(url).hostname.replace(/^\[|[\].]$/g, "");
   const x509 = new X509Certificate(cert);
   if ((isIP(host) === 0 ? x509.checkHost(host) : x509.checkIP(host)) !== undefined) return undefined;
@@ -115,13 +115,15 @@ export interface CertificateWatch {
   /** The polling interval. */
   readonly everyMs: number;
   readonly onChange: (certificate: Certificate) => void;
-  /** Called when the files have changed but are invalid, once for each reason. */
+  /**
+   * Called when the certificate files have changed but are invalid. The same message is not reported twice in a row.
+   */
   readonly onProblem: (message: string) => void;
 }
 
 /**
- * Polls the certificate files for changes. A file watcher would miss replaced symlinks, and some file systems report no
- * changes. The timer does not keep the process alive.
+ * Polls the certificate files for changes. Polling is used because a file watcher would miss replaced symlinks, and
+ * some file systems emit no change events. The polling timer does not keep the process alive.
  * @returns a function that stops the polling.
  */
 export function watchCertificate(files: CertificateFiles, watch: CertificateWatch): () => void {

@@ -15,7 +15,7 @@ export interface Example {
 }
 
 export interface Command<Name extends string = string> {
-  /** One word, or two for a command of a group. */
+  /** The name as the user types it: one word, or two for a subcommand such as `member add`. */
   readonly name: string;
   /** Other names that are accepted. */
   readonly aliases?: readonly string[];
@@ -25,7 +25,10 @@ export interface Command<Name extends string = string> {
   readonly about: readonly string[];
   /** The names of the positional arguments, in order. A name in brackets is optional. */
   readonly positionals: readonly string[];
-  /** Options whose value may be given without the flag, as in `incr visits 5`. They are tried in this order. */
+  /**
+   * Options whose value may be given without the flag, as in `incr visits 5` for `--by 5`. An extra argument goes to
+   * the first of these options that accepts it.
+   */
   readonly unflagged?: readonly Name[];
   readonly options: Options;
   /** Overrides the defaults of shared options for this command. Values are written as on the command line. */
@@ -33,11 +36,15 @@ export interface Command<Name extends string = string> {
   readonly examples: readonly Example[];
   /** The exit codes that the help text lists. */
   readonly exits: readonly ExitName[];
-  /** True if the command runs nodes until it is stopped. A stalled reader of its output must not block it. */
+  /**
+   * True if the command runs nodes until it is stopped. Such a command gets non-blocking output, so that a stalled
+   * reader cannot block the process.
+   */
   readonly isLongRunning?: true;
   /**
-   * Returns the exit code. Every start loads all declarations, so load heavy modules here, with `import()`.
-   * @throws {UsageError} if the values contradict each other.
+   * Runs the command and returns its exit code. All command declarations are loaded whenever the program starts, so
+   * load heavy modules inside this function, with `import()`.
+   * @throws {UsageError} if the option values contradict each other.
    */
   readonly run: Run<Parsed>;
 }
@@ -54,7 +61,7 @@ export type ExitName =
   | "failed"
   | "refused"
   | "unknown"
-  /** The exit codes of `raftally doctor`. "blind" means that it could not examine anything. */
+  /** The last three are the exit codes of `raftally doctor`. "blind" means that it could not examine anything. */
   | "healthy"
   | "unhealthy"
   | "blind";
@@ -66,11 +73,12 @@ export function command<O extends Options>(
     readonly run: Run<Parsed<NoInfer<Values<O>>>>;
   },
 ): Omit<Command, "options"> & { readonly options: O } {
-  // The parser builds the values from these same options, so they have the type that `run` expects.
+  // The cast is safe: the parser builds the values from `declaration.options`, so they have the type that `run`
+  // expects.
   return declaration as unknown as Omit<Command, "options"> & { readonly options: O };
 }
 
-/** The parsed arguments of a command with the options `O`, for code outside its declaration. */
+/** The parsed arguments of a command with the options `O`, for functions outside the command's declaration. */
 export type ParsedBy<O extends Options> = Parsed<Values<O>>;
 
 /** The command line or an environment variable is invalid. The message is a sentence without a full stop. */
@@ -78,7 +86,9 @@ export class UsageError extends Error {
   override readonly name: string = "UsageError";
   /** The command whose help the error message points to. */
   readonly command: string | undefined;
-  /** The command line that the user probably meant: the same line with this one mistake corrected. */
+  /**
+   * The command line that the user probably meant: the typed line, with the mistake that this error reports corrected.
+   */
   readonly suggestion: readonly string[] | undefined;
 
   constructor(message: string, command?: string, suggestion?: readonly string[]) {
@@ -100,9 +110,9 @@ export interface Parsed<V = Readonly<Record<string, unknown>>> {
 }
 
 export const USUAL_EXITS: readonly ExitName[] = ["done", "failed", "refused"];
-/** A write can also end with an unknown outcome. */
+/** The exit codes of a command that writes. A write can also end with an unknown outcome, if its response is lost. */
 export const WRITE_EXITS: readonly ExitName[] = [...USUAL_EXITS, "unknown"];
-/** The defaults of commands that may copy the whole state, or wait for a node that does. */
+/** A longer default for --timeout, for commands that copy the whole state or wait for a node to copy it. */
 export const LONG_TIMEOUT_DEFAULTS = { timeout: "10m" } as const;
 
 /** Describes a valid key, for help texts and error messages. */

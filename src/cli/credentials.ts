@@ -1,6 +1,6 @@
 /**
- * Finds the token that a command sends: either the given token, or the operator token, which is derived from the
- * cluster secret. The secret itself is never sent.
+ * Finds the API token that a command sends: either the token that the user gave, or the operator token, which has all
+ * permissions and is derived from the cluster secret. The secret itself is never sent.
  */
 
 import { operatorToken } from "../access/index.ts";
@@ -13,8 +13,8 @@ import { StartRefusal } from "./output.ts";
 import { resolveSecret } from "./serve-config.ts";
 
 /**
- * The arguments of a command that needs credentials. The values are optional because no command has all of these
- * options.
+ * The arguments of a command that needs credentials. Every value is optional, because no command has all the options in
+ * `ClientValues`.
  */
 type ClientArguments = Parsed<Partial<ClientValues>>;
 
@@ -27,7 +27,10 @@ interface Credentials {
   readonly problem?: string;
 }
 
-/** Fills in the operator token if the command has a --token option and the cluster secret is known. */
+/**
+ * Sets the value of --token to the operator token, if the command has that option and its credentials are the cluster
+ * secret.
+ */
 export function withCredentials(original: Parsed): Parsed {
   if (!("token" in original.command.options)) return original;
   const parsed = withLocalClusterUrls(original);
@@ -38,8 +41,8 @@ export function withCredentials(original: Parsed): Parsed {
 
 /**
  * If --data is given without a URL, fills in the URLs of the local cluster in that directory. `raftally doctor` is
- * exempt, because there --data means to examine the directory. RAFTALLY_DATA is ignored, because it may be set for a
- * node on this machine.
+ * exempt, because its --data names a directory to examine. RAFTALLY_DATA does not count as --data here, because the
+ * variable may have been set for a node on this machine.
  */
 function withLocalClusterUrls(parsed: ClientArguments): ClientArguments {
   const { command, source, values } = parsed;
@@ -59,8 +62,9 @@ export function findSecret(parsed: ClientArguments): string | undefined {
 }
 
 /**
- * The order of precedence is: flags, RAFTALLY_TOKEN, the secret of the local cluster, a secret from the environment.
- * The local cluster comes before the environment because its secret is known to match its nodes.
+ * Returns the first credentials that are found, in this order: flags, RAFTALLY_TOKEN, the secret of the local cluster,
+ * a secret from the environment. The local cluster's secret comes before the environment's, because it is known to be
+ * the one that the local nodes use.
  */
 function findCredentials(parsed: ClientArguments): Credentials | undefined {
   const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;
@@ -73,8 +77,8 @@ function findCredentials(parsed: ClientArguments): Credentials | undefined {
 }
 
 /**
- * Reads the credentials from either the flags or the environment. An unusable variable is only noted in `problem`,
- * because it may be meant for a node.
+ * Reads the credentials from either the flags or the environment. An unusable environment variable may be meant for a
+ * node rather than for this command, so it is reported in the `problem` field instead of being thrown.
  * @throws {UsageError} if a flag is unusable.
  */
 function readCredentials(parsed: ClientArguments, source: "flag" | "environment"): Credentials | undefined {

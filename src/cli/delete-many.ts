@@ -9,7 +9,7 @@ import { displayKey } from "./output.ts";
 import { createClient, explainingErrors, omitUndefined } from "./request.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** The number of keys in each page that is listed and in each batch of deletes. */
+/** The number of keys per request, both when listing counters and when deleting them. */
 const BATCH_SIZE = 1_000;
 const SAMPLE_SIZE = 5;
 

@@ -48,8 +48,9 @@ export interface DiscoveryOptions {
 }
 
 /**
- * Returns a function that lists the seed addresses as host:port, without this node's own. Each call resolves the DNS
- * name again, so it finds nodes that were added since. A call rejects if the lookup fails and --join gives no address.
+ * Returns a function that lists the peer addresses from --join and --discover as host:port, except this node's own.
+ * Each call resolves the DNS name again, so it finds newly added nodes. A call rejects if the DNS lookup fails and
+ * --join gives no address.
  */
 export function discovery(options: DiscoveryOptions): () => Promise<readonly string[]> {
   const { join, discover } = options;
@@ -78,8 +79,8 @@ async function resolve(
 }
 
 /**
- * Returns a predicate that recognises this node's own addresses. If the node listens on all interfaces, these include
- * every IP address of the machine with that port.
+ * Returns a predicate that recognises this node's own addresses. If the node listens on all interfaces, every IP
+ * address of the machine counts as its own when combined with the listening port.
  */
 function ownAddressMatcher(
   own: readonly Address[],

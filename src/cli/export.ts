@@ -54,7 +54,8 @@ export async function exportCounters(
 }
 
 /**
- * Creates a scratch folder next to the backup, where there is likely room to unpack it. Returns `other` if that fails.
+ * Creates a scratch folder next to the backup, where there is likely room to unpack the backup. Returns `other` if the
+ * folder cannot be created.
  */
 function makeScratchFolder(backup: string, other: string): string {
   try {

@@ -1,4 +1,4 @@
-/** Texts about a log entry that stops a node, shared by `doctor`, `recover` and `skip-entry`. */
+/** Messages about a log entry that a node cannot apply, shared by the commands `doctor`, `recover` and `skip-entry`. */
 
 import type { EntryContent, EntryName } from "../node/index.ts";
 import { shellWord } from "./output.ts";
@@ -7,7 +7,7 @@ export function formatSkipCommand(directory: string, { index, chain }: EntryName
   return `raftally skip-entry --data ${shellWord(directory)} --index ${index} --chain-hash ${chain}`;
 }
 
-/** Says which writes a skip discards. */
+/** Describes the writes that are lost if the log entry is skipped with `raftally skip-entry`. */
 export function describeLoss({ commands, increments }: EntryContent): string {
   if (commands === undefined) return "A skip discards all commands in the entry, which cannot be decoded.";
   if (commands === 0) return "The entry holds no commands.";

@@ -90,7 +90,7 @@ function formatExample({ description: does, line }: Example): string[] {
   return [`  # ${does}`, ...line.split("\n").map((part) => `  ${part}`)];
 }
 
-/** Lays out `left` and `right` side by side. `right` starts at `column` and wraps within it. */
+/** Lays out `left` and `right` side by side. `right` is wrapped, and each of its lines is indented to `column`. */
 function twoColumns(left: string, right: string, column: number): string[] {
   const lines = wrap(right, column);
   return lines.map((line, at) => (at === 0 ? left.padEnd(column) + line.slice(column) : line));

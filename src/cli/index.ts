@@ -6,9 +6,9 @@
  *     parse.ts      parses the arguments and the environment, and suggests corrections (aliases.ts)
  *     help.ts       builds the help texts from the declarations
  *
- * To add a command or an option, edit the file of its group in commands/. Those files are loaded at every start, so a
- * command that needs much code, or the modules of a node, loads it with `import()` when it runs, and keeps its options
- * in commands/lazy-options.ts.
+ * To add a command or an option, edit the file of its group in commands/. Those files are loaded at every start. So a
+ * command with a large implementation, or one that needs the modules of a node, loads its implementation with
+ * `import()` when it runs, and keeps its options in commands/lazy-options.ts.
  */
 export { type Adapt, EXIT, UsageError } from "./command.ts";
 export { COMMANDS, GROUPS, OPTIONS } from "./commands.ts";

@@ -12,7 +12,7 @@ import { isatty } from "node:tty";
 const BUFFER_BYTES_MAX = 262_144;
 /** The delay before a failed write is retried. It doubles with each failure. */
 const RETRY_MS = { min: 5, max: 250 };
-/** How long the exiting process waits for the reader to take the buffered lines. */
+/** How long an exiting process waits for the reader of its output to take the buffered lines. */
 const EXIT_FLUSH_MS = 500;
 
 export class LogWriter {
@@ -77,7 +77,8 @@ export class LogWriter {
       try {
         written = writeSync(this.#fd, bytes);
       } catch {
-        // A full pipe (EAGAIN) or disk (ENOSPC) may have room later. A closed pipe (EPIPE) is retried too: it costs little.
+        // Retry later after any error. A full pipe (EAGAIN) or disk (ENOSPC) may have room by then, and retrying a
+        // closed pipe (EPIPE) costs little.
         return false;
       }
       this.#partial = written < bytes.length ? bytes.subarray(written) : undefined;
@@ -98,7 +99,7 @@ export class LogWriter {
     return bytes;
   }
 
-  /** Waits briefly for the reader, because the last lines explain why the process exits. */
+  /** Flushes the buffer, blocking for up to `EXIT_FLUSH_MS`, because the last lines explain why the process exits. */
   #flushAtExit(): void {
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
     const until = performance.now() + EXIT_FLUSH_MS;
@@ -107,9 +108,10 @@ export class LogWriter {
 }
 
 /**
- * Returns a descriptor whose writes do not block. Node.js makes a pipe or socket non-blocking when it opens the stream
- * for it (uv_pipe_open). It leaves terminals blocking, and Ctrl-S can pause a terminal, so a terminal is reopened with
- * O_NONBLOCK. Regular files have no non-blocking mode, but a write to a full disk fails immediately.
+ * Returns a descriptor for `fd` whose writes do not block. Node.js makes a pipe or socket non-blocking when
+ * `process.stdout` or `process.stderr` is first used (uv_pipe_open). Terminals stay blocking and can be paused with
+ * Ctrl-S, so a terminal is reopened with O_NONBLOCK. Regular files have no non-blocking mode, but a write to a full
+ * disk fails immediately.
  */
 function openNonBlocking(fd: 1 | 2): number {
   void (fd === 1 ? process.stdout : process.stderr);
@@ -117,7 +119,7 @@ function openNonBlocking(fd: 1 | 2): number {
   try {
     return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    // There is no /proc (as on macOS), or the terminal belongs to another user.
+    // Keep the blocking descriptor if there is no /proc (as on macOS), or if the terminal belongs to another user.
     return fd;
   }
 }

@@ -12,7 +12,7 @@ interface LogOptions {
   readonly format: LogFormat;
   /** The node ID, which is included in every JSON line. */
   readonly node: string;
-  /** Returns additional fields for each line. Fields of the line itself take precedence. */
+  /** Returns fields to add to every log line. If a log call passes a field of the same name, the call's value wins. */
   readonly extraFields?: () => object;
 }
 
@@ -22,7 +22,10 @@ export interface Log {
   readonly dropped: () => number;
 }
 
-/** Writes to standard output synchronously where there is room, so that the last line before an exit is not lost. */
+/**
+ * Opens a node's log on standard output. Lines are written synchronously unless the output is full, so that the last
+ * line before an exit is not lost.
+ */
 export function openLog({ level, format, node, extraFields = () => ({}) }: LogOptions): Log {
   const asText = format === "text" || (format === "auto" && process.stdout.isTTY === true);
   const options = {
@@ -35,7 +38,8 @@ export function openLog({ level, format, node, extraFields = () => ({}) }: LogOp
   const shown = (line: string): string => (asText ? `${textLine(line)}\n` : line);
   const gap = (lines: number): string => {
     let text = "";
-    // Format the message with a separate logger, because the main logger would queue it behind the buffered lines.
+    // Format the warning about dropped lines with a separate logger. The main logger would queue the warning behind the
+    // buffered lines.
     const write = (line: string): void => {
       text = shown(line);
     };

@@ -29,7 +29,9 @@ import { createClient, omitUndefined } from "./request.ts";
 import type { Terminal } from "./terminal.ts";
 import { url as readUrl } from "./values.ts";
 
-/** The steps that the commands add, promote, remove and replace share, for one run of a command. */
+/**
+ * The steps that `raftally member add`, `promote`, `remove` and `replace` share. Each invocation creates one instance.
+ */
 export class MemberSession {
   readonly change: MemberChange;
   readonly #client: RaftallyClient;
@@ -89,8 +91,8 @@ export class MemberSession {
   }
 
   async remove(request: Extract<MembershipChange, { kind: "remove" }>): Promise<void> {
-    // The ID is not a member. Send the request anyway, because only the cluster knows whether it was removed or never
-    // existed.
+    // If the ID is not a member, send the request once anyway. Only the cluster knows whether that node was removed
+    // earlier or never existed.
     if (roleOf(await this.members(), request.id) === undefined) {
       await this.change.contact((wait) => this.#client.change(request, wait));
       return;
@@ -133,7 +135,7 @@ function cannotAdd(url: string, why: string): CommandFailure {
   });
 }
 
-/** The part of the client that a change needs. */
+/** The methods of the client that a membership change needs. */
 export interface ChangeCalls {
   members(options: CallOptions): Promise<{ readonly members: readonly MemberView[] }>;
   change(change: MembershipChange, options: CallOptions): Promise<unknown>;
@@ -156,7 +158,10 @@ const POLL_MS = 250;
  */
 const ATTEMPT_MS = 3_800;
 const POLL_TIMEOUT_MS = 2_000;
-/** The timeout of a single request. It is short so that a mistyped URL is not retried for minutes. */
+/**
+ * The timeout for the first attempt of a request in `contact`. It is short so that a mistyped URL is not retried for
+ * minutes.
+ */
 const CONTACT_MS = 5_000;
 const LINK_MS = 2_000;
 /** A member counts as removed once the leader has not listed it in this many consecutive polls. */
@@ -186,10 +191,10 @@ export class MemberChange {
   }
 
   /**
-   * Sends a single request. If a node accepts the connection but does not respond, it is probably busy, so the request
-   * is repeated with all the remaining time.
+   * Sends one request by calling `send`. If a node accepts the connection but does not respond, the node is probably
+   * busy, so the request is repeated with all the time that remains until the deadline.
    * @throws {RaftallyError} if the request fails or is refused.
-   * @throws {CommandFailure} instead, if this command has already changed the membership.
+   * @throws {CommandFailure} in place of a RaftallyError, if this command has already changed the membership.
    */
   async contact<T>(send: (wait: CallOptions) => Promise<T>): Promise<T> {
     try {
@@ -243,7 +248,7 @@ export class MemberChange {
         if (!(error instanceof RaftallyError)) throw error;
         const members = await this.#fetchMembers();
         if (members !== undefined && done(members)) return members;
-        // If nothing listens there, the URL was probably mistyped: do not retry for minutes.
+        // If no node can be reached and no request timed out, the URL was probably mistyped. Do not retry for minutes.
         const isUnreachable = members === undefined && !hasTimedOut(error);
         isUnknown ||= error instanceof OutcomeUnknown;
         if (error instanceof Refused || isUnreachable || this.#isPastDeadline())
@@ -305,7 +310,8 @@ export class MemberChange {
       missing = member === undefined && members.some(({ leads }) => leads) ? missing + 1 : 0;
       if (missing >= MISSING_POLLS) throw this.#removedError(id);
       const line = member === undefined ? `no leader tells how far ${id} is; waiting` : formatCatchUp(member);
-      // Only the leader knows a learner's progress. If `match` is missing, the response came from another node.
+      // Only the leader knows a learner's progress. If `match` is missing, a follower responded, and the learner may
+      // still be behind.
       if (member?.role === "voter" || (line === undefined && member?.match !== undefined)) return;
       // The first connection to a new member takes a moment, so do not report it as unreachable yet.
       const linking = member?.reachable === false && performance.now() - startedMs < LINK_MS;

@@ -55,7 +55,8 @@ export function formatChange(members: readonly MemberView[]): string | undefined
 }
 
 /**
- * Describes the membership change in progress. Without a leader the change cannot finish by itself, so advice is added.
+ * Describes the membership change in progress. If there is no leader, adds advice, because the change then cannot
+ * finish by itself.
  */
 export function formatChangeWithAdvice(
   members: readonly MemberView[],

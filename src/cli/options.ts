@@ -24,11 +24,13 @@ import {
   wholeNumber,
 } from "./values.ts";
 
-/** An option of a command. The parser, the help text and the checks of the documents read it. */
+/**
+ * The declaration of a command's option. It is used by the parser, the help text, and the tests of the documentation.
+ */
 export interface Option<T> {
   /** The name of the flag, without the leading dashes. */
   readonly flag: string;
-  /** The environment variable that sets this option. Options that apply only to a single call have none. */
+  /** The environment variable that sets this option. Undefined for options that apply only to a single invocation. */
   readonly env: string | undefined;
   /** The name of the value in the help text, such as FILE. It is undefined for a boolean flag. */
   readonly placeholder: string | undefined;
@@ -50,14 +52,14 @@ export type Values<O extends Options> = { readonly [Name in keyof O]: O[Name]["f
 
 export const DEFAULT_DATA = "./data";
 
-/** Shorter secrets could be guessed. */
+/** The minimum length of the cluster secret. A shorter secret could be guessed. */
 export const SECRET_CHARACTERS_MIN = 16;
 
 const LISTEN: Address = { host: "127.0.0.1", port: 4000 };
 const LISTEN_PEER: Address = { host: "127.0.0.1", port: 4100 };
 const URL: readonly string[] = ["http://127.0.0.1:4000"];
 
-/** Options of more than one command. Declare any other option in its command. */
+/** The options that several commands use. An option that only one command uses is declared with that command. */
 export const SHARED = {
   help: toggle("help", "Show this text."),
   version: toggle("version", "Print the version of raftally and of Node.js."),

@@ -32,7 +32,10 @@ export const CONSOLE: Terminal = {
   },
 };
 
-/** The returned screen truncates long lines so that they do not wrap, and clears what remains of the previous frame. */
+/**
+ * Returns a screen that redraws in place. It truncates long lines so that they do not wrap, and clears what remains of
+ * the previous frame.
+ */
 function createScreen(stream: NodeJS.WriteStream): Screen {
   const { rows, columns } = stream;
   const show = (lines: readonly string[]): void => {
@@ -118,9 +121,9 @@ export function shellWord(text: string): string {
 }
 
 /**
- * Explains an error of the client, and rethrows any other error.
+ * Turns a `RaftallyError` into an explanation for the user. Rethrows any other error.
  * @param operation what the command tried to do, as in `increment "visits"`.
- * @param advise may return advice specific to the command, which replaces the general advice.
+ * @param advise may return command-specific advice, which replaces the general advice.
  */
 export function explain(
   operation: string,
@@ -164,14 +167,16 @@ function explainByType(operation: string, error: RaftallyError): Explanation {
   };
 }
 
-/** If a write hit a limit on a counter that has a TTL, advises retrying when the counter expires. */
+/**
+ * If a write was refused by its --min or --max and the counter has a TTL, advises retrying when the counter expires.
+ */
 function waitAdvice({ limit }: Refused): string | undefined {
   if (limit?.expiresAt === undefined) return undefined;
   const rest = limit.remaining === 0n ? "" : `; until then, ${limit.remaining} would still fit`;
   return `again at ${limit.expiresAt}, when the counter ends${rest}`;
 }
 
-/** Returns true if a node accepted a connection but did not respond, which means that it is busy or paused. */
+/** Returns true if a node accepted a connection but did not respond. Such a node is busy or paused. */
 export function hasTimedOut({ attempts }: Pick<RaftallyError, "attempts">): boolean {
   return attempts.some(({ result }) => result.startsWith("no answer in"));
 }

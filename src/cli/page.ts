@@ -20,8 +20,9 @@ function vitePath(root: string): string {
 }
 
 /**
- * Returns the API's options for serving the dashboard.
- * @param environment the process environment, in which a launcher passes the URL and token of its control server.
+ * Returns the options with which the HTTP API serves the dashboard.
+ * @param environment the process environment, in which `raftally cluster --chaos` passes the URL and token of its
+ * control server.
  * @param host the host on which the node listens for clients.
  */
 export function pageOptions(environment: NodeJS.ProcessEnv, host: string): PageOptions {
@@ -47,7 +48,8 @@ export function hasPage(root: string = ROOT): boolean {
 }
 
 /**
- * Builds the dashboard in a clone of the repository, if it is missing. An outdated build is not detected.
+ * Builds the dashboard if it has not been built and `root` is a clone of the repository. An outdated build is not
+ * detected.
  * @param warn receives a message if the dashboard cannot be built.
  * @param root the root of the repository or of the installed package.
  */
@@ -70,8 +72,8 @@ export async function buildPageIfMissing(
 }
 
 /**
- * Builds in a temporary folder and renames it atomically, because several launchers may build at once while nodes serve
- * the files.
+ * Builds the dashboard in a temporary folder and renames the folder atomically. Several `raftally cluster` processes
+ * may build at once, while running nodes serve the files.
  */
 async function build(root: string): Promise<void> {
   await mkdir(join(root, "dist"), { recursive: true });

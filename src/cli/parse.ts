@@ -48,7 +48,10 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
   return { kind: "run", parsed: evaluate(command, assignPositionals(command, line), environment) };
 }
 
-/** Rejects `-h HOST` if the same line would be valid with --url. In all other cases `-h` shows the help. */
+/**
+ * Rejects `-h HOST` (as in redis-cli) and suggests --url, if the line would be valid with --url. Otherwise `-h` shows
+ * the help.
+ */
 function refuseHost(argv: readonly string[], environment: Environment): void {
   const withUrl = translateHostFlags(argv);
   if (withUrl === undefined) return;
@@ -57,8 +60,9 @@ function refuseHost(argv: readonly string[], environment: Environment): void {
 }
 
 /**
- * Applies the suggestions of successive usage errors until the command line is valid.
- * @returns the corrected line, or undefined if the suggestions do not lead to a valid line.
+ * Applies the correction that `refusal` suggests, and then the corrections of any further usage errors, until the
+ * command line is valid.
+ * @returns the corrected line, or undefined if the corrections do not lead to a valid line.
  */
 export function suggestedLine(refusal: UsageError, environment: Environment): readonly string[] | undefined {
   let line = refusal.suggestion;
@@ -83,8 +87,8 @@ function isHelp(word: string | undefined): boolean {
 }
 
 /**
- * Returns the options that precede the command, as kubectl and etcdctl allow. Stops at a flag that is unknown, or that
- * takes a value in some commands but not in others.
+ * Returns the options that precede the command name, an order that kubectl and etcdctl also accept. Stops at a flag
+ * that is unknown, or that takes a value in some commands but not in others.
  */
 function leadingFlags(argv: readonly string[]): readonly string[] {
   let end = 0;
@@ -214,8 +218,8 @@ function readLine(command: Command, argv: readonly string[]): Line {
 }
 
 /**
- * Normalises known flags to two dashes. Users may type one dash, as for Go programs, or paste the long dash into which
- * a word processor turns two.
+ * Normalises known flags to two dashes. Users may type one dash, as for Go programs, or paste a long dash that a word
+ * processor has substituted for `--`.
  */
 function withTwoDashes(argv: readonly string[], byFlag: ReadonlyMap<string, unknown>): readonly string[] {
   const end = argv.indexOf("--");
@@ -292,8 +296,8 @@ function unknownFlag(
     (word) => word.replace(/^\[|\]$/g, "").toLowerCase() === name,
   );
   if (position >= 0 && given !== undefined) {
-    // A positional argument was given as a flag. Suggest it without the flag: the first argument at the front, others
-    // at the end.
+    // A positional argument was given as a flag, as in `--key visits`. Suggest the bare value: before the other
+    // arguments if it is the command's first positional, and after them otherwise.
     const rest = args.toSpliced(index, inlineValue === true ? 1 : 2);
     const words = position === 0 ? [given, ...rest] : [...rest, given];
     const hint = `: ${command.positionals[position]} stands without one`;
@@ -303,8 +307,8 @@ function unknownFlag(
   const near = findFlagAlias(name, known) ?? (owner === undefined ? suggest(name, known) : undefined);
   if (near === undefined) {
     if (owner === undefined) return new UsageError(message, command.name);
-    // Suggest the other command, as for `get --prefix a:`, only if both are reads. A mistyped option must never suggest
-    // a write.
+    // Suggest running the command that has this option, such as `list` for `get --prefix a:`, only if both commands are
+    // reads. A mistyped option must never lead to a suggested write.
     const bothRead = [command, owner].every(({ options }) => "consistency" in options);
     const line = bothRead ? [owner.name, ...args] : undefined;
     return new UsageError(`${message}; it belongs to raftally ${owner.name}`, command.name, line);
@@ -318,8 +322,8 @@ function didYouMean(suggestion: string | undefined): string {
 }
 
 /**
- * Checks the number of positional arguments. An extra argument may be the value of an option that is listed in
- * `unflagged`.
+ * Checks the number of positional arguments. An extra argument becomes the value of an option that may be given without
+ * its flag (`Command.unflagged`), if such an option accepts it.
  */
 function assignPositionals(command: Command, { args, flags, positionals: given }: Line): Line {
   const { name, positionals } = command;
@@ -398,7 +402,7 @@ function correctExtraArgument(
   return undefined;
 }
 
-/** Chooses the article by pronunciation: an ID, an OLD, but a URL. */
+/** Returns "a" or "an" for a placeholder. U is left out of the vowels because of "a URL". */
 function article(word: string): string {
   return /^[AEIO]/.test(word) ? "an" : "a";
 }
@@ -433,7 +437,10 @@ function corrected(args: readonly string[], at: number, value: string): readonly
   return flag === undefined ? args.with(at + 1, value) : args.with(at, `${flag}=${value}`);
 }
 
-/** @param own the command's override of the option's default, as text. */
+/**
+ * Returns the value of an option that was not given.
+ * @param own the command's override of the option's default, as text.
+ */
 function defaultValue<T>(option: Option<T>, own: string | undefined): T {
   const read = own === undefined ? undefined : option.read(own);
   return read?.ok === true ? read.value : option.fallback;

@@ -6,14 +6,14 @@
 import { visible } from "../base/index.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** The comma before the next URL or member (`n2=host:4100@…`) of a list. */
+/** Matches a comma that separates two items of a list of URLs or of members (`n2=host:4100@…`). */
 const LIST_SEPARATOR = /,(?=\s*(?:[\w+]+:\/\/|[\w.-]+=[^,@]*:\d+@))/;
 
-/** Each pattern matches a secret together with its delimiter, and is paired with the text that replaces both. */
+/** Pairs of a pattern and its replacement. Each pattern matches a secret with its delimiter (`password=` or `@`). */
 const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(?<=[?&])password=[^&]+/, "password=***"],
-  // Credentials before an @ in a URL. An @ is left alone if a scheme follows it (as in --members), or if it is in the
-  // path and no colon precedes it.
+  // Credentials before an @ in a URL. The pattern skips an @ that is followed by a scheme (as in --members), and an @
+  // in the path that has no colon before it.
   [/(?<=:\/\/)(?:[^/]*:.*|[^/]+)@(?![\w+]+:\/\/)/s, "***@"],
   // Credentials without a scheme, as in user:password@host:port.
   [/(?<=^(?:--[a-z-]+=)?)[^:=]*:(?!\/\/).+@(?=[^@/]+:\d+$)/s, "***@"],

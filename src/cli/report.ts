@@ -1,4 +1,4 @@
-/** Messages from a `serve` process to the launcher that started it, over Node's IPC channel. */
+/** Messages from a `raftally serve` process to its launcher (`raftally cluster`), over the IPC channel of Node.js. */
 
 type Report =
   /** The node is ready to serve clients. */
@@ -12,7 +12,8 @@ export function isSupervised(): boolean {
 }
 
 export function sendReport(report: Report): void {
-  // Ignore errors: if the launcher has just died, the process learns that from the closed channel.
+  // The empty callback ignores send errors. If the launcher has just died, this process gets a "disconnect" event
+  // anyway.
   if (process.connected === true) process.send?.(report, undefined, undefined, () => {});
 }
 

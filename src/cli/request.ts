@@ -22,8 +22,8 @@ export function createClient({
 }
 
 /**
- * Runs `action` and returns its exit code. If it fails, prints an explanation (as JSON with --json) and returns the
- * error's exit code.
+ * Runs `action` and returns its exit code. If `action` throws, prints an explanation (as JSON with --json) and returns
+ * the exit code for that error.
  */
 export async function explainingErrors(
   parsed: Parsed<ClientValues>,

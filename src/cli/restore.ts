@@ -119,8 +119,8 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
     );
   }
   const outlook = await preservingOwner(directory, () => recoveryOutlook(directory));
-  // A cluster ID from the environment is usually that of the lost cluster, left over from the service's settings.
-  // Ignore it then.
+  // Ignore RAFTALLY_CLUSTER_ID if it names the lost cluster, or if an interrupted recovery is resumed. The variable is
+  // usually left over from the settings of the old node.
   const isOwn = parsed.source("clusterId") === "environment";
   const lost = outlook === undefined || outlook.identity.clusterId === parsed.values.clusterId;
   let clusterId = isOwn && lost ? undefined : parsed.values.clusterId;
@@ -142,7 +142,10 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
   return EXIT.done;
 }
 
-/** A recovery keeps uncommitted entries too, so the entry may be skipped for it even if it was never committed. */
+/**
+ * Builds the error for a log entry that prevents a recovery. It suggests `skip-entry` even for an uncommitted entry,
+ * because a recovery applies uncommitted entries too.
+ */
 function refuseFailingEntry(directory: string, { details }: EntryFailure): StartRefusal {
   const upgrade = details.isUnreadable
     ? " If a newer version of Raftally wrote it, recover with that version."
@@ -281,8 +284,9 @@ function flagsFromArguments({ values, source }: ParsedBy<typeof RESTORE_OPTIONS>
 }
 
 /**
- * Derives the address flags from the member's advertised addresses. An IP address becomes a listen address. A host name
- * is only advertised, because the node may not be able to listen on it.
+ * Derives the address flags of `raftally serve` from the member's advertised addresses. An IP address is used with
+ * --listen or --listen-peer. A host name is used only with --advertise or --advertise-peer, because the node may not be
+ * able to listen on that name.
  */
 export function flagsFromAddresses({ peer, api }: MemberAddress): AddressFlags {
   const { protocol, hostname, port, host, pathname } = new URL(api);

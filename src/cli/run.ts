@@ -39,8 +39,8 @@ export async function runCommandLine(
       return EXIT.refused;
     }
     if (!(error instanceof UsageError)) throw error;
-    // Error messages may truncate or quote an argument, which would defeat the redaction. So parse again with redacted
-    // arguments.
+    // An error message may truncate or quote an argument, and a password in it would then escape the masking. So parse
+    // the masked arguments again, and print that error instead.
     const redacted = Object.fromEntries(variables.map(([name, text]) => [name, redact(text)]));
     const shown = findUsageError(argv.map(redact), { ...environment, ...redacted }) ?? error;
     terminal.error(`raftally: ${shown.message}`);
@@ -97,7 +97,8 @@ function helpText(about: Command | CommandGroup | undefined): string {
 }
 
 /**
- * Internal variables. A launcher with `--chaos` sets the first two for the dashboard, and signals.ts sets RAFTALLY_HUP.
+ * Internal variables, which are not reported as unknown. `raftally cluster --chaos` sets the first two for the
+ * dashboard, and signals.ts sets RAFTALLY_HUP.
  */
 const FROM_LAUNCHER: readonly string[] = ["RAFTALLY_CONTROL_URL", "RAFTALLY_CONTROL_TOKEN", "RAFTALLY_HUP"];
 
@@ -118,8 +119,9 @@ export function strayVariables(environment: Environment): readonly string[] {
 }
 
 /**
- * Returns a warning if variables of this command are set but empty. They count as unset, because Compose files pass
- * unset variables on as empty strings. In a shell, an empty variable is usually a mistake.
+ * Returns a warning if environment variables of this command are set but empty. Empty variables count as unset, because
+ * Docker Compose passes unset variables on as empty strings. They still get a warning, because in a shell an empty
+ * variable is usually a mistake.
  */
 export function emptyVariables({ command, source }: Parsed, environment: Environment): string | undefined {
   const found = Object.entries(command.options).flatMap(([name, { env, flag, fallbackText }]) => {

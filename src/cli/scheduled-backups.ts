@@ -25,7 +25,7 @@ const BACKUP_NAME = /^raftally-([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-
 const DEFAULT_KEEP = 28;
 /** A failed backup is retried after this delay, or after `--every` if that is shorter. */
 const RETRY_MS = 60_000;
-/** The alert fires if the next backup is overdue by more than this. */
+/** The cluster's alert for a missed backup fires if the next backup is overdue by more than this many ms. */
 const ALERT_GRACE_MS = 600_000;
 
 /**
@@ -113,11 +113,14 @@ function latestBackupTime(folder: string): number | undefined {
 }
 
 const LEFTOVER = /^(?:raftally-.+Z\.backup\.part|\.raftally-trial-.+)$/;
-/** Temporary files are deleted only above this age, because newer ones may belong to another running process. */
+/**
+ * A temporary file is deleted only if it is older than this, because a newer one may belong to another running backup.
+ */
 const LEFTOVER_AGE_MS = 86_400_000;
 
 /**
- * Deletes the temporary files of processes that were killed during a backup. Each can be as large as the whole state.
+ * Deletes the temporary files of processes that were killed during a backup. Each file can be as large as the cluster's
+ * whole state.
  */
 function removeLeftovers(folder: string, terminal: Terminal): void {
   for (const name of readdirSync(folder).filter((one) => LEFTOVER.test(one))) {
@@ -208,7 +211,7 @@ function runPostCommand(file: string, command: string, signal: AbortSignal): Pro
   });
 }
 
-/** Announces to the cluster when the next backup is due, so that an alert fires if it is missed. */
+/** Tells the cluster when the next backup is due, so that an alert fires if that backup is missed. */
 async function announce(
   { values: { url, token, every = 0 } }: ParsedBy<typeof BACKUP_OPTIONS>,
   terminal: Terminal,

@@ -9,18 +9,18 @@ import { type ReadFile, resolveNextSecret, resolveSecret } from "./serve-config.
 type SecretValues = Pick<ServeValues, "secret" | "secretFile" | "nextSecretFile">;
 
 interface SecretWatch {
-  /** The secrets that are accepted at the start. The first is the one that this node uses itself. */
+  /** The secrets that the node accepts when the polling starts. The node authenticates itself with the first one. */
   readonly current: readonly string[];
   /** The polling interval. */
   readonly everyMs: number;
   readonly onChange: (secrets: readonly string[]) => void;
-  /** Called when a file has changed but is invalid, once for each reason. */
+  /** Called when a secret file has changed but is invalid. The same message is not reported twice in a row. */
   readonly onProblem: (message: string) => void;
 }
 
 /**
- * Returns the secrets to accept. During a rotation (while there is a next secret), all previously accepted secrets stay
- * valid, because a node whose files have not changed yet may know no other.
+ * Returns the cluster secrets to accept from peers. During a rotation (while `next` is set), all previously accepted
+ * secrets stay valid, because a peer whose files have not been updated yet may know only an old secret.
  */
 export function acceptedSecrets(
   accepted: readonly string[],

@@ -23,7 +23,7 @@ import {
 /** The configuration of one node. */
 export interface ServeConfig {
   readonly id: string;
-  /** Undefined only for a joining node, which learns the ID from the cluster. */
+  /** Undefined only for a joining node, which learns the cluster ID from the cluster that it joins. */
   readonly clusterId: string | undefined;
   /** The initial members, including this node. For a joining node, the list contains only this node. */
   readonly members: readonly MemberAddress[];
@@ -52,7 +52,7 @@ interface JoinConfig {
   readonly as: JoinAs;
   /** Returns the current peer addresses to contact. */
   readonly seeds: () => Promise<readonly string[]>;
-  /** The seeds as they were given on the command line. They are logged under this name. */
+  /** The addresses from --join and --discover as text, for the log field `told`. */
   readonly told: string;
 }
 
@@ -104,7 +104,10 @@ export function serveConfig(values: ServeValues, host: string = hostname()): Ser
   return { id, clusterId, newCluster, ...membership, ...rest };
 }
 
-/** @param own the URL of this node. */
+/**
+ * Checks the TLS options. Returns undefined if TLS is off.
+ * @param own the URL of this node.
+ */
 function resolveTls(
   { tlsCert: cert, tlsKey: key, tlsOnly: only }: ServeValues,
   own: string,
@@ -125,8 +128,8 @@ function resolveTls(
 }
 
 /**
- * Rejects --new-cluster where it has no use. If the flag were passed routinely, it would no longer protect against a
- * lost disk.
+ * Rejects --new-cluster for a node that joins a cluster or has other initial members. If operators passed the flag
+ * routinely, a node that lost its disk would start an empty cluster instead of being refused.
  */
 function refuseNeedlessNewCluster({ newCluster }: ServeValues, { members, join }: Membership): void {
   if (!newCluster) return;
@@ -143,7 +146,7 @@ function usageError(message: string, command = "serve"): UsageError {
   return new UsageError(message, command);
 }
 
-/** Derives the node ID from the host name, which is how containers, pods and many other machines are identified. */
+/** Derives the node ID from the first label of the host name, which usually identifies a container, pod or machine. */
 function idFromHost(host: string): string {
   const [label = ""] = host.toLowerCase().split(".");
   if (parseId(label).ok) return label;
@@ -184,7 +187,7 @@ function joinOrBootstrap(id: string, values: ServeValues): Membership {
   };
 }
 
-/** Returns the members of the new cluster. The advertised addresses override this node's own entry. */
+/** Returns the members of the new cluster. --advertise and --advertise-peer override this node's entry in --members. */
 function initialMembers(id: string, values: ServeValues): readonly MemberAddress[] {
   const { members, advertise, advertisePeer } = values;
   if (members === undefined) return [ownAddress(id, values)];
@@ -230,8 +233,8 @@ export function reachableOwnAddress(id: string, values: AddressValues, command?:
 }
 
 /**
- * Returns the secret from --secret or --secret-file. Suspicious quotes or encodings cause a warning but are not
- * corrected, because running nodes use the same uncorrected secret and would reject any other.
+ * Returns the secret from --secret or --secret-file. Surrounding quotes or a UTF-16 file cause a warning but are not
+ * corrected, because running nodes already use the uncorrected secret and would reject the corrected one.
  */
 export function resolveSecret(
   { secret, secretFile }: Pick<ServeValues, "secret" | "secretFile">,
@@ -300,7 +303,10 @@ function readSecret(path: string, read: ReadFile): Buffer {
   }
 }
 
-/** Without a secret, anyone who reaches a peer port could vote and write. */
+/**
+ * Requires a secret unless all peer addresses are loopback. Without a secret, anyone who reaches a peer port could vote
+ * and write.
+ */
 function refuseOpenPeers(secret: string, addresses: readonly string[]): void {
   if (secret !== "") return;
   const open = addresses.find((text) => {

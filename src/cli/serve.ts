@@ -52,7 +52,7 @@ export async function serve(
   const config = serveConfig(await withStoredIdentity(parsed.values));
   for (const warning of config.warnings) terminal.error(`raftally: warning: ${warning}`);
   const { logLevel: level, logFormat: format } = parsed.values;
-  // The log is opened before the server exists, and the first lines are written before the node has a role and a term.
+  // `server` is assigned after the log is opened, because it needs the log. Early log lines have no role or term.
   let server: Server | undefined;
   const log = openLog({ level, format, node: config.id, extraFields: () => server?.roleAndTerm ?? {} });
   server = new Server(config, parsed.values, { log, terminal, adapt });
@@ -84,31 +84,35 @@ async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
 
 /**
  * V8 flags that tune a node's garbage collection. Unlike NODE_FLAGS, they can be set at run time, and they also apply
- * to running threads. They are set after the front-end thread has loaded, because after a flag changes, V8 recompiles
- * the built-in modules of Node.js for each new thread. If V8 does not know a flag, it prints a warning to standard
- * error and continues.
+ * to running threads. They are set only after the front-end (HTTP) thread has loaded, because once a flag has changed,
+ * V8 recompiles the built-in modules of Node.js for each new thread. For an unknown flag, V8 prints a warning to
+ * standard error and continues.
  */
 export const SERVE_FLAGS: readonly string[] = [
-  // With pretenuring, V8 allocates directly in the old generation at sites whose objects have lived long. After a burst
-  // of requests it permanently misjudges the per-request objects, and their garbage then waits for full collections.
-  // With 256 callers, a leader handled either 26,000 or 34,000 increments a second, depending on its first seconds.
+  // With pretenuring, V8 allocates objects directly in the old generation if earlier objects from the same code lived
+  // long. After a burst of requests, V8 permanently treats per-request objects that way, so they are freed only by full
+  // collections. With pretenuring and 256 clients, a leader handled either 26,000 or 34,000 increments a second,
+  // depending on the load in its first seconds.
   "--no-allocation-site-pretenuring",
-  // Let each thread collect its own young generation. Helper threads do not make that cheaper, and they take cores from
-  // the log and the state machine.
+  // Let each thread collect its own young generation. V8's helper threads do not make a collection cheaper, and they
+  // take cores away from the threads of the log and the state machine.
   "--no-parallel-scavenge",
   // Collect the old generation when it has doubled since the last collection. By default it may grow up to fourfold.
   "--heap-growing-percent=100",
 ];
 
 /**
- * Limits the young generation of threads that start after this flag is set. The store's threads create few long-lived
- * objects, so 8 MiB is enough for them. The front-end thread needs the size from NODE_FLAGS, and starts earlier.
+ * A V8 flag that limits the young generation to 8 MiB (two semi-spaces of 4 MiB) in threads that start after it is set.
+ * That is enough for the store's threads, which create few long-lived objects. The front-end thread starts earlier, and
+ * keeps the size from NODE_FLAGS that it needs.
  */
 export const STORE_FLAG = "--max-semi-space-size=4";
 
 const OPEN_ACCESS_WARNING =
   "everybody who reaches this node may change every counter; raftally token create and raftally access require change that";
-/** The interval at which the node retries reading the access settings, to decide whether to log the warning above. */
+/**
+ * The interval at which the node retries reading the access settings, to decide whether to log `OPEN_ACCESS_WARNING`.
+ */
 const ACCESS_POLL_MS = 5_000;
 
 /** Why a running node stops: on request, or because of a fatal error. */
@@ -208,7 +212,8 @@ class Server {
   #watchProcess(): () => void {
     const requestStop = (why: string): void => this.#stop({ kind: "requested", why });
     const broken = (error: unknown): void => this.#fail(error);
-    // Ctrl-C in a terminal signals the whole process group. Under a launcher, wait for the launcher's SIGTERM instead.
+    // Ctrl-C in a terminal signals the whole process group. If `raftally cluster` started this node, ignore that signal
+    // and wait for the SIGTERM that `raftally cluster` sends.
     const removeSignalListeners = onStopSignal((signal) => {
       if (signal !== "SIGTERM" && isSupervised()) return;
       // A second signal exits at once. Acknowledged writes are already on disk.
@@ -318,7 +323,9 @@ class Server {
     };
   }
 
-  /** Listens until the process ends, so that a node that is stopping still answers. */
+  /**
+   * Opens the --listen-probes port. It stays open until the process ends, so that a stopping node still answers probes.
+   */
   async #listenForProbes(service: LocalService, frontEnd: FrontEnd): Promise<void> {
     const { listenProbes } = this.#values;
     if (listenProbes === undefined) return;
@@ -335,8 +342,8 @@ class Server {
   }
 
   /**
-   * Warns if a node that is reachable from the network allows everything without a token. The settings can be read only
-   * once the cluster has formed, so the read is retried.
+   * Warns if a node that is reachable from the network allows everything without a token. The access settings cannot be
+   * read until the cluster has formed, so the read is retried.
    */
   async #warnIfOpen(service: LocalService): Promise<void> {
     const { host } = this.#config.listen;
@@ -446,7 +453,7 @@ class Server {
 const CERTIFICATE_POLL_MS = 5_000;
 const SECRETS_POLL_MS = 2_000;
 const CRASH_GRACE_MS = 200;
-/** Additional time for requests that are forwarded to the leader. */
+/** A follower that forwards a write waits for the leader's response this much longer than --write-timeout. */
 const FORWARD_GRACE_MS = 1_000;
 /** Logged the first time that a Prometheus scrape exceeds the limit on exported counters. */
 const EXPORT_LIMIT_WARNING =
@@ -491,7 +498,7 @@ function isRefusal(error: unknown): error is Error {
 
 /**
  * Requires --new-cluster before a single node bootstraps from an empty directory. Such a node has no peer that could
- * report that it was a member before, so only the operator knows whether this is a first start or a lost disk.
+ * remember it as an earlier member, so only the operator knows whether this is a first start or a lost disk.
  * @returns `isFlagUnused`: true if `--new-cluster` was given although the directory already holds a node.
  * @throws {IdentityError} if the directory cannot be read.
  * @throws {StartRefusal} if the node would bootstrap alone without --new-cluster.
@@ -502,7 +509,7 @@ async function checkBootstrap(
   const { id, data, join, members, newCluster } = config;
   const isAlone = join === undefined && members.length === 1;
   if (!isAlone) return { isFlagUnused: false };
-  // An unreadable directory is refused later, by the first write.
+  // Treat an unreadable directory as empty here. The node reports the problem later, at its first write.
   if (newCluster) return { isFlagUnused: !(await holdsNothing(data).catch(() => true)) };
   if (await holdsNothing(data)) throw new StartRefusal(emptyDirectoryMessage(id, data));
   return { isFlagUnused: false };

@@ -10,13 +10,14 @@ import type { Parsed } from "./command.ts";
  */
 const DUPLICATE_SIGNAL_MS = 400;
 
-/** The variable that makes child processes ignore SIGHUP too. */
+/** The environment variable that tells child processes to ignore SIGHUP, as their parent does. */
 const HANGUP_VARIABLE = "RAFTALLY_HUP";
 
 /**
  * Returns true if this process was started with SIGHUP ignored, as by nohup(1). Node.js resets all signal handlers at
- * startup (ResetSignalHandlers in its src/node.cc), so this has to be inferred: the shell puts the command that it runs
- * in `_` (bash, "Special Parameters"), and a process inherits ignored signals from its parent (signal(7)).
+ * startup (ResetSignalHandlers in its src/node.cc), so the answer is inferred from two clues. The shell stores the
+ * command that it runs, such as nohup, in the variable `_` (bash, "Special Parameters"). And a process inherits ignored
+ * signals from its parent (signal(7)), whose ignored signals are listed in /proc.
  */
 function ignoresHangup(): boolean {
   if (process.env[HANGUP_VARIABLE] === "ignored" || /(?:^|\/)nohup$/.test(process.env["_"] ?? ""))
@@ -30,7 +31,9 @@ function ignoresHangup(): boolean {
   }
 }
 
-/** Continues to ignore SIGHUP if this process was started with it ignored. */
+/**
+ * Ignores SIGHUP if this process was started with SIGHUP ignored, as by nohup. Node.js resets that setting at startup.
+ */
 export function keepHangupIgnored(): void {
   if (!ignoresHangup()) return;
   process.env[HANGUP_VARIABLE] = "ignored";
@@ -38,7 +41,8 @@ export function keepHangupIgnored(): void {
 }
 
 /**
- * Calls `stop` with the signal's name on every SIGINT, SIGTERM and SIGHUP, unless SIGHUP is ignored.
+ * Calls `stop` with the signal's name on every SIGINT, SIGTERM and SIGHUP. SIGHUP is left out if the process ignores
+ * it.
  * @returns a function that removes the listeners.
  */
 export function onStopSignal(stop: (signal: string) => void): () => void {
@@ -86,7 +90,10 @@ export class StopCondition {
   #isConnected = false;
   #isTimedOut = false;
 
-  /** Only the --timeout flag stops the command. RAFTALLY_TIMEOUT applies to each of its requests. */
+  /**
+   * A timeout stops the command only if it was given as the --timeout flag. RAFTALLY_TIMEOUT limits only single
+   * requests.
+   */
   constructor({ values, source }: Parsed<{ readonly timeout: number }>) {
     this.#removeListeners = onStopSignal(() => this.#controller.abort());
     if (source("timeout") !== "flag") return;
@@ -105,8 +112,8 @@ export class StopCondition {
   }
 
   /**
-   * Call this on the first response. Before that, the timeout does not abort, so that the client can fail with its own
-   * explanation.
+   * Call this on the first response from a node. Until then, --timeout does not abort `signal`, so that the client can
+   * fail with its own, more specific error.
    */
   markConnected(): void {
     this.#isConnected = true;

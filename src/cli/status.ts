@@ -54,8 +54,8 @@ export async function survey(
 const DISCOVERED_TIMEOUT_MS_MIN = 1_000;
 
 /**
- * Queries all `urls` in parallel. A node that a response names is queried immediately, so a silent node delays no
- * other.
+ * Queries all `urls` in parallel, and also every further URL that `how.named` finds in a response. Each further URL is
+ * queried immediately, so an unresponsive node does not delay the others.
  * @returns the responses, starting with those of `urls`.
  */
 export async function askOnwards<T>(
@@ -84,8 +84,8 @@ export async function askOnwards<T>(
 }
 
 /**
- * Returns the URL that the node advertises, which is known only for the leader. Otherwise returns the URL that was
- * queried.
+ * Returns the node's advertised URL if the node is the leader. For other nodes the advertised URL is not known, so the
+ * URL that was queried is returned.
  */
 function ownUrl(view: NodeView): string {
   return view.leader?.id === view.id ? view.leader.url : view.url;

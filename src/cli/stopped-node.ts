@@ -16,7 +16,7 @@ const OPERATOR_ERRORS: ReadonlySet<string> = new Set([
   "StorageFailure",
 ]);
 
-/** Converts the store's operator errors to a StartRefusal. */
+/** Awaits `work`, and converts an error that is listed in `OPERATOR_ERRORS` to a StartRefusal. */
 async function explained<T>(work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -27,8 +27,8 @@ async function explained<T>(work: Promise<T>): Promise<T> {
 }
 
 /**
- * Runs `work`, which may create files in a data directory. When run as root, it then gives the new files to the
- * directory's owner, so that the node's user can access them.
+ * Runs `work`, which may create files in a data directory. If this process runs as root, the new files are then given
+ * to the directory's owner, so that the node's user can access them.
  */
 export async function preservingOwner<T>(directory: string, work: () => Promise<T>): Promise<T> {
   const before = new Set(listRootOwned(directory));

@@ -26,8 +26,8 @@ export function invalid(expected: string, suggestion?: string): InvalidValue {
 }
 
 /**
- * These patterns match white space, invisible characters and quotes around a value. `docker run --env-file` does not
- * strip them.
+ * `AROUND` matches white space and invisible characters around a value, and `QUOTED` matches a value in quotes. `docker
+ * run --env-file` passes both on as part of a variable's value.
  */
 const AROUND = /^[\s\p{C}]+|[\s\p{C}]+$/gu;
 const QUOTED = /^(?:"(.*)"|'(.*)'|[“„«](.*)[”“»]|[‘‚](.*)[’‘])$/su;
@@ -130,8 +130,8 @@ export interface Grant {
 const PERMISSIONS: readonly Right[] = ["read", "count", "write", "operate"];
 
 /**
- * Parses a list such as `read,count=stock:`. Spaces are not separators, because a truncated prefix would allow more
- * than intended.
+ * Parses a list of permissions such as `read,count=stock:`. Spaces do not separate items, because a key prefix that was
+ * cut at a space would allow more keys than intended.
  */
 export function grants(given: string): ValueResult<readonly Grant[]> {
   const found = given.split(",").map((part): Grant | undefined => {
@@ -161,7 +161,7 @@ export function prefixes(given: string): ValueResult<readonly string[]> {
     : invalid("what keys begin with, such as stock:, separated by commas without spaces");
 }
 
-/** Accepts a name that never needs quoting. */
+/** Parses a name, such as a cluster ID. The allowed characters never need quoting in a shell. */
 export function name(given: string): ValueResult<string> {
   if (/^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?$/.test(given)) return valid(given);
   return invalid("1 to 64 letters, digits or inner . _ -");
@@ -227,7 +227,7 @@ export interface Address {
 }
 
 const HOST_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?)):([0-9]{1,5})$/;
-/** The same rule as in src/raft: 1 to 32 characters of a-z, 0-9 and -, with no - at either end. */
+/** A valid node ID, by the same rule as in src/raft: 1 to 32 characters of a-z, 0-9 and -, with no - at either end. */
 const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 /** Common mistakes, each as a pattern and the replacement that corrects it. */
@@ -273,8 +273,8 @@ function hostPort(text: string): Address | undefined {
 }
 
 /**
- * Splits a list at commas and white space, because a YAML file may fold it over several lines. A trailing comma is
- * ignored.
+ * Splits a list at commas and at white space, because a YAML file may fold a list over several lines. A trailing comma
+ * is ignored.
  */
 function splitList(text: string): readonly string[] {
   const parts = text.split(/[\s,]+/).filter((part) => part !== "");
@@ -392,7 +392,10 @@ const NODE_URL_CORRECTIONS: Corrections = [
   [/^(?!https?:)[a-z]*:?\/\/(.+)$/i, "http://$1"],
   [/^(?!https?:)([^/]+:[0-9]+\/.*)$/i, "http://$1"],
 ];
-/** A page may be served over HTTP or HTTPS, so a missing scheme is an error, and HTTPS is only suggested. */
+/**
+ * Suggests https:// for an --allow-origin URL without a scheme. The scheme is not assumed, because the page may be
+ * served over either HTTP or HTTPS.
+ */
 const PAGE_URL_CORRECTIONS: Corrections = [[/^([^:/]+(?::[0-9]+)?)$/, "https://$1"]];
 
 const SOME_URLS = "URLs separated by commas, such as http://127.0.0.1:4000,http://127.0.0.1:4001";

@@ -166,7 +166,10 @@ const get = command({
 
 /** The maximum page size of the API. */
 const PAGE_MAX = 1_000;
-/** The maximum width of the key column. A longer key shifts only its own value to the right. */
+/**
+ * The maximum width of the key column of `raftally list`. A longer key is printed in full, and misaligns only its own
+ * row.
+ */
 const KEY_WIDTH_MAX = 60;
 
 const list = command({

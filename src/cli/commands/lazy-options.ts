@@ -1,6 +1,7 @@
 /**
- * The options of the commands whose code is loaded with `import()`. That code needs the types of the options, and
- * importing them from the declaration that loads it would be an import cycle.
+ * The options of the commands whose implementation is loaded with `import()`. An implementation needs the types of its
+ * options. Importing them from the command's declaration would create a cycle, because the declaration imports the
+ * implementation.
  */
 
 import { FORMATS } from "../formats.ts";

@@ -1,4 +1,7 @@
-/** The options of `raftally serve`. They are apart from its declaration for the reason given in lazy-options.ts. */
+/**
+ * The options of `raftally serve`. They have their own file to avoid an import cycle between the command's declaration
+ * (nodes.ts) and its implementation (serve.ts).
+ */
 
 import { dnsName } from "../discovery.ts";
 import { defaulted, durationOption, optional, SHARED, toggle, type Values } from "../options.ts";
@@ -20,8 +23,9 @@ import {
 export type JoinAs = "wait" | "learner" | "voter";
 
 /**
- * Running members redial a missing peer at least once a second (`reconnectMsMax` in src/transport), so this wait is
- * long enough for an existing cluster to contact the node.
+ * How long a node with an empty data directory waits for an existing cluster to contact it, before it forms a new
+ * cluster. This is long enough because running members redial a missing peer at least once a second (`reconnectMsMax`
+ * in src/transport).
  */
 const BOOTSTRAP_WAIT_MS = 2_000;
 

@@ -46,7 +46,10 @@ export const ACCESS_GROUP: CommandGroup = {
   ],
 };
 
-/** A change to the tokens cannot be retried safely, so these commands have a longer timeout. */
+/**
+ * A longer default for --timeout, for the commands that change tokens or access. Such a change cannot be retried
+ * safely.
+ */
 const TOKEN_DEFAULTS = { timeout: "30s" } as const;
 
 const tokenCreate = command({
@@ -111,7 +114,7 @@ const tokenCreate = command({
   },
 });
 
-/** The timeout of a request that only serves to print a hint. */
+/** The timeout of the extra request with which `token create` checks whether to print `OPEN_ACCESS_NOTE`. */
 const HINT_TIMEOUT_MS = 1_000;
 const OPEN_ACCESS_NOTE = "everything is allowed without a token, until raftally access require";
 
@@ -182,7 +185,8 @@ const tokenList = command({
 });
 
 /**
- * The timeout for asking one member when it last saw each token. Only the node that served a request knows of that use.
+ * The timeout for asking one member when each token was last used. Every member is asked, because a node knows only
+ * about the requests that it served itself.
  */
 const MEMBER_TIMEOUT_MS = 2_000;
 
@@ -201,7 +205,7 @@ async function collectTokens({
   const silent: string[] = [];
   const queryMember = async ({ id, api }: { readonly id: string; readonly api: string }): Promise<void> => {
     try {
-      // A client for stale reads does not add the other nodes of a local cluster, so only this member can respond.
+      // With "stale", `createClient` does not add the other nodes of a local cluster, so only this member can respond.
       const own = createClient({ ...values, url: [api], timeout, consistency: "stale" });
       for (const { name, lastUsed = "" } of (await own.tokens()).tokens) {
         if (lastUsed > (seen.get(name) ?? "")) seen.set(name, lastUsed);
@@ -343,7 +347,7 @@ function formatAnonymousAccess(anyone: Anyone): string {
 function formatPermissions(permissions: Rights): string {
   const parts = Object.entries(permissions).flatMap(([right, prefixes]) => {
     if (prefixes.length === 0) return [];
-    // Older tokens may have a prefix for operate, which never limited it.
+    // An older token may have a key prefix for the operate permission. That prefix never had an effect, so omit it.
     return right === "operate" || prefixes.includes("")
       ? [right]
       : [[right, ...prefixes.map((prefix) => `${prefix}*`)].join(" ")];

@@ -1,4 +1,4 @@
-/** Turns the polled statuses of a cluster into the doctor's findings and summary. Does no I/O. */
+/** Turns the polled statuses of a cluster into the findings and the summary of `raftally doctor`. Does no I/O. */
 
 import { compareDigests, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { isLoopback } from "../values.ts";
@@ -8,10 +8,16 @@ import { absentMembers, configurationFindings, links, quorum, silentUrls } from 
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
 import { roundTrips } from "./round-trips.ts";
 
-/** A larger clock offset, in ms, affects logs and certificates. Counters do not depend on any one clock. */
+/**
+ * The largest clock offset that is not reported, in ms. A wrong clock affects log timestamps and certificate checks,
+ * but counters do not depend on any one node's clock.
+ */
 const CLOCK_MS_MAX = 2_000;
 
-/** Returns the findings in the order in which to address them. @param urls the URLs that the user gave. */
+/**
+ * Returns the findings about a cluster, in the order in which the operator should address them.
+ * @param urls the URLs that the user gave.
+ */
 export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]): readonly Finding[] {
   const nodes = polls.filter((poll): poll is RespondingNode => poll.status !== undefined);
   if (nodes.length === 0) return [];
@@ -61,7 +67,7 @@ function belongsTo(status: PolledStatus, cluster: string): boolean {
   return status.clusterId === cluster || status.clusterId === "";
 }
 
-/** Returns the cluster ID that most nodes report. In a tie, the first one wins. */
+/** Returns the cluster ID that most nodes report. In a tie, the ID that comes first in `nodes` wins. */
 function mainCluster(nodes: readonly PolledStatus[]): string {
   const ids = nodes.map(({ clusterId }) => clusterId).filter((id) => id !== "");
   const count = (id: string): number => ids.filter((each) => each === id).length;
@@ -124,10 +130,13 @@ function digests(seen: readonly ObservedNode[]): readonly Finding[] {
   ];
 }
 
-/** @param voters the cluster's voters. Empty if the cluster has not formed yet. */
+/**
+ * Reports a node that is not running yet, or that fails its readiness checks.
+ * @param voters the cluster's voters. Empty if the cluster has not formed yet.
+ */
 function readiness({ status, failing, url }: RespondingNode, voters: readonly string[]): readonly Finding[] {
   if (status.state !== "running") {
-    // A node that is still reading its log also reports `forming`.
+    // A voter that reports `forming` is not waiting for a new cluster: it is still reading its log after a start.
     const isStarting = status.state === "forming" && voters.includes(status.id);
     return [
       {
@@ -200,10 +209,16 @@ function formatOffset(aheadMs: number): string {
 }
 
 const DAY_MS = 86_400_000;
-/** The doctor warns this many days before a certificate expires, like the alert RaftallyCertificateEnds. */
+/**
+ * `raftally doctor` warns this many days before a certificate expires, like the Prometheus alert
+ * RaftallyCertificateEnds.
+ */
 const CERTIFICATE_DAYS_MIN = 14;
 
-/** Reports at most one finding, because open access is a setting of the whole cluster. */
+/**
+ * Reports that a node with a non-loopback URL accepts requests without a token. Only one such node is reported, because
+ * the access setting applies to the whole cluster.
+ */
 function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
   const exposed = nodes.find(({ status }) => status.accessRequired === false && !isLocal(status.apiUrl));
   if (exposed === undefined) return [];

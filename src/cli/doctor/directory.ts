@@ -1,4 +1,4 @@
-/** The doctor's findings about a data directory. Does no I/O. */
+/** The findings of `raftally doctor` about a data directory. Does no I/O. */
 
 import type { DirectoryReport } from "../../node/index.ts";
 import { describeLoss, formatSkipCommand } from "../failing-entry.ts";
@@ -10,7 +10,7 @@ export interface DirectoryInspection {
   readonly syncs: Syncs | undefined;
 }
 
-/** Returns the findings in the order in which to address them. */
+/** Returns the findings about a data directory, in the order in which the operator should address them. */
 export function judgeDirectory({ report, syncs }: DirectoryInspection): readonly Finding[] {
   const { directory, disk, unfinished } = report;
   // An interrupted restore or recovery leaves incomplete files, which must not be reported as lost or damaged.
@@ -89,7 +89,8 @@ function failingEntries({ directory, failing }: DirectoryReport): readonly Findi
       ? "If any node has run a newer version of Raftally, upgrade this node instead. "
       : "";
     const found = { ...fault, code: "failing-entry", section: "Skip a log entry" } as const;
-    // The chain hash is withheld, because `skip-entry` takes it as proof that the entry is committed.
+    // Do not print the entry's chain hash yet: `raftally skip-entry` accepts that hash as proof that the entry is
+    // committed.
     if (!isCommitted) {
       return {
         ...found,
@@ -165,7 +166,7 @@ function leftovers(report: DirectoryReport): readonly Finding[] {
   return found;
 }
 
-/** The doctor notes a slow next start if at least this many log entries must be replayed. */
+/** `raftally doctor` notes that the next start will be slow if the node must replay at least this many log entries. */
 const REPLAY_ENTRIES = 100_000;
 
 function replayBacklog({ directory, log, state, disk }: DirectoryReport): readonly Finding[] {

@@ -20,7 +20,10 @@ export interface Examined {
 
 export const NOTHING: Examined = { findings: [], seen: [], blind: [] };
 
-/** @param polls the polled nodes of the cluster that the directory should belong to. Empty if no node was polled. */
+/**
+ * Examines the data directory `data`.
+ * @param polls the polled nodes of the cluster that the directory should belong to. Empty if no node was polled.
+ */
 export async function examineDirectory(data: string, polls: readonly NodePoll[]): Promise<Examined> {
   if (!existsSync(data)) return { ...NOTHING, blind: [`There is no directory ${data}.`] };
   try {
@@ -97,7 +100,7 @@ function pluralize(count: number, thing: string): string {
   return `${count.toLocaleString("en")} ${thing}${count === 1 ? "" : "s"}`;
 }
 
-/** Compares the directory with the cluster that it should belong to. */
+/** Reports a data directory whose node belongs to another cluster than the polled nodes, or is no longer a member. */
 function compare({ report }: DirectoryInspection, polls: readonly NodePoll[]): readonly Finding[] {
   const { identity, directory } = report;
   const running = polls.flatMap(({ status }) => (status?.state === "running" ? status : []));

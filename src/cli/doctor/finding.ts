@@ -1,4 +1,4 @@
-/** The type of the doctor's findings, and the disk findings that apply to both nodes and data directories. */
+/** The type of the findings of `raftally doctor`, and the disk checks that apply to both nodes and data directories. */
 
 import { RAFT_SETTINGS, TICK_MS } from "../../node/index.ts";
 
@@ -50,7 +50,10 @@ export function formatBytes(bytes: number): string {
 const FREE_SHARE_MIN = 0.05;
 const FREE_BYTES_MIN = 1024 ** 3;
 
-/** Reports a nearly full disk. A very large disk with over 50 GiB free is fine, however small that fraction is. */
+/**
+ * Reports a nearly full disk. A disk with over 50 GiB free is never reported, even if that is less than
+ * `FREE_SHARE_MIN` of its size.
+ */
 export function diskSpaceFinding(
   about: string,
   { freeBytes, totalBytes }: { readonly freeBytes: number; readonly totalBytes: number },
@@ -84,7 +87,10 @@ export interface Syncs {
   readonly count: number;
 }
 
-/** @param how describes the source of the measurement, such as "measured just now". */
+/**
+ * Reports a disk whose fsync latency is too high.
+ * @param how describes the source of the measurement, such as "measured just now".
+ */
 export function syncFinding(about: string, { p50, p99, count }: Syncs, how: string): readonly Finding[] {
   if (count === 0 || (p50 <= SYNC_P50_MS_MAX && (p99 <= SYNC_P99_MS_MAX || count < 20))) return [];
   return [
@@ -103,7 +109,7 @@ export function syncFinding(about: string, { p50, p99, count }: Syncs, how: stri
   ];
 }
 
-/** Raft copes with syncs that take up to this many election timeouts (src/raft/state.ts). */
+/** Raft tolerates an fsync that takes up to this many election timeouts (src/raft/state.ts). */
 const SYNC_TIMEOUTS = 3;
 const DEFAULT_MS = RAFT_SETTINGS.electionTicks * TICK_MS;
 const STEP_MS = 100;

@@ -1,15 +1,19 @@
-/** The doctor's findings about nodes that are behind the leader's commit index. Does no I/O. */
+/** The findings of `raftally doctor` about nodes that are behind the leader's commit index. Does no I/O. */
 
 import type { Finding } from "./finding.ts";
 import type { RespondingNode } from "./poll.ts";
 
-/** Matches the failed readiness check of a node that will not catch up by waiting. */
+/** Matches the line of /readyz with which a node reports that it will not catch up, however long one waits. */
 const CANNOT_CATCH_UP = /^catchup failed: this node cannot catch up: (.*)$/;
 
-/** @param nodes all nodes of the cluster that answered, including `node`. */
+/**
+ * Reports that `node` is behind, and why.
+ * @param nodes all nodes of the cluster that answered, including `node`.
+ */
 export function lagFindings(node: RespondingNode, nodes: readonly RespondingNode[]): readonly Finding[] {
   const { id, state, applied } = node.status;
-  // A healthy node has by now applied what the leader had committed at the first poll.
+  // Each node is polled twice. By the second poll, a healthy node has applied all entries that were committed at the
+  // first poll (`before`).
   const missing = Math.max(0, ...nodes.map(({ before }) => before?.commit ?? 0)) - applied;
   if (state !== "running" || missing <= 0) return [];
   const { code, severity, what, todo } = diagnose(node, nodes);

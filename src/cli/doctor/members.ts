@@ -1,4 +1,4 @@
-/** The doctor's findings about members and the links between them. Does no I/O. */
+/** The findings of `raftally doctor` about members and the links between them. Does no I/O. */
 
 import { areLinked, type ClusterHealth, type MemberFields, type ObservedNode } from "../../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
@@ -78,7 +78,7 @@ function describeMember(id: string, { members }: PolledStatus, polls: readonly N
   return reason === undefined ? id : `${id} (${reason})`;
 }
 
-/** Reports the members that did not respond to the doctor. */
+/** Reports the members that did not respond to `raftally doctor`. */
 export function absentMembers(
   seen: readonly ObservedNode[],
   polls: readonly NodePoll[],
@@ -114,7 +114,8 @@ export function absentMembers(
 }
 
 /**
- * Reports given URLs that do not respond and belong to no member. Clients with the same list waste attempts on them.
+ * Reports the URLs in `urls` that do not respond and belong to no member. Clients that are configured with the same
+ * URLs waste attempts on them.
  */
 export function silentUrls(
   polls: readonly NodePoll[],
@@ -140,7 +141,7 @@ export function silentUrls(
   );
 }
 
-/** Reports pairs of nodes that respond to the doctor but cannot reach each other. */
+/** Reports pairs of nodes that respond to `raftally doctor` but cannot reach each other. */
 export function links(seen: readonly ObservedNode[], { members }: PolledStatus): readonly Finding[] {
   const running = seen.filter(({ report }) => report?.state === "running");
   const cut = running.flatMap((one, at) =>

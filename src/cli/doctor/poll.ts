@@ -1,4 +1,4 @@
-/** Polls every node of a cluster for the data that the doctor needs. All requests are read-only. */
+/** Polls every node of a cluster for the data that `raftally doctor` needs. All requests are read-only. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
@@ -18,7 +18,9 @@ type Defaulted =
   | ("incarnation" | "state" | "version" | "role" | "apiUrl")
   | ("term" | "commit" | "applied" | "upgradeAwaits" | "peers");
 
-/** A node's status, with defaults, and with the fields of its configuration at the top level. */
+/**
+ * A node's status, with defaults for omitted fields, and with the fields of `configuration` copied to the top level.
+ */
 export type PolledStatus = StatusReport & Required<Pick<StatusReport, Defaulted>> & ConfigurationFields;
 
 export interface NodePoll {
@@ -26,7 +28,7 @@ export interface NodePoll {
   /** Undefined if the node did not respond, in which case `reason` says why. */
   readonly status: PolledStatus | undefined;
   readonly reason: string | undefined;
-  /** The node's status at the first poll, about half a second earlier. */
+  /** The node's status at the first of two polls, about half a second before `status`. */
   readonly before: PolledStatus | undefined;
   /** How far the node's clock is ahead of the local clock, and the margin of error, in ms. */
   readonly clock: { readonly aheadMs: number; readonly marginMs: number } | undefined;
@@ -44,8 +46,8 @@ export interface RespondingNode extends NodePoll {
 }
 
 /**
- * The delay between the two polls, in ms. By the second poll, a healthy node has applied what was committed at the
- * first.
+ * The delay between the two polls of each node, in ms. By the second poll, a healthy node has applied all entries that
+ * were committed at the first poll.
  */
 const POLL_INTERVAL_MS = 600;
 /** How long to wait for an election to finish, in ms. */
@@ -159,7 +161,8 @@ export async function fetchStatuses(
     ask: (url, ms) => fetchStatus(url, ms, token),
     named: ({ status }) => status?.members.map(({ api }) => api) ?? [],
   });
-  // If a node responded at a URL that the user gave, its advertised URL does not have to be reachable as well.
+  // Drop the result for a node's advertised URL if the node responded at another URL that the user gave. The advertised
+  // URL then does not have to be reachable.
   const aliasedUrls = new Set(
     asked.flatMap(({ url, status }) => (status && status.apiUrl !== url ? status.apiUrl : [])),
   );
@@ -181,7 +184,7 @@ async function fetchStatus(url: string, timeoutMs: number, token: string | undef
   }
 }
 
-/** Rethrows an error that is not a failed request. */
+/** Returns the reason why a request failed. Rethrows `error` if it is not the error of a failed request. */
 function describeFailure(error: unknown, timeoutMs: number): string {
   if (error instanceof NoResponse) {
     return error.timedOut ? `no answer in ${(timeoutMs / 1_000).toFixed(1)} s` : systemReason(error.cause);
@@ -192,7 +195,7 @@ function describeFailure(error: unknown, timeoutMs: number): string {
     : `something other than a node answers there (${error.status})`;
 }
 
-/** A node that is starting knows no configuration yet. */
+/** The empty membership that is assumed for a node that is starting and reports no configuration yet. */
 const NO_CONFIGURATION: ConfigurationFields = { voters: [], outgoing: [], learners: [], members: [] };
 
 function withDefaults(status: StatusReport): PolledStatus {
@@ -212,7 +215,10 @@ function ignoreFailure(error: unknown): undefined {
   throw error;
 }
 
-/** The `Date` header is truncated to whole seconds, so the node's clock is on average 500 ms ahead of it. */
+/**
+ * Estimates a node's clock offset from the `Date` header of its response. The header is truncated to whole seconds, so
+ * 500 ms, the average error, is added.
+ */
 function estimateClock(date: string | undefined, sentMs: number, receivedMs: number): NodePoll["clock"] {
   const nodeMs = Date.parse(date ?? "");
   if (Number.isNaN(nodeMs)) return undefined;
@@ -220,7 +226,7 @@ function estimateClock(date: string | undefined, sentMs: number, receivedMs: num
   return { aheadMs, marginMs: 500 + (receivedMs - sentMs) / 2 };
 }
 
-/** Returns a node's failed readiness checks as it describes them, or undefined if it does not respond. */
+/** Returns the text of each failed check in a node's /readyz response, or undefined if the node does not respond. */
 export async function failingChecks(url: string, timeoutMs: number): Promise<readonly string[] | undefined> {
   const response = await new NodeClient(url).probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
   if (response === undefined) return undefined;
@@ -228,7 +234,10 @@ export async function failingChecks(url: string, timeoutMs: number): Promise<rea
   return response.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${response.status}`];
 }
 
-/** Returns the node's second status snapshot, because the first covers no time span. Undefined if it sends none. */
+/**
+ * Reads a node's stream of status snapshots and returns the second one, because the statistics in the first snapshot
+ * cover no time span. Returns undefined if the node sends no snapshot.
+ */
 async function fetchSnapshot(
   url: string,
   timeoutMs: number,

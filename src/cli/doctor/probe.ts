@@ -10,11 +10,12 @@ const O_TMPFILE = 0o20200000;
 /** Roughly the size of an append to the log, in bytes. */
 const WRITE_BYTES = 4_096;
 const WRITES = 30;
-/** The probe stops after this many ms, even if a slow disk has not finished all writes. */
+/** The measurement stops after this many ms, even if a slow disk has not finished all `WRITES` writes. */
 const PROBE_MS = 1_500;
 
 /**
- * Repeatedly writes and syncs a small file on the file system of `directory`, without creating an entry in it.
+ * Measures fsync latency by repeatedly writing and syncing a small file. The file is on the same file system as
+ * `directory`, but never appears in `directory`.
  * @returns undefined if no such file can be created.
  */
 export function probeSyncs(directory: string): Syncs | undefined {
@@ -31,7 +32,7 @@ export function probeSyncs(directory: string): Syncs | undefined {
       times.push(performance.now() - before);
     }
   } catch {
-    // Keep the samples taken so far. A likely cause is a full disk, which has its own finding.
+    // Keep the samples taken so far. The write probably failed because the disk is full, which is reported separately.
   } finally {
     closeSync(file.descriptor);
     file.remove();

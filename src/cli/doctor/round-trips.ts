@@ -8,14 +8,14 @@ import { type Finding, listed } from "./finding.ts";
 import type { PolledStatus } from "./poll.ts";
 
 /**
- * An election takes two round trips and two syncs, so the election timeout should be at least this many round trips.
+ * An election takes two round trips and two fsyncs, so the election timeout should be at least this many round trips.
  */
 const ROUND_TRIPS_MIN = 3;
 const ROUND_TRIPS_RECOMMENDED = 4;
 const HEARTBEATS_PER_TIMEOUT = 10;
 const STEP_MS = 100;
 
-/** A node's statuses from the second and the first poll. */
+/** A node's status at two polls: `status` is from the later poll, and `before` from the earlier one. */
 interface Sampled {
   readonly status: PolledStatus;
   readonly before: PolledStatus | undefined;
@@ -57,8 +57,8 @@ function recommendedOptions(roundTripMs: number): string {
 }
 
 /**
- * Each link is rated by its fastest ping in either direction, so that one delayed ping is not mistaken for a slow
- * link.
+ * Returns the slowest link between two voters. Each link is rated by its fastest ping in either direction, so that one
+ * delayed ping is not mistaken for a slow link.
  */
 function slowestLink(nodes: readonly Sampled[], voters: readonly string[]): Link | undefined {
   const links = new Map<string, Link>();

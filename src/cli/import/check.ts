@@ -18,7 +18,7 @@ export interface Checked {
   readonly rows: number;
   /** The first few entries, to show to the user. */
   readonly examples: readonly Entry[];
-  /** The decimal mark of the file's numbers; undefined if either mark gives the same values. */
+  /** The decimal mark of the file's numbers; undefined if point and comma give the same values. */
   readonly mark: DecimalMark | undefined;
 }
 
@@ -30,8 +30,9 @@ const WHOLE_HOURS = /(:[0-9.]+[+-][0-9]{2})$/;
 const SUM = /^(?:grand )?(?:total|sum|summe|gesamt|insgesamt|somme|suma|totale)(?=\s|:?$)/i;
 
 /**
+ * Validates every row of the file.
  * @param given the decimal mark, if the user has specified it.
- * @throws {ImportError} that names the line and the reason.
+ * @throws {ImportError} with the number of the invalid line and the reason.
  */
 export async function check(layout: Layout, given: DecimalMark | undefined): Promise<Checked> {
   if (given !== undefined) return await checkWith(layout, given);
@@ -48,8 +49,8 @@ class MarkFound extends Error {
 }
 
 /**
- * Wraps a layout so that reading throws {@link MarkFound} at the first number that is not just digits. Most files have
- * no such number, and so save one pass.
+ * Wraps a layout so that reading its rows throws {@link MarkFound} at the first value that contains a point or a comma.
+ * Most files have no such value, so they need no extra pass to find the decimal mark.
  */
 function plain(layout: Layout): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
@@ -89,14 +90,18 @@ async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise
   return { rows, examples, mark };
 }
 
-/** Returns the API's own check of an expiry. The API is loaded lazily, only for files that have expiries. */
+/**
+ * Returns a function that validates an expiry with the HTTP API's parser. The API module is loaded lazily, only for
+ * files that have expiries.
+ */
 async function loadExpiryCheck(): Promise<(text: string) => boolean> {
   const { parseExpiry } = await import("../../api/index.ts");
   return (text) => parseExpiry(text) !== undefined;
 }
 
 /**
- * Finds the decimal mark. If one number in the column can be read with only one mark, that mark applies to all of them.
+ * Finds the decimal mark of the value column. The first number that is valid with only one of the two marks, such as
+ * `1,234.00`, decides for the whole column.
  */
 async function provenMark(layout: Layout): Promise<DecimalMark | undefined> {
   for await (const rows of layout.rows()) {
@@ -108,7 +113,10 @@ async function provenMark(layout: Layout): Promise<DecimalMark | undefined> {
   return undefined;
 }
 
-/** @throws {ImportError} */
+/**
+ * Yields the rows of the file as validated entries, in chunks.
+ * @throws {ImportError} for an invalid row.
+ */
 export async function* entriesOf(
   layout: Layout,
   mark: DecimalMark | undefined,

@@ -52,7 +52,10 @@ export async function importCounters(
   });
 }
 
-/** An import from Redis is repeated until all programs have migrated, so it sets counters and never adds to them. */
+/**
+ * Imports the integer keys of a Redis server. Users repeat this import until all their programs have migrated, so it
+ * sets counters and never adds to them.
+ */
 async function importRedis(
   url: string,
   parsed: ParsedBy<typeof IMPORT_OPTIONS>,
@@ -92,8 +95,8 @@ async function importRedis(
 const FIRST_ANSWER_MS = 5_000;
 
 /**
- * Checks that the cluster responds before the import starts. Later outages are waited out, but a wrong URL should fail
- * at once.
+ * Checks that the cluster responds, and returns a client for the import. A wrong URL should fail at once, whereas the
+ * returned client waits out later outages.
  */
 async function reached(values: ClientValues): Promise<RaftallyClient> {
   const first = createClient({ ...values, timeout: Math.min(values.timeout, FIRST_ANSWER_MS) });
@@ -213,7 +216,7 @@ async function write(
 const BAR = 30;
 const SHOWN_MS = 100;
 
-/** A progress line on standard error that overwrites itself. Prints nothing unless that is a terminal. */
+/** A progress bar that is redrawn in place on standard error. Prints nothing unless standard error is a terminal. */
 class Progress {
   readonly #rows: number;
   #shownMs = 0;

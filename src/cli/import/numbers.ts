@@ -1,6 +1,6 @@
 /**
- * Parses whole numbers as people and spreadsheets write them. `1.234` is 1234 in Berlin and a fraction in Boston, so a
- * column is read as a whole: if one of its numbers settles the decimal mark, that mark applies to all of them.
+ * Parses whole numbers as people and spreadsheets write them. `1.234` is 1234 in Berlin and a fraction in Boston, so
+ * the decimal mark is chosen per column: one unambiguous number decides for all numbers in its column.
  */
 
 /** What separates the whole part from the fraction. */
@@ -13,7 +13,10 @@ export type Written =
   | { readonly kind: "wrong"; readonly why: string };
 
 const PLAIN = /^[0-9]+$/;
-/** Spaces, including non-breaking ones, and apostrophes can only be thousands separators. */
+/**
+ * Matches digits that are grouped by spaces (including non-breaking ones), apostrophes or underscores. These characters
+ * can only be thousands separators.
+ */
 const SPACED = /^[1-9][0-9]{0,2}(?:([ \u00a0\u202f\u2009'\u2019_])[0-9]{3})(?:\1[0-9]{3})*(?=[.,]|$)/;
 const ROUNDED = /^[0-9]+(?:[.,][0-9]+)?e[+-]?[0-9]+$/i;
 
@@ -45,8 +48,8 @@ const NO_NUMBER = "is no number";
 const FRACTION = "is no whole number";
 
 /**
- * Reads the number with `mark` as the decimal mark and the other mark as the thousands separator. Returns the reason
- * instead if that gives no whole number.
+ * Parses `text` with `mark` as the decimal mark and the other of point and comma as the thousands separator. If the
+ * result is not a whole number, returns the reason as a string.
  */
 function wholeWith(mark: DecimalMark, text: string): bigint | string {
   const other = mark === "." ? "," : "\\.";
@@ -60,13 +63,13 @@ function wholeWith(mark: DecimalMark, text: string): bigint | string {
 
 /** What is known so far about the number format of a column. */
 export interface Style {
-  /** The decimal mark, if a number has settled it or the user has specified it. */
+  /** The decimal mark, if the user has specified it or an unambiguous number in the column has determined it. */
   readonly mark: DecimalMark | undefined;
 }
 
 /**
- * The number's value in this format, the reason why it has none, or `undecided` if that depends on an unknown decimal
- * mark.
+ * Returns the value of a parsed number under the column's decimal mark. Returns the reason as a string if the number is
+ * invalid, or undefined if the value depends on a decimal mark that is not known.
  */
 export function valueIn(written: Written, { mark }: Style): bigint | string | undefined {
   if (written.kind === "wrong") return written.why;

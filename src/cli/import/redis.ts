@@ -41,12 +41,13 @@ export interface Copying {
 }
 
 /**
- * The host and password of a Redis URL, as ioredis reads them. Its own errors for a malformed URL contain the password.
+ * Returns the host and password of a Redis URL, as ioredis reads them. The URL is validated here because the errors
+ * that ioredis throws for a malformed URL contain the password.
  * @throws {CommandFailure} if the URL is malformed.
  */
 function parseRedisUrl(text: string): { readonly host: string; readonly password: string } {
   try {
-    // `redis:6379` names a host called redis.
+    // Without `//`, as in `redis:6379`, "redis" is a host name and not a scheme.
     const url = new URL(/^rediss?:\/\//.test(text) ? text : `redis://${text}`);
     const query = url.search.replace(/[?&](?:username|password)=[^&]*/g, "");
     // An @ after the host means that a special character in the password made the host end too early.
@@ -55,7 +56,7 @@ function parseRedisUrl(text: string): { readonly host: string; readonly password
       return { host: url.host, password: password || (url.searchParams.get("password") ?? "") };
     }
   } catch {
-    // Reported below, without the URL.
+    // Fall through to the error below, which does not quote the URL and its password.
   }
   throw commandFailure(
     "The Redis URL is not valid.",
@@ -92,7 +93,7 @@ export async function withRedis<T>(
     const { message } = why ?? error;
     throw commandFailure(
       `Redis at ${host} cannot be read.`,
-      // A server that does not know AUTH or HELLO quotes their arguments, so hide the password.
+      // A server that does not know AUTH or HELLO quotes the command's arguments in its error, so mask the password.
       password === ""
         ? message
         : message.replaceAll(`'${password}'`, "'***'").replaceAll(`\`${password}\``, "`***`"),
@@ -154,7 +155,7 @@ async function integersOf(
       continue;
     }
     const ends = times[at];
-    // The key has expired since its value was read. Imported without its expiry, it would stay forever.
+    // The key has expired since its value was read. Skip it, or it would become a counter that never expires.
     if (ends === "ended") continue;
     const problem = key.includes("\ufffd") ? "is not valid UTF-8" : keyProblem(key);
     const value = INTEGER.test(text) ? BigInt(text) : undefined;
@@ -170,7 +171,10 @@ async function integersOf(
   return found;
 }
 
-/** The expiry of each key, ms since 1970; undefined if it has none. */
+/**
+ * Returns the expiry of each key in Unix ms, undefined for a key without a TTL, or "ended" for a key that no longer
+ * exists.
+ */
 async function readExpiries(
   redis: Redis,
   keys: readonly string[],

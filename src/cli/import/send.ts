@@ -1,6 +1,7 @@
 /**
- * Writes entries in batches. Each batch also increments a marker counter of the import, atomically with its entries. So
- * a rerun, even a day later, resumes after the last batch that was written, and nothing counts twice.
+ * Writes imported entries in batches. Each batch atomically increments a marker, a temporary counter that records how
+ * many batches have been written. A rerun, even a day later, reads the markers and resumes after the last written
+ * batch, so nothing counts twice.
  */
 
 import { type Operation, type RaftallyClient, Refused } from "../../client/index.ts";
@@ -11,22 +12,25 @@ import { ImportError } from "./table.ts";
 /** `add` increments; `set` replaces the value; `absent` leaves existing counters unchanged. */
 export type Manner = "add" | "set" | "absent";
 
-/** A batch holds 1,000 operations, and one of them increments the marker. */
+/**
+ * A batch holds at most 1,000 operations, and one of them increments the marker counter that records the import's
+ * progress.
+ */
 const ENTRIES_MAX = 999;
 /** Two batches are in flight, so that the next one is read and sent while the nodes apply the current one. */
 const LANES = 2;
-/** The TTL of a marker, which removes it if the import is abandoned. */
+/** The TTL of the marker counters that record an import's progress, so that an abandoned import leaves none behind. */
 const MARKER_TTL = "720h";
 /**
- * This many entries are sorted by key before they are sent. A node rewrites every database page that a batch touches,
- * and neighbouring keys share pages.
+ * Entries are sorted by key in chunks of this size before they are sent. Sorting saves disk writes, because a node
+ * rewrites every database page that a batch touches, and neighbouring keys share pages.
  */
 const ORDERED = 200 * ENTRIES_MAX;
 
 export interface Sending {
   readonly client: RaftallyClient;
   readonly manner: Manner;
-  /** The key prefix of the import's marker counters. */
+  /** The key prefix of the marker counters, which record how many batches of this import have been written. */
   readonly marker: string;
   /** Called with the number of entries that are done. */
   readonly onDone: (entries: number) => void;
@@ -34,7 +38,11 @@ export interface Sending {
   readonly onLeftOut: (entries: number) => void;
 }
 
-/** @returns how many entries an earlier attempt had written. @throws {ImportError} for an entry that is refused. */
+/**
+ * Writes all entries to the cluster.
+ * @returns how many of them an earlier run of the same import had already written.
+ * @throws {ImportError} if the cluster refuses an entry.
+ */
 export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Sending): Promise<number> {
   const { client, marker, onDone } = sending;
   const lanes: readonly Lane[] = await Promise.all(
@@ -49,7 +57,8 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
   const flush = async (batch: readonly Entry[]): Promise<void> => {
     const [lane, first, last] = [lanes[batches % LANES], batch[0], batch.at(-1)];
     if (lane === undefined || first === undefined || last === undefined) return;
-    // If two entries have the same key, the later one must be applied later.
+    // Entries with the same key must be applied in file order. So if this batch may share a key with a batch in flight,
+    // wait for all batches in flight.
     await (first.key <= latest ? arrived() : lane.sent);
     latest = last.key;
     const number = Math.floor(batches / LANES);
@@ -68,8 +77,8 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
   } finally {
     await Promise.allSettled(lanes.map(({ sent }) => sent));
   }
-  // All entries are written, so ignore a failure to delete the markers. Reporting it would make the user import the
-  // file again.
+  // All entries are written, so ignore a failure to delete the marker counters. An error message would make the user
+  // import the file again.
   await client.batch(lanes.map(({ marker: key }) => ({ op: "delete", key }))).catch(() => undefined);
   const before = lanes.reduce((sum, lane) => sum + lane.before, 0);
   return Math.min(done, before * ENTRIES_MAX);
@@ -79,7 +88,7 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
 interface Lane {
   /** The key of the counter that counts this lane's batches. */
   readonly marker: string;
-  /** The number of batches that an earlier attempt had written. */
+  /** The number of this lane's batches that an earlier run of the same import had written. */
   readonly before: number;
   sent: Promise<void>;
 }
@@ -114,7 +123,8 @@ async function write(
       return;
     } catch (error) {
       if (!(error instanceof Refused) || error.position === undefined) throw error;
-      // The marker shows that this batch was already written, and only its response was lost.
+      // The marker counter (operation 0) is already at its `max`, so this batch was written before and only its
+      // response was lost.
       if (error.position === 0 && error.code === "LIMIT_REACHED") return;
       // Another client has created one of the counters in the meantime, so try again.
       if (manner === "absent" && error.code === "REVISION_MISMATCH") continue;

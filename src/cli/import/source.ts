@@ -18,7 +18,10 @@ export interface Source {
   close(): void;
 }
 
-/** @param file `-` is standard input. */
+/**
+ * Opens the file to import, and detects its encoding.
+ * @param file a path, or `-` for standard input.
+ */
 export async function openSource(file: string): Promise<Source> {
   if (file !== "-") return { ...(await examine(file)), close: () => undefined };
   const folder = mkdtempSync(join(tmpdir(), "raftally-import-"));
@@ -33,7 +36,7 @@ export async function openSource(file: string): Promise<Source> {
   }
 }
 
-/** The fallback for text that is not UTF-8. Many Windows programs still write it. */
+/** The encoding that is assumed if a file is not valid UTF-8. Many Windows programs still write Windows-1252. */
 const OLD_ENCODING = "windows-1252";
 
 async function examine(path: string): Promise<Omit<Source, "close">> {
@@ -62,8 +65,8 @@ async function examine(path: string): Promise<Omit<Source, "close">> {
 }
 
 /**
- * Yields the text without a byte order mark and with uniform line breaks. Concatenated files mix several kinds, and a
- * parser that goes by the first kind would join lines.
+ * Yields the file's text without a byte order mark, and with CRLF and CR converted to LF. Concatenated files may mix
+ * line endings, and a parser that expects only the first kind it sees would join lines.
  */
 export async function* textOf({ path, encoding }: Source): AsyncGenerator<string, void, void> {
   const decoder = new TextDecoder(encoding);

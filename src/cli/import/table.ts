@@ -6,7 +6,7 @@ import { type Source, textOf } from "./source.ts";
 
 /** One row of the file. A missing or empty cell is undefined. */
 export interface Row {
-  /** The line number, from 1. In a single JSON document, the position in its array. */
+  /** The line number, from 1. If the file is a single JSON document, this is the item's position in the document. */
   readonly line: number;
   readonly key: string | undefined;
   readonly value: string | undefined;
@@ -52,7 +52,10 @@ const SAMPLE_LENGTH = 65_536;
 /** The size limit for a single JSON document, which must fit into memory. */
 const JSON_BYTES_MAX = 67_108_864;
 
-/** @throws {ImportError} */
+/**
+ * Detects the format and the columns of a file.
+ * @throws {ImportError} if they cannot be detected.
+ */
 export async function layoutOf(source: Source, choice: ColumnChoice): Promise<Layout> {
   const beginning = await beginningOf(source);
   const first = beginning.trimStart();
@@ -75,7 +78,8 @@ async function beginningOf(source: Source): Promise<string> {
 /* Tables. */
 
 /**
- * If two separators fit equally well, the first in this table wins: the comma in `visits;1,000` belongs to the number.
+ * The cell separators, in order of preference for when two fit a file equally well. The comma is last because it may be
+ * part of a number, as in `visits;1,000`.
  */
 const SEPARATORS = { ";": "semicolons", "\t": "tabs", "|": "bars", ",": "commas" } as const;
 type Separator = keyof typeof SEPARATORS;
@@ -116,7 +120,8 @@ async function tableLayout(source: Source, beginning: string, choice: ColumnChoi
 }
 
 /**
- * @param isTrimmed whether the parser has already trimmed the cells, so that any remaining spaces were quoted and
+ * Converts the cells of one line to a row. Returns undefined for an empty row, or for the footer of `psql`.
+ * @param isTrimmed whether the CSV parser has already trimmed the cells. If so, any remaining spaces were quoted and
  * belong to the key.
  */
 function rowIn({ cells, line }: Found, { indexes, width }: Header, isTrimmed: boolean): Row | undefined {
@@ -124,7 +129,7 @@ function rowIn({ cells, line }: Found, { indexes, width }: Header, isTrimmed: bo
     index === undefined ? undefined : (cells[index] ?? "").trim() || undefined;
   const key = isTrimmed ? cells[indexes.key] || undefined : cell(indexes.key);
   const value = cell(indexes.value);
-  // Spreadsheets save an emptied row as separators only.
+  // Skip a row without content. Spreadsheets save a cleared row as a line of separators.
   if (key === undefined && value === undefined) return undefined;
   if (cells.length === 1 && FOOTER.test(key ?? "")) return undefined;
   // Refuse extra cells, or `apples,1,234` would be imported as 1.
@@ -147,8 +152,8 @@ const LIKE_A_NUMBER = /^\s*[-+\u2212]?[0-9][0-9.,'\u2019\s]*$/;
 const HALF_A_NUMBER = /[;\t|] *[-+\u2212]?[0-9]+$/;
 
 /**
- * Picks the separator that splits most rows into the same number of cells, at least two. On a tie, prefers one that
- * leaves numbers intact.
+ * Picks the separator that splits the most rows into the same number of cells, at least two. On a tie, prefers a
+ * separator that leaves numbers intact.
  */
 async function separatorOf(beginning: string): Promise<Separator> {
   let best:
@@ -179,7 +184,7 @@ async function firstRowsOf(beginning: string, separator: Separator): Promise<rea
   try {
     for await (const some of recordsOf(text(), separator)) found.push(...some);
   } catch (error) {
-    // The sample ends inside a quoted cell, or this is the wrong separator.
+    // Ignore a CSV error: the sample may end inside a quoted cell, or `separator` may be the wrong guess.
     if (!(error instanceof ImportError)) throw error;
   }
   // Drop the last row, which the end of the sample may have cut off.
@@ -212,7 +217,7 @@ async function* recordsOf(
       return null;
     },
   });
-  // The calls below receive the error too, so ignore the event.
+  // Ignore the error event, because the callbacks of `parser.write` and `parser.end` receive the same error.
   parser.on("error", () => undefined);
   const taken = async (step: (done: (error?: Error | null) => void) => void): Promise<readonly Found[]> => {
     await new Promise<void>((resolve, reject) => step((error) => (error ? reject(error) : resolve())));
@@ -225,7 +230,8 @@ async function* recordsOf(
     if (!(error instanceof Error && "code" in error && String(error.code).startsWith("CSV_"))) throw error;
     // Yield the rows before the error, because they are needed to detect the layout.
     yield found.splice(0);
-    // For an unclosed quote, the parser's own message would name the last line of the file.
+    // Report `lastLine`, the last line that was parsed. For an unclosed quote, the parser's own message would name the
+    // last line of the file.
     const why = QUOTES[String(error.code)] ?? error.message;
     throw new ImportError(
       `The table cannot be read after line ${lastLine}: ${why}.`,
@@ -291,7 +297,8 @@ function headerIn(rows: readonly Found[], choice: ColumnChoice): Header {
   }
   const isNumber = (cell: string | undefined): boolean => /^[-+]?[0-9]/.test((cell ?? "").trim());
   const filled = ({ cells }: Found): number => cells.filter((cell) => cell.trim() !== "").length;
-  // Spreadsheets pad a title with as many separators as the rows below, so count the cells that are filled.
+  // Skip title lines, which have only one non-empty cell. Spreadsheets pad a title with separators, so the total number
+  // of cells does not identify it.
   const first = rows.find((row) => filled(row) > 1);
   const isWished = choice.key !== undefined || choice.value !== undefined;
   if (first !== undefined && !isWished && Math.max(...rows.map(filled)) === 2) {
@@ -339,12 +346,15 @@ function findColumn(names: readonly string[], chosen: string | undefined, usual:
 type Fields = Readonly<Record<string, Json | undefined>>;
 
 /**
- * Detects JSON by more than its first bracket, because a table's first key may start with one too, as in
- * `{user1}:visits,5`.
+ * Matches the start of a JSON file. The opening bracket alone is not enough, because a CSV file may start with one too,
+ * as in `{user1}:visits,5`.
  */
 const JSON_BEGINS = /^(?:\{\s*["}]|\[\s*["[{\]0-9])/;
 
-/** Whether the file is JSON Lines. A single object of keys and values is not, even if it is on one line. */
+/**
+ * Whether the file is JSON Lines. A single object that maps keys to values, such as `{"a":1,"b":2}`, does not count as
+ * JSON Lines, even if it is on one line.
+ */
 async function isLines(source: Source, choice: ColumnChoice): Promise<boolean> {
   let first: Json | undefined;
   for await (const lines of linesOf(upTo(JSON_BYTES_MAX, textOf(source)))) {
@@ -424,7 +434,10 @@ function parsed(text: string, where: string): Json {
   }
 }
 
-/** @throws {ImportError} if it has neither a key nor a value. */
+/**
+ * Converts a JSON object to a row.
+ * @throws {ImportError} if the object has neither a key field nor a value field.
+ */
 function counterIn(item: Json, line: number, choice: ColumnChoice): Row {
   const row = rowOf(item, line, choice);
   if (row.key !== undefined || row.value !== undefined) return row;
@@ -450,8 +463,8 @@ function rowOf(item: Json, line: number, choice: ColumnChoice): Row {
 }
 
 function textIn(value: Json | undefined): string | undefined {
-  // Long integers are parsed as bigints. A number this large was written with a fraction or an exponent, and has been
-  // rounded.
+  // Long integers are parsed as bigints, so a `number` this large was written with a fraction or an exponent and has
+  // lost precision. Return it in exponent form, which `readNumber` rejects as rounded.
   if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
   return value === undefined || value === null || typeof value === "object" ? undefined : String(value);
 }

@@ -43,7 +43,7 @@ export class Chaos {
     this.#changed();
   }
 
-  /** Calls `listener` whenever the view changes. Returns a function that unsubscribes. */
+  /** Calls `listener` whenever the result of `view()` changes. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -59,7 +59,10 @@ export class Chaos {
     };
   }
 
-  /** @param named the id of a node, or `leader`. */
+  /**
+   * Applies an action, such as kill or pause, to one node.
+   * @param named the id of the node, or `leader`.
+   */
   async act(named: string, action: Action): Promise<LocalResult> {
     const command = this.#line(`${action} ${named}`);
     const refusal = this.#refusal(command);
@@ -77,7 +80,7 @@ export class Chaos {
     return await this.#doTo(found.node.child, action, exact);
   }
 
-  /** Cuts the links between these groups of ids, and heals all others. */
+  /** Cuts the links between these groups of node ids, and restores all other links. */
   cut(groups: readonly (readonly string[])[], oneWay: boolean): LocalResult {
     const { nodes, links } = this.#options;
     const words = groups.map((group) => group.join(",")).join(" ");
@@ -145,7 +148,8 @@ export class Chaos {
       if (problem !== undefined) return no(problem);
       const by = await freshId(nodes, data);
       if (signal.aborted) return no(STOPPING);
-      // Save the plan first, so that the next launcher can finish the replacement if this one exits now.
+      // Record the replacement in cluster.json first, so that the next `raftally cluster` can finish it if this process
+      // exits now.
       nodes.planReplacement(old, by);
       await child.retire();
       const directory = join(data, old);
@@ -231,7 +235,7 @@ function viewOf({ member, child, replaces, progress }: LocalNode): LocalNodeView
   };
 }
 
-/* The requests and responses of the control server. */
+/* The requests and responses of the launcher's HTTP server (control-server.ts). */
 
 export const ACTIONS = ["kill", "pause", "resume", "restart", "start", "wipe"] as const;
 export type Action = (typeof ACTIONS)[number];
@@ -246,7 +250,7 @@ interface LocalNodeView {
   readonly backInMs?: number;
   /** The id of the node that this one is replacing; absent once the replacement is complete. */
   readonly replaces?: string;
-  /** The progress of that replacement, as text. */
+  /** The progress of replacing the node named in `replaces`, as text. */
   readonly progress?: string;
 }
 

@@ -38,8 +38,8 @@ export type Failed = Extract<Started, { kind: "failed" }>;
 /** The result of a requested restart. */
 export type Restarted =
   /**
-   * The node responds again. `stopMs` is the time until the old process exited, and `startMs` the time from then until
-   * it responded.
+   * The node responds again. `stopMs` is the time from the restart request until the old process exited. `startMs` is
+   * the time from that exit until the new process responded.
    */
   | { readonly kind: "listening"; readonly stopMs: number; readonly startMs: number; readonly stop: Death }
   | { readonly kind: "failed"; readonly sentence: string };
@@ -47,13 +47,16 @@ export type Restarted =
 const PROGRAM: string = fileURLToPath(new URL("../../../bin/raftally.js", import.meta.url));
 /** A log file larger than this is rotated when its node starts. */
 const LOG_BYTES_MAX = 16_777_216;
-/** A restart kills a node that has not exited after this time, which is longer than the node's own stop timeout. */
+/**
+ * During a restart, a node that has not exited this long after SIGTERM is killed. This is longer than the node's own
+ * --stop-timeout.
+ */
 const RESTART_KILL_AFTER_MS = 10_000;
 const RESTART_MS_MIN = 250;
 const RESTART_MS_MAX = 1_000;
 /** The signals that mean that the process crashed. Any other signal was sent from outside. */
 const CRASHES: ReadonlySet<string> = new Set(["SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP"]);
-/** A process that has run for this long resets the count of consecutive exits. */
+/** If a node's process has run for this long before it exits, the count of consecutive exits starts over. */
 const HEALTHY_MS = 10_000;
 /** The launcher gives up on a node that exits this many times before it has ever responded. */
 const FIRST_DEATHS_MAX = 4;
@@ -101,9 +104,9 @@ export class ChildNode {
   #stopping = false;
   #listened = false;
   #gaveUp = false;
-  /** The number of consecutive exits without a healthy run in between. */
+  /** The number of consecutive exits. It starts over after a process has run for `HEALTHY_MS`. */
   #deaths = 0;
-  /** How many of those exits were the node's own failures. */
+  /** How many of the exits in `#deaths` were crashes or errors of the node itself, rather than kills from outside. */
   #failures = 0;
   #bornAt = 0;
   #startMs: number | undefined;
@@ -111,11 +114,11 @@ export class ChildNode {
   #pendingRestart: PendingRestart | undefined;
   /** Whether the current process has responded yet. */
   #hasResponded = false;
-  /** Set while the node is paused. Resumes the node if the launcher dies. */
+  /** Set while the node is paused: a helper process that resumes the node if the launcher dies. */
   #paused: PauseGuard | undefined;
-  /** Set if the launcher killed the node: how long it stays down after it exits, ms. */
+  /** Set if the launcher killed the node: how long the node stays down after its process exits, in ms. */
   #holdMs: number | undefined;
-  /** While the node waits for a restart, the `performance.now()` at which that is due. */
+  /** While the node waits for a restart, the `performance.now()` timestamp at which the restart is due. */
   #backAt: number | undefined;
 
   constructor(options: ChildOptions) {
@@ -222,8 +225,8 @@ export class ChildNode {
   }
 
   /**
-   * Kills the node abruptly and keeps it down for `holdMs`. Resolves when the process has exited, with whether it was
-   * running.
+   * Kills the node with SIGKILL and keeps it down for `holdMs`. Resolves with true once the process has exited, or with
+   * false if the node was not running.
    */
   async killFor(holdMs: number): Promise<boolean> {
     const child = this.#process;
@@ -267,8 +270,8 @@ export class ChildNode {
   }
 
   /**
-   * Stops the node gracefully and starts it again at once. Resolves when it responds again, or when it is clear that it
-   * will not.
+   * Stops the node gracefully and starts it again at once. Resolves when the node responds again, or when the restart
+   * has failed.
    */
   async restart(): Promise<Restarted> {
     const child = this.#process;
@@ -365,7 +368,7 @@ export class ChildNode {
     this.#startAfter(restartPause(death, this.#failures));
   }
 
-  /** The launcher killed it, so this does not count as a failure. */
+  /** Restarts the node after `ms`. The launcher killed the node on request, so the exit does not count as a failure. */
   #stayDown(ms: number): void {
     this.#finishRestart({ kind: "failed", sentence: "it was killed meanwhile." });
     this.#options.print(`${this.id} was killed as asked, and is started again in ${ms / 1_000} s.`);
@@ -389,7 +392,7 @@ export class ChildNode {
   }
 }
 
-/** Removes the launcher's own variables from the environment. Its nodes get their settings as flags. */
+/** Removes all RAFTALLY_ variables from the environment that a node inherits. The launcher passes settings as flags. */
 function withoutOurs(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith("RAFTALLY_")));
 }
@@ -405,8 +408,8 @@ function openLog(path: string): number {
 }
 
 /*
- * Resumes a paused node if its launcher dies. Otherwise the node would keep its port and its lock forever. The guard is
- * a shell that reads from a pipe, which closes when the launcher exits.
+ * A helper process that resumes a paused node if the launcher dies. Otherwise the node would keep its port and its
+ * directory lock forever. The helper is a shell that waits on a pipe, and the pipe closes when the launcher exits.
  */
 
 interface PauseGuard {
@@ -414,9 +417,10 @@ interface PauseGuard {
   dismiss(): void;
 }
 
-/** @param pid the paused process. On a machine without a shell, the guard does nothing. */
+/** Starts a `PauseGuard` for the paused process `pid`. On a machine without /bin/sh, the guard does nothing. */
 function guardPaused(pid: number): PauseGuard {
-  // The guard runs in its own session, so that Ctrl-C in the terminal does not kill it before the launcher.
+  // `detached` gives the guard its own session, so that Ctrl-C in the terminal does not kill the guard before the
+  // launcher has exited.
   const guard = spawn("/bin/sh", ["-c", `read -r line || kill -CONT ${pid}`], {
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,

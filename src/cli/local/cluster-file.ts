@@ -26,14 +26,17 @@ import { formatMembers, id, members } from "../values.ts";
 
 export interface ClusterPlan {
   readonly clusterId: string;
-  /** Generated at the first start, so that other users of the machine cannot impersonate a node. */
+  /**
+   * The cluster secret. It is generated at the first start, so that other users of the machine cannot impersonate a
+   * node.
+   */
   readonly secret: string;
   readonly members: readonly MemberAddress[];
   /** The nodes that have replaced another node or are about to, oldest first. */
   readonly newcomers: readonly JoiningNode[];
-  /** True if the file exists. */
+  /** True if `cluster.json` already existed when this plan was loaded. */
   readonly existed: boolean;
-  /** True until all nodes have responded once. Only during this bootstrap may they start with empty directories. */
+  /** True until every node has responded once. Nodes may start with empty data directories only while this is true. */
   readonly founding: boolean;
 }
 
@@ -51,7 +54,8 @@ const FILE = "cluster.json";
 const PEER_PORT_OFFSET = 100;
 
 /**
- * The plan of the cluster in the data directory, or of a new one to create there. Writes nothing.
+ * Returns the settings of the local cluster in the data directory, or new settings if the directory holds no cluster.
+ * Writes nothing.
  * @throws {StartRefusal} if the directory cannot be used, or holds a different cluster than the one requested.
  */
 export function planCluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): ClusterPlan {
@@ -76,14 +80,14 @@ export function planCluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): ClusterPl
 }
 
 /**
- * The plan of the cluster in the data directory, if there is one.
+ * Reads the settings of a local cluster from `cluster.json` in `data`. Returns undefined if there is no such file.
  * @throws {StartRefusal} if the file cannot be used.
  */
 export function storedPlan(data: string): ClusterPlan | undefined {
   return readPlan(join(data, FILE));
 }
 
-/** Checks the directories up front. Otherwise each node would fail and be restarted over and over. */
+/** Checks up front that the directories are writable. Otherwise each node would fail and be restarted over and over. */
 function refuseUnwritable(directories: readonly string[]): void {
   for (const directory of directories.filter((each) => existsSync(each))) {
     try {
@@ -95,8 +99,8 @@ function refuseUnwritable(directories: readonly string[]): void {
 }
 
 /**
- * Creates the data directory and writes the file durably.
- * @throws {StartRefusal} if either cannot be written.
+ * Creates the data directory and writes `cluster.json` durably.
+ * @throws {StartRefusal} if the directory or the file cannot be written.
  */
 export function savePlan(data: string, plan: ClusterPlan): void {
   const { clusterId, secret, members: list, newcomers, founding } = plan;
@@ -131,7 +135,7 @@ function newPlan(nodes: number, port: number): Omit<ClusterPlan, "existed" | "fo
   return { clusterId, secret: randomBytes(24).toString("hex"), members: list, newcomers: [] };
 }
 
-/** Refuses a directory that holds unrelated files, so that it is not filled with node data. */
+/** Refuses a directory that has node data but no `cluster.json`, so that a new local cluster is not mixed into it. */
 function refuseForeign(data: string): void {
   for (const name of ["identity.json", "n1"]) {
     if (!existsSync(join(data, name))) continue;
@@ -201,7 +205,8 @@ function checkMembers(list: readonly unknown[]): readonly MemberAddress[] | unde
     const row: Partial<Record<keyof MemberAddress, unknown>> =
       typeof item === "object" && item !== null ? item : {};
     const { id: name, peer, api } = row;
-    // Only strings may appear in the message: printing a deeply nested array would exhaust the stack.
+    // Check the types before `formatMembers` converts the fields to text: converting a deeply nested array would
+    // exhaust the stack.
     if (typeof name !== "string" || typeof peer !== "string" || typeof api !== "string") return undefined;
     rows.push({ id: name, peer, api });
   }

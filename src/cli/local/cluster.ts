@@ -18,16 +18,19 @@ import { type ClusterPlan, planCluster, portOf, savePlan } from "./cluster-file.
 import { type Launcher, type Local, prepareLocal } from "./launch.ts";
 import type { LocalNodes } from "./nodes.ts";
 
-/** Nodes are killed after this time, because Ctrl-C must stop everything within 3 s. */
+/** A node that is still running this long after SIGTERM is killed, because Ctrl-C must stop everything within 3 s. */
 const KILL_AFTER_MS = 2_200;
-/** Maximum wait for a leader before the cluster is announced. */
+/** How long the launcher waits for a leader before it prints the table of nodes anyway. */
 const LEADER_WAIT_MS = 15_000;
 const POLL_MS = 100;
 /** The timeout for polling the other nodes when one node cannot start. */
 const POLL_TIMEOUT_MS = 2_000;
-/** The launcher gives up if all remaining nodes respond but cannot elect a leader for this long. */
+/**
+ * If a node cannot start and the other nodes cannot form a majority, the launcher gives up once their statuses have not
+ * changed for this long.
+ */
 const GIVE_UP_MS = 5_000;
-/** While the launcher waits, it prints the reason at this interval. */
+/** While the launcher waits for the remaining nodes to elect a leader, it prints their states at this interval. */
 const EXPLAIN_MS = 10_000;
 
 /** Runs until a signal stops it. Throws StartRefusal if it cannot start. */
@@ -124,7 +127,7 @@ async function refuseLost({ existed, founding, members }: ClusterPlan, data: str
   );
 }
 
-/** Checks the ports up front. Otherwise the error would appear only in the nodes' logs. */
+/** Checks up front that the nodes' ports are free. Otherwise the error would appear only in the nodes' logs. */
 async function refuseBusyPorts(plan: ClusterPlan): Promise<void> {
   const ports = plan.members.flatMap((member) => [portOf(member), Number(member.peer.split(":").at(-1))]);
   const checks = await Promise.all(ports.map(async (port) => ({ port, problem: await listenProblem(port) })));
@@ -156,7 +159,7 @@ const COLUMNS: readonly Column[] = [
   { title: "pid", align: "right" },
 ];
 
-/** Waits until every node knows the leader, then prints the nodes and what to try. */
+/** Waits until every node knows the leader, then prints a table of the nodes and some example commands. */
 async function announce(
   { nodes, hints }: Local,
   data: string,
@@ -211,8 +214,8 @@ async function settled(
 }
 
 /**
- * Returns true if an existing cluster can run without a node that cannot start, because it lost its disk or was
- * removed. Waits for the other nodes as long as they may still elect a leader.
+ * Returns true if an existing cluster can run without the node `failed`, which cannot start (for example, it lost its
+ * disk or was removed). Waits for the other nodes as long as they may still elect a leader.
  */
 async function continueWithout(failed: Failed, nodes: LocalNodes, launcher: Launcher): Promise<boolean> {
   if (!nodes.plan.existed || nodes.all.length === 1) return false;
@@ -241,13 +244,14 @@ async function othersLead(
     const urls = left.map(({ member }) => member.api);
     const all = await survey(urls, POLL_TIMEOUT_MS, nodes.token);
     if (all.some(({ view }) => view?.leader !== undefined)) return true;
-    // The survey also lists nodes that have given up, so filter those out.
+    // `survey` also queries the peers that the nodes name, including nodes that will not start. Leave those out.
     const seen = all.filter(({ url }) => urls.includes(url));
     const now = performance.now();
     const picture = JSON.stringify(seen.map(({ view }) => [view?.state, view?.term, view?.commit]));
     if (picture !== before) changedAt = now;
     before = picture;
-    // In an existing cluster, nodes report "forming" only until they have read their data.
+    // The remaining nodes cannot elect a leader if they are no majority, or if a new cluster is still waiting for all
+    // its nodes. In an existing cluster, "forming" only means that a node is still reading its data.
     const isHopeless = left.length <= nodes.all.length / 2 || (nodes.plan.founding && isForming(seen));
     if (isHopeless && seen.every(({ view }) => view !== undefined) && now - changedAt > GIVE_UP_MS)
       return false;
@@ -261,7 +265,7 @@ async function othersLead(
   return false;
 }
 
-/** Whether the nodes are waiting for each other to form the cluster, which needs every node. */
+/** Whether all these nodes are still waiting to bootstrap the cluster. A bootstrap needs every initial member. */
 function isForming(seen: readonly SurveyedNode[]): boolean {
   return seen.every(({ view }) => view?.state === "forming");
 }

@@ -1,8 +1,9 @@
 /**
- * `control.json` in the data directory of a local cluster: how commands find the launcher that runs it.
+ * Reads and writes `control.json` in the data directory of a local cluster. The file tells other commands how to reach
+ * the launcher, the `raftally cluster` process that runs the nodes.
  *
- * Only its owner can read the file, so only its owner can control the cluster. A launcher that is killed leaves the file
- * behind, and another program may get its port.
+ * Only the file's owner can read it, so only that user can control the cluster. The file may be stale: a launcher
+ * that is killed leaves it behind, and another program may then listen on the recorded port.
  */
 
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -17,7 +18,10 @@ export interface Endpoint {
   readonly token: string;
 }
 
-/** The launcher's two endpoints. A launcher of an earlier version runs a separate server for each. */
+/**
+ * The launcher's two endpoints. They have the same URL, unless the launcher is of an earlier version that runs two
+ * servers.
+ */
 interface Endpoints {
   /** For `raftally rolling-restart`. */
   readonly restart: Endpoint;
@@ -31,7 +35,8 @@ export function writeControlFile(data: string, { url, token }: Endpoint, chaos: 
   const local = chaos ? { local: { url, token } } : {};
   const content = { format: FORMAT, pid: process.pid, port: Number(new URL(url).port), token, ...local };
   try {
-    // Write a new file and rename it, so that it has the right mode from the start and is never read half written.
+    // Write a temporary file and rename it, so that control.json has mode 0600 from the start and is never read half
+    // written.
     rmSync(`${path}.new`, { force: true });
     writeFileSync(`${path}.new`, `${JSON.stringify(content)}\n`, { mode: 0o600, flag: "wx" });
     renameSync(`${path}.new`, path);
@@ -61,12 +66,15 @@ export function readControlFile(data: string): Endpoints {
       return { restart: { url: `http://127.0.0.1:${port}`, token }, chaos: parseEndpoint(local) };
     }
   } catch {
-    // The error below reports this.
+    // Invalid JSON: fall through to the error below.
   }
   throw new StartRefusal(`${path} is damaged: start the cluster again, which writes it anew.`);
 }
 
-/** Whether the launcher is still running. If it is not, its ports may now belong to another cluster. */
+/**
+ * Whether the launcher named in control.json is still running. If it has exited, another cluster may now be using the
+ * same ports.
+ */
 export function isLaunched(data: string): boolean {
   try {
     const { pid } = JSON.parse(readFileSync(pathIn(data), "utf8")) as { readonly pid?: unknown };

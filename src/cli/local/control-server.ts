@@ -1,5 +1,6 @@
 /**
- * The HTTP server of a launcher, by which the dashboard, `raftally local` and `raftally rolling-restart` control its cluster.
+ * The HTTP server of the launcher (`raftally cluster`). The dashboard, `raftally local` and `raftally rolling-restart`
+ * use it to control the local cluster.
  *
  *     POST /rolling-restart                 restarts all nodes; a line of JSON for each step ({@link RestartLine})
  *
@@ -11,17 +12,19 @@
  *     POST /v1/local/leader/ACTION          the same as /v1/local/nodes/leader/ACTION
  *     PUT  /v1/local/links                  {"groups":[["n1"],["n2","n3"]],"oneWay":false}: cuts every link between
  *                                           nodes of different groups, and no other. One group: cut off from all
- *                                           others. None: heals. oneWay: only what earlier groups say to later ones.
+ *                                           others. No groups: restores all links. oneWay: cuts only the direction
+ *                                           from earlier groups to later ones.
  *
- * Actions are answered with LocalDone as soon as they are under way. Refusals are application/problem+json with `detail`, a
- * sentence, and `command`, which does the same in a shell: 400, 401 (token), 403 (Host or Origin), 404, 405, 409 (not now).
+ * An action is answered with LocalDone as soon as it is under way. A refusal is application/problem+json with `detail`
+ * (the reason) and `command` (the equivalent shell command). Its status is 400, 401 (wrong token), 403 (wrong Host or
+ * Origin), 404, 405, or 409 (not possible at the moment).
  *
- * The server listens on loopback only, but any page in any browser on this machine can reach that. So it requires
+ * The server listens on loopback only, but any web page open on this machine can reach loopback. So the server requires
  *
- * - `Authorization: Bearer TOKEN`; only the nodes' own page and the owner of the data directory know the token;
+ * - `Authorization: Bearer TOKEN`; only the nodes' dashboard and the owner of the data directory know the token;
  * - a Host header that names this machine: a foreign name that resolves to 127.0.0.1 (DNS rebinding) would make a foreign
  *   page same-origin;
- * - the Origin of one of the nodes, if there is an Origin.
+ * - an Origin header that names one of the nodes, if the request has that header.
  */
 
 import { randomBytes, timingSafeEqual } from "node:crypto";
@@ -42,9 +45,9 @@ const PORT_MAX = 65_535;
 const REQUEST_MS = 15_000;
 const BODY_BYTES_MAX = 16_384;
 const HEARTBEAT_MS = 15_000;
-/** Changes within this time are reported in a single event, ms. */
+/** Changes to the nodes or links within this many ms are reported in a single server-sent event. */
 const BATCH_MS = 20;
-/** A reader with a longer backlog is cut off, and reconnects. */
+/** A client of the event stream is disconnected if more than this many bytes are waiting for it. It then reconnects. */
 const STREAM_BYTES_MAX = 1_048_576;
 /** When the server closes, a rolling restart gets this long to send its last line, ms. */
 const CLOSE_MS = 200;
@@ -65,14 +68,17 @@ export interface Controlled {
 }
 
 interface ControlOptions {
-  /** The URL of each node. Pages from these origins may control the cluster, even if they were opened as localhost. */
+  /**
+   * The URL of each node. Web pages from these origins may control the cluster, as may pages from the same ports on
+   * localhost.
+   */
   readonly apis: readonly string[];
   /** The first port to try; 0 for any. */
   readonly port: number;
 }
 
 export class ControlServer {
-  /** 32 hex digits. */
+  /** The bearer token that every request must carry: 32 hex digits. */
   readonly token: string = randomBytes(16).toString("hex");
   readonly #origins: ReadonlySet<string>;
   readonly #server: Server;
@@ -99,14 +105,14 @@ export class ControlServer {
     return opened;
   }
 
-  /** `http://127.0.0.1:PORT`. */
+  /** The URL of this server, `http://127.0.0.1:PORT`. */
   get url(): string {
     return `http://${HOST}:${(this.#server.address() as AddressInfo).port}`;
   }
 
   /**
-   * Connects the server to the cluster. The server starts first, because the nodes need its URL, and refuses every
-   * request until this is called.
+   * Gives the server the cluster to control. Until this is called, the server refuses every request. The server is
+   * started before the cluster because the nodes need the server's URL.
    */
   control(controlled: Controlled): void {
     this.#controlled = controlled;
@@ -188,7 +194,7 @@ export class ControlServer {
     if (only("POST")) give(response, await chaos.act(target.node, target.action));
   }
 
-  /** The restart ends early if the client hangs up. */
+  /** Runs a rolling restart and streams its progress. The restart ends early if the client disconnects. */
   async #restart(response: ServerResponse, restart: Restart): Promise<void> {
     const write = (line: RestartLine): void => void response.write(`${JSON.stringify(line)}\n`);
     response.writeHead(200, { "Content-Type": "application/x-ndjson", Connection: "close" });
@@ -197,7 +203,8 @@ export class ControlServer {
     } else {
       const gone = new AbortController();
       response.once("close", () => gone.abort());
-      // Send the headers now, so that the client knows that the launcher is alive long before the first line.
+      // Send the headers now, so that the client knows that the launcher is alive. The first progress line may come
+      // much later.
       response.flushHeaders();
       this.#isRestarting = true;
       try {
@@ -286,7 +293,7 @@ async function readBody(incoming: IncomingMessage): Promise<string | undefined> 
   let bytes = 0;
   for await (const chunk of incoming) {
     bytes += (chunk as Buffer).length;
-    // Read a body that is too long to its end anyway, or the client would not receive the response.
+    // Keep reading an oversized body, but discard it. Otherwise the client would not receive the error response.
     if (bytes <= BODY_BYTES_MAX) chunks.push(chunk as Buffer);
   }
   return bytes > BODY_BYTES_MAX ? undefined : Buffer.concat(chunks).toString("utf8");
@@ -314,8 +321,8 @@ interface Links {
 const FORM = 'the body must be {"groups":[["n1"],["n2","n3"]]}, with "oneWay":true or without';
 
 /**
- * @param body undefined if it was too long.
- * @returns an error message instead if the body is invalid.
+ * Parses the body of PUT /v1/local/links. Returns an error message as a string if the body is invalid.
+ * @param body undefined if the body was too long.
  */
 export function readLinks(body: string | undefined): Links | string {
   if (body === undefined) return `The body is too long: ${FORM}.`;

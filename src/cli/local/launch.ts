@@ -23,8 +23,8 @@ export interface Local {
   /** Lines to print on the terminal, with further commands to try. */
   readonly hints: readonly string[];
   /**
-   * Call when the cluster has started. Accepts control requests, and resumes replacements that an earlier launcher
-   * began.
+   * Call when the cluster has started. Enables control requests, and resumes any node replacements that an earlier
+   * `raftally cluster` left unfinished.
    * @throws {StartRefusal} if control.json cannot be written.
    */
   ready(): void;
@@ -92,7 +92,8 @@ function linesFor(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): {
 } {
   const { chaos, data } = parsed.values;
   const suffix = parsed.source("data") === "default" ? "" : ` --data ${quoted(data)}`;
-  // If npm started the launcher, it runs in a clone, where the program is not on the PATH but npx finds it.
+  // If npm started this process, it runs in a clone of the repository. There `raftally` is not on the PATH, but npx
+  // finds it.
   const program = process.env["npm_command"] === undefined ? "raftally" : "npx raftally";
   const local = (words: string): string => `${program} local ${words}${suffix}`;
   const first = chaos
@@ -136,7 +137,7 @@ interface Resuming {
   readonly print: (line: string) => void;
 }
 
-/** Resumes the replacements of nodes that an earlier launcher began. */
+/** Resumes the node replacements (`raftally local wipe`) that an earlier `raftally cluster` left unfinished. */
 function resumeReplacements({ nodes, data, signal, print }: Resuming): void {
   for (const { member, replaces } of nodes.all) {
     if (replaces === undefined) continue;

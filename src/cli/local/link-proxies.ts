@@ -1,8 +1,10 @@
 /**
- * Routes each link between the nodes of a local cluster through a small TCP proxy, so that it can be cut.
- * ¶ A node sends only on the connections that it has dialled (`src/transport`). So there is one proxy for each ordered
- * pair, and `--dial` makes the nodes connect to it. Snapshots and join requests use the same route. A link belongs to
- * positions in the member list, not to node ids, so a replacement node inherits the links of the old one.
+ * Routes each link between the nodes of a local cluster through a small TCP proxy, so that the link can be cut.
+ *
+ * A node sends only on the connections that it has dialled (`src/transport`). So there is one proxy for each ordered
+ * pair of nodes, and `--dial` makes a node connect to the proxy instead of the peer. Snapshots and join requests use
+ * the same route. A link belongs to positions in the member list, not to node ids, so a replacement node inherits the
+ * links of the node that it replaces.
  */
 
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -11,9 +13,7 @@ import { type Address, address } from "../values.ts";
 
 const HOST = "127.0.0.1";
 
-/**
- * One direction of a link: the positions, in the member list, of the node that dials and of the node that is dialled.
- */
+/** One direction of a link. Node `from` dials node `to`, and both are given as positions in the member list. */
 export interface Direction {
   readonly from: number;
   readonly to: number;
@@ -30,7 +30,7 @@ class LinkProxy {
   readonly #target: Address;
   readonly #server: Server;
   readonly #connections: Set<Connection> = new Set();
-  /** The bytes of the connections that have closed. */
+  /** The bytes that were forwarded to the target on connections that have since closed. */
   #passed = 0;
   #cut = false;
 
@@ -60,7 +60,7 @@ class LinkProxy {
     if (cut) this.#breakAll();
   }
 
-  /** Bytes that have passed from `from` to `to`. */
+  /** The total bytes that this proxy has forwarded from the dialling node to the target. */
   get passed(): number {
     return [...this.#connections].reduce((sum, { far }) => sum + far.bytesWritten, this.#passed);
   }

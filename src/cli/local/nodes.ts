@@ -1,6 +1,6 @@
 /**
- * The nodes that a launcher runs. Each has a position in the member list with fixed addresses, which a replacement node
- * inherits.
+ * The nodes that `raftally cluster` runs. Each node has a position in the member list, and each position has fixed
+ * addresses. A replacement node inherits the position and its addresses.
  */
 
 import { join } from "node:path";
@@ -16,7 +16,7 @@ export interface LocalNode {
   readonly child: ChildNode;
   /** The id of the node that this one is replacing. */
   readonly replaces: string | undefined;
-  /** The progress of that replacement, as text. */
+  /** The progress of replacing the node named in `replaces`, as text. */
   readonly progress: string | undefined;
 }
 
@@ -25,7 +25,7 @@ interface LocalNodesOptions {
   readonly values: Pick<ServeValues, "data" | "writes" | "badges" | "allowOrigin" | "rateLimit">;
   /** Prints a line on the launcher's terminal. */
   readonly print: (line: string) => void;
-  /** Builds the advice for a node that has lost its data, as a clause. */
+  /** Returns advice on how to replace node `id` after it has lost its data, as a clause for an error message. */
   readonly lostAdvice: (id: string) => string;
   /** The value of `--dial` for the node at a position in the member list. */
   readonly detours?: (position: number) => string | undefined;
@@ -39,7 +39,7 @@ export class LocalNodes {
   #plan: ClusterPlan;
   #nodes: readonly LocalNode[];
   #letGo: () => void = () => {};
-  /** Resolves when every node has given up permanently. */
+  /** Resolves when no node is left that runs or will be restarted. */
   readonly allGone: Promise<void>;
 
   constructor(options: LocalNodesOptions) {
@@ -51,12 +51,12 @@ export class LocalNodes {
     this.#nodes = options.plan.members.map((member, position) => this.#make(member, position));
   }
 
-  /** The cluster's plan, as it is in `cluster.json` or will be saved there. */
+  /** The cluster's settings, as they are in `cluster.json` or will be saved there. */
   get plan(): ClusterPlan {
     return this.#plan;
   }
 
-  /** The operator token, which lets the launcher do everything even if access is required. */
+  /** The operator token, which gives the launcher all permissions even if the cluster requires tokens. */
   get token(): string {
     return operatorToken(this.#plan.secret);
   }
@@ -71,7 +71,10 @@ export class LocalNodes {
     return this.#nodes.map(({ member }) => member.api);
   }
 
-  /** Takes an error message of node `id`, and gives it advice that fits a node of a local cluster. */
+  /**
+   * Rewrites an error message of node `id`: the general advice about lost data is replaced with advice for a local
+   * cluster.
+   */
   explain(id: string, sentence: string): string {
     return sentence.replace(LOST_ADVICE, () => this.#options.lostAdvice(id));
   }
@@ -89,16 +92,16 @@ export class LocalNodes {
   }
 
   /**
-   * Records that every node has responded. From now on, an empty directory means lost data.
-   * @throws {StartRefusal}
+   * Records in cluster.json that every node has responded. From now on, an empty data directory means lost data.
+   * @throws {StartRefusal} if the file cannot be written.
    */
   markBootstrapped(): void {
     if (this.#plan.founding) this.#save({ ...this.#plan, founding: false });
   }
 
   /**
-   * Records in the plan that node `by` will replace node `old`.
-   * @throws {StartRefusal}
+   * Records in cluster.json that node `by` will replace node `old`.
+   * @throws {StartRefusal} if the file cannot be written.
    */
   planReplacement(old: string, by: string): void {
     const { members, newcomers } = this.#plan;
@@ -110,8 +113,8 @@ export class LocalNodes {
   }
 
   /**
-   * Starts the planned replacement node at this position.
-   * @throws {StartRefusal} if its log cannot be written.
+   * Starts the replacement node that `planReplacement` recorded for this position in the member list.
+   * @throws {StartRefusal} if the node's log file cannot be written.
    */
   admit(position: number): LocalNode {
     const member = this.#plan.members[position];
@@ -128,8 +131,8 @@ export class LocalNodes {
   }
 
   /**
-   * Records that node `id` has completed its replacement.
-   * @throws {StartRefusal}
+   * Records in cluster.json that node `id` has finished replacing the old node.
+   * @throws {StartRefusal} if the file cannot be written.
    */
   settled(id: string): void {
     const newcomers = this.#plan.newcomers.map((each): JoiningNode => {
@@ -177,7 +180,7 @@ export class LocalNodes {
         ...(badges ? ["--badges"] : []),
         ...(allowOrigin === undefined ? [] : ["--allow-origin", allowOrigin.join(",")]),
         ...(rateLimit === undefined ? [] : ["--rate-limit", formatRate(rateLimit)]),
-        // Ctrl-C kills the nodes after 2.2 s, so they must stop before that.
+        // After Ctrl-C the launcher kills the nodes in 2.2 s (`KILL_AFTER_MS`), so --stop-timeout must be shorter.
         ...["--stop-timeout", "2s", "--log-format", "text"],
       ],
       ...(env === undefined ? {} : { env }),
@@ -188,12 +191,15 @@ export class LocalNodes {
   }
 }
 
-/** The cluster id is newly generated, so the nodes need not look for an older cluster with that id. */
+/**
+ * The flags for a node's first start. `--founding-wait 0s` skips the search for an older cluster with the same id,
+ * because the id was just generated.
+ */
 function bootstrapArgs(size: number): readonly string[] {
   return ["--founding-wait", "0s", ...(size === 1 ? ["--new-cluster"] : [])];
 }
 
-/** A replacement node may only join: it must never bootstrap a cluster. */
+/** The flags of a replacement node. It gets --join instead of --members, because it must never bootstrap a cluster. */
 function joiningArgs({ id }: MemberAddress, members: readonly MemberAddress[]): readonly string[] {
   const others = members.filter((member) => member.id !== id).map(({ peer }) => peer);
   return ["--join", others.join(","), "--join-as", "learner"];

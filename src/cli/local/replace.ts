@@ -47,7 +47,8 @@ export async function replaceNode(
     nodes.settled(by);
     print(`${by} has taken the place of ${old}.`);
   } catch (error) {
-    // If the plan cannot be saved, the next launcher will find that the replacement is complete.
+    // A failure to save cluster.json is harmless: the next `raftally cluster` will find that the replacement is
+    // complete.
     if (!(error instanceof StartRefusal)) throw error;
     print(`${by} has taken the place of ${old}, but that could not be written down: ${error.message}`);
   }
@@ -67,7 +68,7 @@ interface Replacement {
 /** Resolves with true once `old` is replaced, or with false when `signal` aborts. */
 async function completeReplacement(replacement: Replacement): Promise<boolean> {
   const { urls, token, signal, reportProgress } = replacement;
-  // Discovery is off, because the signal could not abort its requests.
+  // `discoverMs: 0` turns off node discovery, because `signal` could not abort the discovery requests.
   const client = new RaftallyClient({ urls, token, discoverMs: 0 });
   while (!signal.aborted) {
     try {
@@ -80,7 +81,8 @@ async function completeReplacement(replacement: Replacement): Promise<boolean> {
       if (typeof step !== "string") await client.change(step, { timeoutMs: CHANGE_MS, signal });
     } catch (error) {
       if (signal.aborted) return false;
-      // The response was lost, another change is in progress, or there is no leader. The next poll shows the result.
+      // A client error means that the response was lost, another change is in progress, or there is no leader. The next
+      // poll of the member list shows whether the change took effect.
       if (!(error instanceof RaftallyError)) throw error;
       reportProgress(`waiting: ${error.message}`);
     }
@@ -101,7 +103,7 @@ function nextStep(
   const waits = formatCatchUp(newcomer);
   if (waits !== undefined) return waits;
   if (newcomer.match === undefined) return `no leader tells how far ${by} is`;
-  // The old node may have been removed by hand.
+  // If the old node has already been removed by hand, the new node only needs to be promoted.
   return leaver === undefined ? { kind: "promote", id: by } : { kind: "replace", id: old, by };
 }
 
@@ -125,7 +127,10 @@ export async function wipeProblem(nodes: LocalNodes, old: string): Promise<strin
   );
 }
 
-/** The launcher knows sooner than the leader that one of its nodes is paused or down. */
+/**
+ * Whether a member is up. The state of its process is checked too, because the launcher knows sooner than the leader
+ * that a node is paused or down.
+ */
 function isUp(nodes: LocalNodes, { id, reachable }: MemberView): boolean {
   const own = nodes.find(id)?.node.child;
   return reachable && (own === undefined || own.state === "running");

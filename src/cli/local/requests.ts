@@ -16,8 +16,8 @@ import { type Endpoint, notRunning, readControlFile } from "./control-file.ts";
 import type { RestartLine } from "./control-server.ts";
 
 /**
- * The timeout for a response. A wipe kills a process and deletes its data before it responds, and the machine may be
- * busy.
+ * The timeout for the launcher's response. It is long because a wipe kills a node and deletes the node's data before
+ * the launcher responds, and the machine may be busy.
  */
 const RESPONSE_MS = 60_000;
 
@@ -128,8 +128,9 @@ function refuseWithoutCluster(data: string): void {
 }
 
 /**
- * Resolves when the response headers arrive. The body of a rolling restart continues long after that.
- * @throws {StartRefusal} if nothing responds, or the program at that port rejects the token.
+ * Sends a request to the launcher, and resolves when the response headers arrive. For a rolling restart, the body is
+ * streamed long after the headers.
+ * @throws {StartRefusal} if nothing responds, or the program at the launcher's port rejects the token.
  */
 async function send(
   data: string,

@@ -28,15 +28,19 @@ interface RollingRestart {
  */
 const POLL_TIMEOUT_MS = 2_000;
 const POLL_MS = 50;
-/** How long a running node may take to become ready: this time, or a multiple of the slowest start so far. */
+/**
+ * A running node must become ready within `PATIENCE_MS`, or within `PATIENCE_STARTS` times the slowest node start if
+ * that is longer.
+ */
 const PATIENCE_MS = 15_000;
 const PATIENCE_STARTS = 10;
-/** While the restart waits, it prints the reason at this interval. */
+/** While a rolling restart waits for the cluster, it prints what it is waiting for at this interval. */
 const EXPLAIN_MS = 5_000;
 
 /**
- * Restarts all nodes, the leader last, each only while every member of the cluster is up, ready and caught up.
- * @returns undefined when all have been restarted, or a sentence that says why not.
+ * Restarts all nodes one at a time, the leader last. Before each restart, waits until every member of the cluster is
+ * up, ready and caught up.
+ * @returns undefined if all nodes were restarted, or else a sentence that explains the failure.
  */
 export async function restartAll(options: RollingRestart): Promise<string | undefined> {
   const { print, signal } = options;
@@ -48,7 +52,7 @@ export async function restartAll(options: RollingRestart): Promise<string | unde
   const rolling = { ...options, nodes: members(options.nodes, before.statuses, print) };
   let left = rolling.nodes;
   const count = left.length;
-  // Count the members that this launcher did not start too.
+  // The cluster size includes members that this launcher did not start.
   const size = memberIds(before.statuses).size;
   if (size < 3) print(`A cluster of ${size} cannot spare a node: requests wait while each restarts.`);
   while (left.length > 0) {
@@ -114,8 +118,10 @@ function memberIds(statuses: readonly PolledStatus[]): ReadonlySet<string> {
 }
 
 /**
- * Waits until the cluster is healthy, and explains long waits. Gives up only if a node does not come back.
- * @param lack describes any further condition that is not met yet. A changing text counts as progress.
+ * Waits until the cluster is healthy, and prints the reason for a long wait. Gives up only if a node does not come
+ * back.
+ * @param lack an extra condition to wait for. It returns a description of what is still missing, or undefined once the
+ * condition is met. A changed description counts as progress and resets the timeout.
  */
 async function settled(
   rolling: RollingRestart,
@@ -134,7 +140,7 @@ async function settled(
     if (problem === undefined || signal.aborted) return seen;
     const states = seen.silent.map(({ child }) => child.state);
     if (states.includes("gone") || states.includes("paused")) return seen;
-    // The launcher will restart these nodes, or give up on them and mark them as "gone".
+    // Do not time out while a node is starting or stopped: the launcher will either restart it or mark it as "gone".
     const isStarting = states.includes("starting") || states.includes("stopped");
     if (isStarting || lacking !== before) since = performance.now();
     before = lacking;
@@ -144,7 +150,9 @@ async function settled(
   }
 }
 
-/** Builds the condition that node `id` has applied everything that was committed when it came back. */
+/**
+ * Returns a wait condition for `settled`: node `id` has applied every entry that was committed when the node came back.
+ */
 function behind(id: string): (seen: Survey) => string | undefined {
   let target: number | undefined;
   return ({ leader, statuses }) => {
@@ -165,7 +173,10 @@ class Poller {
     this.#rolling = rolling;
   }
 
-  /** @param leftMs the time until the caller gives up. */
+  /**
+   * Polls the cluster once.
+   * @param leftMs the time until the caller gives up.
+   */
   async next(leftMs: number): Promise<Survey> {
     const pollMs = Math.min(this.#pollMs, Math.max(POLL_TIMEOUT_MS, Math.ceil(leftMs)));
     const seen = await poll(this.#rolling, pollMs);
@@ -200,7 +211,7 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
   const answers = options.flatMap(({ url, status }) => (status === undefined ? [] : [{ url, status }]));
   const statuses = answers.map(({ status }) => status);
   const known = memberIds(statuses);
-  // A node that was removed from the cluster may be down.
+  // Ignore a silent node that is no longer a member, because a removed node is allowed to be down.
   const counts = (id: string | undefined): boolean => id === undefined || known.size === 0 || known.has(id);
   const missing = options.flatMap(({ url, status, reason }) => {
     const node = nodes.find(({ member }) => member.api === url);
@@ -212,7 +223,7 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
   const guide = bestInformed(statuses);
   const health = judgeHealth(observe(answers, guide?.members ?? []), guide);
   const leaderless = health.state === "led" ? undefined : "No node leads a majority.";
-  // A newly added voter appears in the configuration before its URL is known.
+  // A newly added voter may not have been polled, because it appears in the configuration before its URL is known.
   const unseen = guide?.voters.find((id) => !statuses.some((status) => status.id === id));
   const unknown = unseen === undefined ? undefined : `${unseen} has a vote and does not answer.`;
   const problem = [...silence, ...unready, leaderless, unknown].find((sentence) => sentence !== undefined);
