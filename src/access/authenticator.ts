@@ -1,6 +1,6 @@
 /**
- * Identifies clients by their tokens. It caches the token list from the node's state, and refreshes the cache while requests
- * arrive.
+ * Identifies clients by their tokens. The authenticator caches the token list that is stored in the node's state, and
+ * refreshes the cache while requests arrive.
  */
 
 import { assert } from "../base/index.ts";
@@ -20,8 +20,9 @@ export interface Caller {
 }
 
 /**
- * `unknown`: access control is on, and the token is invalid, revoked or expired. A refusal: the node cannot decide now, because it
- * has no state yet, or because it needs to query the cluster and gets no response.
+ * The result of identifying a client. `unknown` means that access control is on, and the token is invalid, revoked or
+ * expired. A `NodeRefusal` means that the node cannot decide now: either it has no state yet, or its query to the
+ * cluster got no response.
  */
 export type Identified = Caller | "unknown" | NodeRefusal;
 
@@ -36,14 +37,18 @@ export function validTokenName(caller: Identified): string | undefined {
  */
 export type Freshness = "latest" | "current";
 
-/** After this many ms the cache is refreshed in the background, while requests still use it. */
+/** A token cache older than this many ms is refreshed in the background. Requests keep using the cache meanwhile. */
 const FRESH_MS = 250;
-/** After this many ms requests wait for a refresh, because a revoked token must be refused within a second. */
+/**
+ * If the token cache is older than this many ms, requests wait for a refresh, because a revoked token must be refused
+ * within a second.
+ */
 const STALE_MS = 750;
 /** The cache may lag behind the cluster by this many ms. A node that lags more, as in a partition, must query the cluster. */
 const LAG_MS_MAX = 1_000;
 /**
- * An unknown token may have just been created, so the cluster is queried for it. This is the minimum time between such queries, ms.
+ * The minimum time between two queries to the cluster for the token list, in ms. An unknown token causes such a query,
+ * because the token may have just been created.
  */
 const QUERY_INTERVAL_MS = 100;
 /** The maximum number of verified tokens that are cached, so that they need not be hashed again. */
@@ -60,7 +65,7 @@ export class Authenticator {
   #anonymous: Caller = makeCaller({}, this.#list);
   /** The cache of verified tokens, keyed by the token's text. */
   #verified: Map<string, VerifiedToken> = new Map();
-  /** The settings revision (`settingsChanged`) at which the token list was read. */
+  /** The number of settings changes that the node had applied (`settingsChanged`) when the token list was read. */
   #settingsRevision: number | undefined;
   #refreshedMs = Number.NEGATIVE_INFINITY;
   #refreshing: Promise<NodeRefusal | undefined> | undefined;
@@ -77,7 +82,7 @@ export class Authenticator {
 
   /**
    * @param operators the operator tokens that are derived from the cluster's secrets.
-   * @param others returns when tokens were last used in the node's other threads.
+   * @param others returns when each token was last used in the node's other threads.
    */
   constructor(
     service: Pick<NodeService, "cluster" | "status" | "read">,
@@ -96,7 +101,10 @@ export class Authenticator {
     return this.#list.anyone === undefined;
   }
 
-  /** Replaces the derived tokens after the cluster's secrets have changed. */
+  /**
+   * Replaces the operator and member tokens, which are derived from the cluster's secrets, after those secrets have
+   * changed.
+   */
   trust(operators: readonly string[]): void {
     this.#derived = derivedTokens(operators);
     this.#verified = new Map();
@@ -120,7 +128,10 @@ export class Authenticator {
     this.#refreshedMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Identifies a client. This runs for every request, so it returns a promise only if it has to query the node. */
+  /**
+   * Identifies a client. Every request calls this method, so the result is a promise only if the node has to be
+   * queried.
+   */
   identify(token: string | undefined, freshness: Freshness = "current"): Identified | Promise<Identified> {
     const nowMs = performance.now();
     const ageMs = nowMs - this.#refreshedMs;
@@ -186,7 +197,10 @@ export class Authenticator {
     return this.#queryCluster().then((refusal) => refusal ?? this.#lookUp(token) ?? this.#unknownCaller());
   }
 
-  /** While access control is off, an unknown token is ignored: clients may be sending it for a proxy in front of the node. */
+  /**
+   * While access control is off, a client with an unknown token counts as anonymous: the token may be meant for a proxy
+   * in front of the node.
+   */
   #unknownCaller(): Identified {
     return this.isOpen ? this.#anonymous : "unknown";
   }
@@ -214,7 +228,8 @@ export class Authenticator {
 
   async #refreshOnce(): Promise<NodeRefusal | undefined> {
     const beganMs = performance.now();
-    // The state's age changes constantly, so it is queried on demand instead of being pushed with the cluster view.
+    // `ageMs` says how far the node's state may lag behind the cluster. It changes constantly, so it is fetched with
+    // `status()` instead of being published in `cluster.view`.
     const { settingsChanged, ageMs = Number.POSITIVE_INFINITY } = await this.#service.status();
     const refusal = settingsChanged === this.#settingsRevision ? undefined : await this.#read("stale");
     // A node that cannot read its state keeps using the cached list.
@@ -256,7 +271,7 @@ const OPERATOR: Caller = {
   expiresMs: Number.POSITIVE_INFINITY,
 };
 
-/** Another node, forwarding requests whose permissions it has already checked. */
+/** The caller for requests that another node forwards. That node has already checked its client's permissions. */
 const MEMBER: Caller = {
   permissions: { read: [""], count: [""], write: [""] },
   token: MEMBER_NAME,
@@ -279,7 +294,7 @@ interface Holder {
   readonly expiresMs?: number;
 }
 
-/** A token also has the permissions of anonymous clients. */
+/** Builds a caller who has the permissions of the token plus the permissions of anonymous clients. */
 function makeCaller(
   { name, may = {}, expiresMs = Number.POSITIVE_INFINITY }: Holder,
   { anyone }: AccessList,

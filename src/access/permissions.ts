@@ -5,8 +5,8 @@ import type { Change, ListedOperation, Operation } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 
 /**
- * `read`: values, sums, lists and changes. `count`: increments, decrements, holds and sessions. `write`: every change to counters.
- * `operate`: membership, leadership and backups.
+ * `read` allows reading values, sums, lists and changes. `count` allows increments, decrements, holds and sessions.
+ * `write` allows every change to counters. `operate` allows membership changes, leadership transfers and backups.
  */
 export type Permission = "read" | "count" | "write" | "operate";
 
@@ -25,7 +25,7 @@ export interface Need {
 
 type Query = Parameters<NodeService["read"]>[0];
 
-/** Returns the first need that `permissions` do not meet. */
+/** Returns the first entry of `needs` that `permissions` do not cover, or undefined if all are covered. */
 export function unmet(permissions: Permissions, needs: readonly Need[]): Need | undefined {
   return needs.find(({ permission, start }) => !has(permissions, permission, start));
 }
@@ -76,8 +76,9 @@ const COUNT_ANY_KEY: Need = { permission: "count", start: undefined };
 const READ_ANY_KEY: Need = { permission: "read", start: undefined };
 
 /**
- * The permissions needed to put an operation into the log. Even an operation that changes no counter takes a log
- * entry and can take an idempotency key, so it needs the permission to change some counter.
+ * Returns the permissions needed to append an operation to the log. Even an operation that changes no counter uses up a
+ * log entry and possibly an idempotency key. Every operation therefore needs the permission to change at least one
+ * counter.
  */
 export function needsOfOperation(operation: Operation): readonly Need[] {
   const needs = needsOfParts(operation);
@@ -128,7 +129,7 @@ function queryPrefixes(query: Query): readonly string[] {
       return [...query.keys, ...query.globs.map((glob) => compileGlob(glob).prefix)];
     case "scan": {
       const ofGlob = query.match === undefined ? "" : compileGlob(query.match).prefix;
-      // A matching key starts with both prefixes, so the longer one is what counts.
+      // A matching key starts with both the glob's literal prefix and `query.prefix`, so the longer prefix is checked.
       return [ofGlob.length > query.prefix.length ? ofGlob : query.prefix];
     }
     case "list":

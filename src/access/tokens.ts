@@ -5,7 +5,10 @@ import { PERMISSIONS, type Permissions } from "./permissions.ts";
 
 /** A token is stored in the setting named by this prefix plus the token's name. The setting holds only a hash of the token. */
 export const TOKEN_SETTING = "token:";
-/** The setting with the permissions of anonymous clients. While it is absent, they have all permissions. */
+/**
+ * The name of the setting that holds the permissions of anonymous clients. Without this setting, anonymous clients have
+ * all permissions.
+ */
 export const ACCESS_SETTING = "access";
 
 export interface Token {
@@ -35,8 +38,8 @@ export function operatorToken(secret: string): string {
 }
 
 /**
- * Derives the token with which nodes forward their clients' requests. It only has permissions on counters, because it is sent to
- * whatever URL is configured for a member, and without HTTPS it can be intercepted.
+ * Derives the token with which nodes forward their clients' requests. This token has permissions only on counters,
+ * because it can leak: it is sent to whatever URL is configured for a member, possibly without HTTPS.
  */
 export function memberToken(operator: string): string {
   return `raftally_member_${createHmac("sha256", operator).update("raftally member's token\n").digest("base64url")}`;
@@ -49,7 +52,10 @@ export function hashOfToken(token: string): string {
 
 /** The name of the operator tokens that are derived from a secret. */
 export const OPERATOR_NAME = "operator";
-/** The space makes this name invalid for user-created tokens, so it cannot collide with them. */
+/**
+ * The name of the token that nodes use among themselves. Users cannot create a name with a space, so no user's token
+ * can have this name.
+ */
 export const MEMBER_NAME = "a member";
 
 const NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;

@@ -24,7 +24,10 @@ const STREAM_RECHECK_MS = 500;
 /** The longest time that a resumed watch waits for a starting node to load its state, in ms. */
 const STARTUP_WAIT_MS = 20_000;
 
-/** An entry for the log: a request changed the cluster, its tokens or the anonymous permissions. */
+/**
+ * A record for the audit log. It describes a request that changed the cluster, the tokens or the permissions of
+ * anonymous clients.
+ */
 export interface OperatorRequest {
   /** The name of the caller's token, or undefined for an anonymous caller. */
   readonly by: string | undefined;
@@ -67,7 +70,8 @@ export class AccessGate {
     if (need === "operator" && token !== undefined) return this.#authenticator.find(token);
     if (need !== "read") return this.#authenticator.identify(token, "latest");
     const target = context.env?.incoming?.url ?? context.req.url;
-    // A stream may start with cached tokens, because its caller is checked again while it is open.
+    // A stream may start on a possibly outdated token list, because the caller is checked again while the stream is
+    // open.
     if (stream) return this.#identifyWatcher(context, target, token);
     return this.#authenticator.identify(token, target.includes("consistency=stale") ? "latest" : "current");
   }
@@ -106,8 +110,8 @@ export class AccessGate {
       );
     }
     if ("kind" in caller) {
-      // The node cannot identify the caller. Operator routes fail here. Other routes handle this when they check the
-      // keys of the request, and report it in their own error format.
+      // The node cannot identify the caller at the moment. Operator routes fail right here. Other routes fail later, in
+      // `requirePermissions`, so that they can report the error in their own format.
       if (need === "operate" || need === "operator") throw toProblemError(caller);
     } else checkRoutePermission(caller, need);
     if ("kind" in caller || caller.permissions !== EVERYTHING || caller.token !== undefined)
@@ -139,7 +143,9 @@ export class AccessGate {
     this.#authenticator.refusals.count(error.code === "NOT_ALLOWED" ? "notAllowed" : "withoutToken");
   }
 
-  /** Registers a stream for periodic checks, because its caller's permissions can change while it is open. */
+  /**
+   * Registers a stream so that its caller is checked again periodically. Permissions can change while a stream is open.
+   */
   #trackStream(outgoing: ServerResponse, reader: OpenStream): void {
     // The client may have disconnected while it was being identified.
     if (outgoing.destroyed) return;
@@ -197,8 +203,8 @@ export function tokenOf(context: ApiContext): string | undefined {
   const header =
     incoming === undefined ? context.req.raw.headers.get("authorization") : incoming.headers.authorization;
   if (header === undefined || header === null) return undefined;
-  // Fast path for the usual spelling. The regular expression alone would use 10% of the time allowed for checking a
-  // token.
+  // Fast path for the usual form, "Bearer TOKEN". Running the `BEARER` pattern would use 10% of the time budget for
+  // checking a token.
   if (header.startsWith("Bearer ") && header[7] !== " " && !header.endsWith(" "))
     return header.slice("Bearer ".length);
   return BEARER.exec(header)?.[1];
@@ -225,9 +231,10 @@ function checkRoutePermission(caller: Caller, need: RoutePermission): void {
 }
 
 /**
- * Checks that the caller has all permissions in `needs`. Call it before reading or changing anything, so that a refusal
- * does not reveal whether a counter exists.
- * @param positions whether each need belongs to one operation of a batch, whose position the error then reports.
+ * Checks that the caller has all permissions in `needs`. Call this before reading or changing anything, so that a
+ * refusal does not reveal whether a counter exists.
+ * @param positions true if each need belongs to one operation of a batch. The error then reports the index of the
+ * refused operation.
  * @throws {ProblemError} NOT_ALLOWED, TOKEN_REQUIRED, or the reason why the node cannot identify the caller.
  */
 export function requirePermissions({ caller }: Call, needs: () => readonly Need[], positions = false): void {
@@ -241,8 +248,8 @@ export function requirePermissions({ caller }: Call, needs: () => readonly Need[
 }
 
 /**
- * Refuses sessions of anonymous callers once access is required. A session id can be guessed, and another client using
- * it could make the cluster forget or refuse the owner's retries.
+ * Refuses client sessions for anonymous callers while access control is on. A session id can be guessed, and a client
+ * that uses someone else's session could make the cluster forget or refuse the owner's retries.
  * @throws {ProblemError} TOKEN_REQUIRED.
  */
 export function requireSessionToken({ caller }: Call): void {
@@ -254,8 +261,9 @@ export function requireSessionToken({ caller }: Call): void {
 }
 
 /**
- * Whether the caller may read every counter. Only such callers may see a state digest: it is a sum of row hashes, so
- * the difference between two digests reveals the value of a counter that changed in between.
+ * Whether the caller may read every counter. Only such callers may see the state digest, the checksum of all counters.
+ * The digest is a sum of row hashes, so the difference between two digests reveals the value of a counter that changed
+ * in between.
  */
 export function mayReadAll({ caller }: Call): boolean {
   if (caller === undefined) return true;

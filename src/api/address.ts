@@ -4,7 +4,7 @@
 export const NODE_ID_FORM = "1 to 32 of a-z, 0-9 and - (not first or last)";
 
 const HOST_PORT = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?):([0-9]{1,5})$/;
-/** A host name has at most 253 characters. */
+/** The maximum length of host:port. It leaves room for a port after the longest host name, which has 253 characters. */
 const ADDRESS_CHARACTERS_MAX = 262;
 const URL_CHARACTERS_MAX = 1_024;
 

@@ -32,35 +32,44 @@ export interface ApiOptions {
    */
   readonly writes?: "redirect" | "forward";
   /**
-   * The timeout for the response to a forwarded request, in ms. It is 6,000 by default, and must exceed the write
-   * timeout.
+   * The timeout for the leader's response to a forwarded request, in ms; 6,000 by default. The value must exceed the
+   * node's write timeout.
    */
   readonly forwardAnswerMs?: number;
-  /** How long a request to be forwarded waits for a leader, in ms. It is 3,000 by default, as for local writes. */
+  /**
+   * How long a follower waits for a leader to forward a request to, in ms. The default is 3,000, the same as for local
+   * writes.
+   */
   readonly forwardHoldMs?: number;
   /** Enables `GET /hit/{key}.svg`. */
   readonly badges?: boolean;
-  /** Origins of web pages that may use the whole API, besides those of the members. */
+  /** The origins of web pages that may use the whole API. The origins of the cluster's members are always allowed. */
   readonly origins?: readonly string[] | undefined;
   /** The rate limit of each client; undefined for none. */
   readonly rateLimit?: RateLimit | undefined;
-  /** Identifies callers by their tokens. If it is left out, there is no operator token. */
+  /** Identifies callers by their tokens. Without this option, the API accepts no operator token. */
   readonly access?: Authenticator | undefined;
   /** Counts requests and streams against the node's limits. By default they are counted in this thread only. */
   readonly limits?: NodeLimits | undefined;
   /** Overrides the limits of watches, for tests. */
   readonly watch?: Partial<WatchLimits>;
-  /** Called for the log after a request has changed the cluster, its tokens or the anonymous permissions. */
+  /**
+   * Called for the audit log after a request has changed the cluster, the tokens or the permissions of anonymous
+   * clients.
+   */
   readonly onOperated?: (request: OperatorRequest) => void;
   /** Called after every request, for access logs. Setting it makes each request slightly slower. */
   readonly onRequest?: (request: AnsweredRequest) => void;
-  /** The source of `/metrics`. If it is given, the next three options are ignored. */
+  /**
+   * Produces the response of `/metrics`. If this is given, `exportCounters`, `onLeftOut` and `droppedLogLines` are
+   * ignored.
+   */
   readonly metrics?: Metrics;
   /** Whether `/metrics` includes the values of the first 1,000 counters. */
   readonly exportCounters?: boolean | undefined;
-  /** Called once with the number of counters that `/metrics` leaves out because of that limit. */
+  /** Called once with the number of counters that `/metrics` leaves out because it exports only the first 1,000. */
   readonly onLeftOut?: (counters: number) => void;
-  /** Returns the number of log lines that were dropped because their reader was too slow, for `/metrics`. */
+  /** Returns, for `/metrics`, the number of log lines that were dropped because the log's consumer was too slow. */
   readonly droppedLogLines?: () => number | Promise<number>;
   /** The options of the dashboard. */
   readonly page?: PageOptions;
@@ -69,9 +78,9 @@ export interface ApiOptions {
 }
 
 /**
- * The HTTP API of the node behind `service`.
+ * Creates the HTTP API of the node behind `service`.
  *
- * Routes are matched against the target as it was sent, not against a normalised URL.
+ * Routes are matched against the request path exactly as the client sent it, not against a normalised URL.
  */
 export function createApi(service: NodeService, options: ApiOptions): Api {
   const api: Api = new Hono<ApiEnv>({
@@ -116,8 +125,8 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     );
   api.notFound(
     metrics.timeOthers(async (context) => {
-      // CORS preflights are not rate-limited, because a browser sends no token with them and hides their errors from
-      // the page.
+      // CORS preflights are not rate-limited, because a browser sends them without a token and does not show the web
+      // page why a preflight failed.
       if (!isPreflight(new Call(context))) await gate.admit(context);
       return gate.leave(context, refuseRoute(context, routes, gate));
     }),
@@ -131,8 +140,8 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
 }
 
 /**
- * Handles a request that the router did not match: a CORS preflight, 404, 405 with the allowed methods, or 400 for an
- * empty key.
+ * Handles a request that the router did not match. It answers a CORS preflight, or else responds with 404 for an
+ * unknown path, 405 for a wrong method, or 400 for an empty key.
  */
 function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], gate: Gate): Response {
   const call = new Call(context);
@@ -155,7 +164,8 @@ function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], g
   const requestMethod = context.req.method === "HEAD" ? "GET" : context.req.method;
   const matching = candidates.find(({ method }) => method === requestMethod);
   if (matching !== undefined) {
-    // The router refused the path because its parameter is empty. Routes below /v1 have their own error for that.
+    // Path and method match a route, so the router must have refused an empty path parameter. For routes below /v1,
+    // parsing the parameter throws a more specific error.
     if (path.startsWith("/v1/")) matching.param?.parse(call);
     const detail = `there is no ${path.slice(0, 200)}: a part of it is empty`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());

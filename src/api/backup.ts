@@ -30,13 +30,13 @@ export async function backupDueMs(service: Pick<NodeService, "read">): Promise<n
 interface StreamCallbacks {
   release(): void;
   readonly gone: AbortSignal;
-  /** Called if the file cannot be read. Returns true if it has aborted the connection. */
+  /** Called if the backup file cannot be read. Returns true if the callback has aborted the client's connection. */
   fail(error: unknown): boolean;
 }
 
 /**
- * Streams the file as fast as the client reads it. The snapshot is released after the last chunk, when the client
- * disconnects, or when reading fails. A read failure also aborts the connection.
+ * Streams the backup file as fast as the client reads it. `release` frees the underlying snapshot after the last chunk,
+ * when the client disconnects, or when reading fails. A read failure also aborts the connection.
  */
 export function streamBackup(
   file: BackupStream,

@@ -6,7 +6,9 @@ export interface BadgeStyle {
   readonly color: string;
 }
 
-/** Approximate character widths of Verdana at 11 px; 12 px for wide scripts. */
+/**
+ * The approximate widths of characters in the font Verdana at size 11 px. Wide scripts such as Chinese count as 12 px.
+ */
 const WIDTHS: readonly (readonly [px: number, characters: RegExp])[] = [
   [3, /[ijlI|!.,:;'`]/],
   [4.5, /[ftr()[\]{}\s/-]/],

@@ -10,7 +10,10 @@ import { ProblemError } from "./problem.ts";
 import { originForm } from "./target.ts";
 import { whyNotUtf8 } from "./unreadable.ts";
 
-/** Hono's environment. The HTTP server adds Node's request object; in-process calls (`app.request`) do not have one. */
+/**
+ * Hono's environment. `Bindings` holds Node's request and response objects, which in-process calls (`app.request`) do
+ * not have.
+ */
 export type ApiEnv = { Bindings: Partial<HttpBindings>; Variables: { caller?: KnownCaller } };
 /** The identified caller, or the reason why the node cannot determine the caller's permissions. */
 type KnownCaller = Exclude<Identified, "unknown">;
@@ -26,7 +29,10 @@ export function targetOf(request: Request, env: Partial<HttpBindings> | undefine
 
 const REQUEST_ID = /^[\w.~:@/+=-]{1,128}$/;
 
-/** The request ids of one process share this prefix and count up, so that logs can be sorted and searched by them. */
+/**
+ * A generated request id is this per-process prefix plus a sequence number, so that logs can be sorted and searched by
+ * id.
+ */
 const ID_PREFIX = crypto.randomUUID().slice(0, 8);
 let idsMade = 0;
 
@@ -36,7 +42,10 @@ export function makeRequestId(): string {
   return `${ID_PREFIX}-${idsMade.toString(36)}`;
 }
 
-/** Read access to one request. The constructor does as little as possible, because every request needs it. */
+/**
+ * Read access to one request. The constructor does as little as possible, because a `Call` is created for every
+ * request.
+ */
 export class Call {
   /** Path and query, still encoded. */
   readonly target: string;
@@ -60,16 +69,16 @@ export class Call {
   }
 
   /**
-   * Aborts when the client disconnects before the response is complete. Creating the signal is expensive, so use it
-   * only for long responses.
+   * A signal that aborts when the client disconnects before the response is complete. Creating the signal is expensive,
+   * so use it only for long responses.
    */
   get gone(): AbortSignal {
     return this.#request.signal;
   }
 
   /**
-   * Destroys the connection in the middle of a response that cannot be completed, so that the client sees that it is
-   * truncated. Returns false for an in-process call, which has no connection.
+   * Destroys the connection in the middle of a response that cannot be completed, so that the client can tell that the
+   * response is truncated. Returns false for an in-process call, which has no connection.
    */
   abortConnection(): boolean {
     this.#incoming?.socket.destroy();
@@ -87,9 +96,9 @@ export class Call {
   }
 
   /**
-   * Whether a header was sent more than once. Node keeps only the first of some headers, such as Content-Type. Always false
-   * within the process, where repeated headers are joined by commas.
-   * @param name in lower case.
+   * Whether a header was sent more than once. Node keeps only the first value of some headers, such as Content-Type.
+   * Always false for an in-process call, where repeated headers are already joined by commas.
+   * @param name must be in lower case.
    */
   isRepeated(name: string): boolean {
     const raw = this.#incoming?.rawHeaders ?? [];
@@ -150,7 +159,7 @@ export const BODY_BYTES_MAX = 1_048_576;
 export async function readJsonText(call: Call): Promise<string | undefined> {
   const length = call.header("content-length");
   if (length !== undefined && Number(length) > BODY_BYTES_MAX) throw tooLarge(BODY_BYTES_MAX);
-  // If the length is known, a wrong type is refused before the body is read.
+  // If Content-Length announces a body, a wrong Content-Type is refused before the body is read.
   if (length !== undefined && length !== "0") refuseOtherTypes(call);
   const bytes = await call.body(BODY_BYTES_MAX);
   if (bytes.length === 0) return undefined;
@@ -162,7 +171,8 @@ export async function readJsonText(call: Call): Promise<string | undefined> {
 const UNTYPED: ReadonlySet<string> = new Set(["application/x-www-form-urlencoded", "text/plain"]);
 
 /**
- * Like {@link readJsonText}, but the body needs no Content-Type. Forms of foreign pages are refused by their origin (gate.ts).
+ * Like {@link readJsonText}, but the body needs no JSON Content-Type. This does not let HTML forms on other sites make
+ * changes, because gate.ts refuses them by their Origin header.
  * @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON.
  */
 export async function readUntypedJsonText(call: Call): Promise<string | undefined> {
@@ -185,12 +195,16 @@ function decodeBody(call: Call, bytes: Buffer): string | undefined {
   }
   const text = bytes.toString("utf8");
   if (!text.startsWith(BYTE_ORDER_MARK)) return text === "" ? undefined : text;
-  // The request may be forwarded to a leader of an older version, which would refuse the mark.
+  // Drop the byte order mark from the stored body too. The request may be forwarded to a leader of an older version,
+  // which would refuse it.
   call.bytesRead = bytes.subarray(Buffer.byteLength(BYTE_ORDER_MARK));
   return text.slice(BYTE_ORDER_MARK.length) || undefined;
 }
 
-/** JSON's media type defines no parameters, but many clients send a charset. If it is present, it must be UTF-8. */
+/**
+ * Matches the charset parameter of a Content-Type. application/json defines no parameters, but many clients send a
+ * charset, which must then be UTF-8.
+ */
 const CHARSET = /;[ \t]*charset[ \t]*=[ \t]*("[^"]*"?|[^; \t]*)/gi;
 const UTF_8 = /^(?:utf-?8|"utf-?8")$/i;
 
@@ -218,8 +232,9 @@ function refuseOtherTypes(call: Call): void {
 }
 
 /**
- * Web pages may also send JSON as text/plain; gate.ts has checked their origin. `navigator.sendBeacon` can use no other
- * type, because those need a preflight that allows credentials (Beacon, "Processing Model"; Fetch, "CORS check").
+ * Whether the Content-Type is accepted as JSON. Web pages, whose origin gate.ts has already checked, may also send JSON
+ * as text/plain. `navigator.sendBeacon` needs this, because application/json would require a CORS preflight that allows
+ * credentials (Beacon, "Processing Model"; Fetch, "CORS check").
  */
 function isJson(call: Call, contentType: string): boolean {
   const type = contentType.split(";", 1)[0]?.trim().toLowerCase();
@@ -231,8 +246,8 @@ function tooLarge(bytesMax: number): ProblemError {
 }
 
 /**
- * Reads the body from Node's request, and stops as soon as it exceeds the limit. The server then discards further bytes
- * for a short time, so that the client receives the error, and closes the connection.
+ * Reads the body from Node's request, and stops as soon as the body exceeds `bytesMax`. The server then discards
+ * further bytes for a short time, so that the client receives the error, and finally closes the connection.
  */
 function readIncoming(incoming: IncomingMessage, bytesMax: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {

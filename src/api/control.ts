@@ -1,4 +1,4 @@
-/** Decides which requests may learn about the control server of a local cluster. */
+/** Decides which requests may learn the URL and token of a local cluster's control server, which injects faults. */
 
 import type { ApiContext, Call } from "./call.ts";
 
@@ -12,8 +12,9 @@ export interface PageControl {
 export const LOOPBACK: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "[::1]"]);
 
 /**
- * Whether both the client's address and the Host header are loopback. The header alone could be sent from anywhere, and
- * the address alone would let in a foreign page whose name resolves to this machine (DNS rebinding).
+ * Whether both the client's address and the Host header are loopback. Checking only the header is not enough, because
+ * any client can forge it. Checking only the address would admit a web page whose host name resolves to this machine
+ * (DNS rebinding).
  */
 export function isLocalRequest(context: ApiContext, call: Call): boolean {
   const env: Partial<ApiContext["env"]> | undefined = context.env;

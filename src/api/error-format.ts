@@ -14,7 +14,7 @@ export interface ProblemFields {
 }
 
 export interface ErrorFormat {
-  /** The name of the shared response schema of the rewritten body. */
+  /** The name of the schema in src/schemas that describes the body returned by `rewrite`. */
   readonly schema: string;
   rewrite(problem: ProblemFields): { readonly status: number; readonly body: unknown };
 }
@@ -28,11 +28,11 @@ export function withErrorFormat(format: ErrorFormat, serve: Serve): Serve {
     try {
       response = await serve(context, call);
     } catch (error) {
-      // Access errors stay problem documents, because most of them are raised before the handler runs.
+      // Token and permission errors are not rewritten, because most of them are thrown before this wrapper runs.
       if (!(error instanceof ProblemError) || isAccessError(error.code)) throw error;
       response = problemResponse(error.code, error.particulars, call.requestId());
     }
-    // The leader's response to a forwarded request has already been rewritten.
+    // Only problem documents are rewritten. If the request was forwarded, the leader has already rewritten the error.
     if (response.status < 400 || response.headers.get("content-type") !== "application/problem+json") {
       return response;
     }

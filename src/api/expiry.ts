@@ -17,7 +17,7 @@ export function parseExpiry(text: string): Expiry | undefined {
   return Number.isNaN(at) ? undefined : { at };
 }
 
-/** Longer text is rejected without being parsed. */
+/** A timestamp with more characters than this is rejected without being parsed. */
 const TIMESTAMP_CHARACTERS_MAX = 64;
 /** A timestamp as in RFC 3339, section 5.6. The time zone is required. */
 const TIMESTAMP =

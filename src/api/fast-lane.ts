@@ -1,9 +1,10 @@
 /**
- * A minimal HTTP parser for small requests on one counter, the most frequent kind. Node's own HTTP server would take more than half
- * of the time of such a request.
+ * The fast lane is a minimal HTTP parser for the most frequent requests: small ones that concern one counter. Node's
+ * own HTTP server would account for more than half of the time spent on such a request.
  *
- * The fast lane handles a request only if it arrives complete and alone in one chunk, and no header changes the framing. At the
- * first other request, the connection is handed permanently to Node's server, as if it had just been opened.
+ * The fast lane handles a request only if it arrives complete and alone in one chunk, and no header changes the
+ * framing. As soon as any other request arrives, the connection is handed permanently to Node's server, which treats it
+ * as a new connection.
  */
 
 import {
@@ -30,19 +31,22 @@ export interface LaneOptions {
   readonly idleMs: number;
 }
 
-/** Longer requests go to Node's server. */
+/** A request with more bytes than this is left to Node's HTTP server. */
 const REQUEST_BYTES_MAX = 8_192;
 
-/** The routes under this path have short responses and never stream. */
+/** Matches the request line of a request below /v1/counters/. Those routes have short responses and never stream. */
 const REQUEST_LINE = /^(GET|POST|PUT|DELETE) (\/v1\/counters\/[\w.~:@%+,;=!*()/?&-]+) HTTP\/1\.1\r\n/;
 /**
- * Matches a header in its strictest form. A value must start with a visible character: if two parts of the pattern could match the
- * same spaces, a long header of spaces would cause slow backtracking.
+ * Matches one header line, in the strictest syntax. The value must start with a visible character. Otherwise two parts
+ * of the pattern could match the same spaces, and a long run of spaces would cause slow backtracking.
  */
 const HEADER = /([A-Za-z][A-Za-z0-9-]*):[\t ]*((?:[!-~][\t -~]*)?)\r\n/y;
 const KEEP_ALIVE = /^keep-alive$/i;
 const LENGTH = /^\d{1,4}$/;
-/** These headers change the framing of a request or the use of the connection, so they are left to Node's server. */
+/**
+ * A request with one of these headers is left to Node's server, because they change the request's framing or the use of
+ * the connection.
+ */
 const FOR_NODE: ReadonlySet<string> = new Set([
   "expect",
   "proxy-connection",
@@ -51,7 +55,9 @@ const FOR_NODE: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-/** Idle connections are kept this much longer than the Keep-Alive header announces, as in Node, ms. */
+/**
+ * An idle connection stays open this many ms longer than the Keep-Alive header announces. Node's server does the same.
+ */
 const GRACE_MS = 1_000;
 
 export class FastLane {
@@ -68,7 +74,8 @@ export class FastLane {
   }
 
   /**
-   * Closes the connections that have no pending response. Like Node, it spares connections whose first request may be in transit.
+   * Closes the connections that have no pending response. As in Node's server, a connection that has not had a request
+   * yet stays open, because its first request may be in transit.
    */
   closeIdle(): void {
     for (const connection of this.#connections) if (connection.isIdle) connection.socket.destroy();
@@ -123,8 +130,8 @@ class LaneConnection {
       this.socket.setTimeout(this.#options.idleMs + GRACE_MS);
     }
     const response = new LaneResponse(request, this.#options.idleMs, {
-      // A closing server marks the pending response as the last one. If another request has arrived, its response must be the last
-      // instead.
+      // During shutdown, the server marks the pending response as the connection's last. If another request has already
+      // arrived, the connection must stay open to answer that request too.
       hasMoreInput: () => this.#hasMoreInput,
       onResponded: this.#onResponded,
     });
@@ -165,7 +172,7 @@ class LaneConnection {
     }
   };
 
-  /** Returns bytes to the socket's buffer. The socket does not emit `end` while they are unread. */
+  /** Puts bytes back into the socket's read buffer. The socket does not emit `end` until those bytes have been read. */
   #putBack(bytes: Buffer): void {
     this.socket.pause();
     this.socket.unshift(bytes);
@@ -376,5 +383,5 @@ function dateNow(): string {
 }
 
 function ignore(): void {
-  // A `close` event follows every socket error.
+  // Socket errors need no handling here, because a `close` event follows each of them.
 }

@@ -1,13 +1,14 @@
 /**
  * Gets requests to the leader, either by redirecting the client or by forwarding the request and relaying the response.
  *
- * With `--writes forward`, followers forward everything. This is for clients that cannot follow a redirect, such as those behind a
- * load balancer. Without the flag, followers still forward requests to the compatibility routes and requests from browser pages.
- * These are redirected only if the node has never reached a leader at its URL, which may be reachable only for clients.
+ * With `--writes forward`, followers forward everything. This is for clients that cannot follow a redirect, such as
+ * those behind a load balancer. Without the flag, followers still forward requests from browser pages and requests to
+ * the routes of routes/compat.ts. Even these requests are redirected if the node has never reached a leader, because
+ * the leader's URL may be reachable only for clients.
  *
- * A request that was certainly not applied is retried, at the new leader if there is one. A request that may have been applied is
- * retried only if it is repeatable; otherwise the client gets OUTCOME_UNKNOWN. A node never forwards a request that was forwarded
- * to it, but redirects it.
+ * A request that was certainly not applied is retried, at the new leader if there is one. A request that may have
+ * been applied is retried only if it is safe to repeat; otherwise the client gets OUTCOME_UNKNOWN. A request is
+ * forwarded at most once: if the receiving node is not the leader, that node responds with a redirect.
  */
 
 import type { Agent, Dispatcher } from "undici";
@@ -35,7 +36,7 @@ interface LeaderRequest<T extends LeaderResult> {
   ask(): Promise<T | LeaderRedirect>;
   /** Converts this node's result to the HTTP response. */
   answer(result: T): Response;
-  /** Whether it may be sent twice, for example because it has an idempotency key. */
+  /** Whether the request may safely be sent twice, for example because it has an idempotency key. */
   readonly repeatable: boolean;
 }
 
@@ -49,14 +50,15 @@ export interface NodeAccess {
 }
 
 /**
- * The header in which a server with both HTTP and HTTPS records a request's scheme. A client may send it too, which at most causes
- * the request to be forwarded.
+ * The request header in which a server that accepts both HTTP and HTTPS records which of the two was used. A client can
+ * forge the header, but at worst its request is then forwarded instead of redirected.
  */
 export const SCHEME = "raftally-scheme";
 
 /**
- * Redirects, but forwards instead if the redirect would switch between HTTP and HTTPS. While a cluster migrates to HTTPS, clients
- * that do not trust its certificate authority keep working, and clients do not resend encrypted requests in plain text.
+ * Redirects a request to the leader, but forwards it if the redirect would switch between HTTP and HTTPS. This matters
+ * while a cluster migrates to HTTPS: clients that do not trust the cluster's certificate authority keep working, and no
+ * client resends an encrypted request in plain text.
  */
 export function redirectWithinScheme(forward: ToLeader): ToLeader {
   return async (request) => {
@@ -83,11 +85,14 @@ async function redirectToLeader<T extends LeaderResult>({
 }
 
 /**
- * Forwards the requests that a redirect would break, and passes all others to `otherwise`.
+ * Forwards the requests that a redirect would break, and passes all others to `otherwise`. A redirect breaks two kinds
+ * of request.
  *
- * A browser that follows a redirect to a third origin sends `Origin: null`, which any page can send (Fetch, "HTTP-redirect fetch"
- * and "serializing a request origin"). curl (`--location`) and fetch drop the token when they are redirected to another port, so a
- * request with a token is redirected only if the client declares that it follows redirects itself.
+ * Requests from web pages: a browser that follows a redirect to a third origin sends `Origin: null`. That origin is
+ * refused, because any page can send it (Fetch, "HTTP-redirect fetch" and "serializing a request origin").
+ *
+ * Requests with a token: curl (`--location`) and fetch drop the token when they are redirected to another port. Such
+ * a request is redirected only if the client declares, with `Prefer: redirect`, that it handles redirects itself.
  */
 export function passOnForPages(forward: ToLeader, otherwise: ToLeader): ToLeader {
   return (request) => (isHarmedByRedirects(request.call) ? forward(request) : otherwise(request));
@@ -98,7 +103,10 @@ function isHarmedByRedirects(call: Call): boolean {
   return call.header("authorization") !== undefined && call.header("prefer") !== PREFERS_REDIRECT;
 }
 
-/** RFC 7240: a preference that a server may ignore. */
+/**
+ * The value of the `Prefer` header (RFC 7240) with which a client asks to be redirected. A server may ignore a
+ * preference.
+ */
 const PREFERS_REDIRECT = "redirect";
 
 function isRedirect<T extends LeaderResult>(result: T | LeaderRedirect): result is LeaderRedirect {
@@ -121,9 +129,12 @@ interface ForwardOptions {
   readonly leader: () => NodeId | undefined;
   /** How long to keep trying to find a leader that accepts the request, ms. */
   readonly holdMs: number;
-  /** The timeout for the leader's response, ms. It is slightly longer than a node's write timeout. */
+  /** The timeout for the leader's response, in ms. The value is slightly longer than a node's write timeout. */
   readonly responseMs: number;
-  /** If set, a client is redirected to a leader that this node cannot reach, instead of waiting. */
+  /**
+   * If this is set and this node cannot reach the leader, the client is redirected to the leader instead of being kept
+   * waiting.
+   */
   readonly orRedirect?: boolean;
 }
 
@@ -139,8 +150,8 @@ const FORWARDED_HEADERS = [
 ] as const;
 
 /**
- * Errors by which a leader that has stepped down or is stopping reports that it did nothing. The request is retried at the next
- * leader.
+ * The errors of a leader that has stepped down or is stopping. They mean that the request was not executed, so it is
+ * retried at the next leader.
  */
 const LEADER_GONE: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["NOT_LEADER", "NO_LEADER", "SHUTTING_DOWN"]);
 
@@ -160,11 +171,14 @@ interface ForwardProgress {
   reason: string;
   /** The leader's refusal of the latest attempt. If all attempts fail, it is returned instead of a generic error. */
   refusal: Response | undefined;
-  /** The target of the latest attempt, if the request certainly did not reach it. */
+  /** The leader that the latest attempt was sent to, if the request certainly did not arrive there. */
   unreached: LeaderRedirect | undefined;
 }
 
-/** Serves requests at this node if it leads, and otherwise forwards them. `orRedirect` is that of {@link ForwardOptions}. */
+/**
+ * Returns a function that serves requests at this node if it is the leader, and otherwise forwards them.
+ * @param orRedirect see {@link ForwardOptions.orRedirect}.
+ */
 export function forwarding(
   service: NodeService,
   options: { readonly forwardAnswerMs?: number; readonly forwardHoldMs?: number },
@@ -179,8 +193,8 @@ class Forwarder {
   readonly #options: ForwardOptions;
   readonly #relay = new Relay();
   /**
-   * Whether this node has ever reached a leader at its URL. If so, an unreachable leader is assumed to be down, and the request
-   * waits for the next one.
+   * Whether this node has ever reached a leader at the leader's URL. If so, an unreachable leader is assumed to be
+   * down, and requests wait for the next leader.
    */
   #hasReached = false;
   /**
@@ -228,11 +242,13 @@ class Forwarder {
     { call, ask, answer, repeatable }: LeaderRequest<T>,
     progress: ForwardProgress,
   ): Promise<Response | undefined> {
-    // Each attempt tries this node first: it may have become the leader, and it holds the request while there is none.
+    // Each attempt tries this node first, because this node may have become the leader. While no leader is known, `ask`
+    // waits for one.
     const result = await ask();
     if (!isRedirect(result)) return this.#finalResponse(answer(result), progress);
     let target: LeaderRedirect | undefined = result;
-    // The presumed leader may redirect to a newer one. Only one such redirect is followed, because further hints are likely stale.
+    // The presumed leader may redirect to a newer leader. Only one such redirect is followed, because further redirects
+    // are likely stale.
     for (let hops = 0; target !== undefined && hops < 2; hops++) {
       const sent: RelayResult = await this.#send(call, target, { repeatable, startedMs: progress.startedMs });
       if (sent.kind === "answer") {
@@ -251,7 +267,8 @@ class Forwarder {
       } else progress.unreached = target;
       return undefined;
     }
-    // The node at that URL is not the leader. The URL may resolve to a different node here than it does for clients.
+    // The redirects did not lead to a leader. The leader's URL may resolve to a different node here than it does for
+    // clients.
     progress.unreached = result;
     return undefined;
   }
@@ -279,8 +296,8 @@ class Forwarder {
   }
 
   /**
-   * If an earlier attempt may have been applied, only a success or a refusal by the state machine is final. Returns undefined to
-   * retry.
+   * Returns `response` if it can be sent to the client, or undefined if the request must be retried. Once an earlier
+   * attempt may have been applied, only a success or a refusal by the state machine can be sent.
    */
   async #finalResponse(response: Response, progress: ForwardProgress): Promise<Response | undefined> {
     if (!progress.unknown || response.status < 400) return response;
@@ -325,7 +342,8 @@ class Forwarder {
       const value = call.header(name);
       if (value !== undefined) headers[name] = value;
     }
-    // This node has parsed the body as JSON, regardless of the client's Content-Type.
+    // This node has already parsed the body as JSON, so the leader gets that type whatever Content-Type the client
+    // sent.
     if (call.bytesRead !== undefined && call.bytesRead.length > 0)
       headers["content-type"] = "application/json";
     return headers;
@@ -395,7 +413,7 @@ interface RelayResponse {
   readonly kind: "answer";
   readonly status: number;
   readonly headers: Headers;
-  /** Responses to forwarded requests are always JSON or plain text. */
+  /** The body is a string, because responses to forwarded requests are always JSON or plain text. */
   readonly body: string;
 }
 
@@ -415,7 +433,7 @@ interface RelayOptions {
 
 /** The maximum number of concurrent requests to one node. Further requests wait for a connection. */
 const CONNECTIONS_MAX = 256;
-/** A node that does not accept the connection within this time counts as down, ms. */
+/** A node that does not accept a connection within this many ms counts as down. */
 const CONNECT_MS = 1_000;
 /** The maximum size of a relayed response. The largest real one is a batch of 1,000 results with keys of 512 bytes. */
 const RESPONSE_BYTES_MAX = 8_388_608;
@@ -433,13 +451,14 @@ const HOP_HEADERS: ReadonlySet<string> = new Set([
   "date",
 ]);
 
-/** Connections to other nodes. Idle ones do not keep the process alive. */
+/** Sends requests to other nodes over pooled connections. Idle connections do not keep the process alive. */
 class Relay {
   #agent: Promise<Agent | undefined> | undefined;
 
   /**
-   * Loads undici, so that the first forwarded request is not slower than the others. Not every node does this at its start: loading
-   * takes about 60 ms, and most nodes never forward a request.
+   * Loads the HTTP client library undici ahead of time, so that the first forwarded request is not slower than the
+   * others. Only nodes with `--writes forward` call this at startup: loading takes about 60 ms, and most other nodes
+   * never forward a request.
    */
   prepare(): Promise<Agent | undefined> {
     this.#agent ??= newAgent().catch(() => {
@@ -450,7 +469,7 @@ class Relay {
     return this.#agent;
   }
 
-  /** Never rejects: what went wrong is part of the result. */
+  /** Sends one request. The promise never rejects: a failure is returned as `notSent` or `lost`. */
   async send(request: RelayRequest, { base, signal }: RelayOptions): Promise<RelayResult> {
     const agent = await this.prepare();
     if (agent === undefined) return { kind: "notSent", reason: "undici cannot be loaded" };
@@ -482,13 +501,13 @@ function dispatchOptions(
     method: method as Dispatcher.HttpMethod,
     headers: { ...headers },
     body: body ?? null,
-    // The abort signal enforces the timeouts, so undici's coarser ones are disabled.
+    // The request's abort signal enforces the timeouts, so undici's own, less precise timeouts are disabled.
     headersTimeout: 0,
     bodyTimeout: 0,
   };
 }
 
-/** The undici handler for one forwarded request. It resolves its result exactly once. */
+/** The undici handler for one forwarded request. It calls `resolve` exactly once. */
 class RelayExchange implements Dispatcher.DispatchHandler {
   readonly #signal: AbortSignal;
   readonly #resolve: (result: RelayResult) => void;
@@ -506,7 +525,7 @@ class RelayExchange implements Dispatcher.DispatchHandler {
     else signal.addEventListener("abort", this.#giveUp, { once: true });
   }
 
-  /** Called immediately before the first byte is written; a request that is aborted in here is never written. */
+  /** undici calls this just before it writes the first byte. A request that this method aborts is never sent. */
   onRequestStart(controller: Dispatcher.DispatchController): void {
     if (this.#isSettled) controller.abort(new Error("given up before it was sent"));
     else this.#controller = controller;

@@ -6,7 +6,10 @@ import type { ApiContext, ApiHandler, Route } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 import type { RateLimiter } from "./rate-limit.ts";
 
-/** The advice for `Origin: null`. Browsers send that value when they hide a page's origin, and any page can make them do so. */
+/**
+ * The advice in the error message for a request with `Origin: null`. Browsers send that value when they hide a page's
+ * origin, and any page can make them do so.
+ */
 const NO_ORIGIN =
   "a browser says null for files, for sandboxed frames, after a redirect between other origins, and some do where the " +
   "Referrer-Policy is no-referrer";
@@ -99,9 +102,9 @@ const RESPONSE_HEADERS = [
   "X-Request-Id",
 ].join(", ");
 
-/** How long a browser may cache a preflight response, s. */
+/** How long a browser may cache a preflight response, in seconds. */
 const PREFLIGHT_S = 600;
-/** Longer origins are refused without being parsed. */
+/** An Origin header with more characters than this is refused without being parsed. */
 const ORIGIN_CHARACTERS_MAX = 300;
 
 /** The request's Origin header. Clients other than browsers usually send none. */
@@ -121,7 +124,7 @@ export class Origins {
   readonly #service: NodeService;
   readonly #others: readonly string[];
   #allowed: ReadonlySet<string> = new Set();
-  /** The view from which `#allowed` was computed. */
+  /** The cluster view (leader and members) from which `#allowed` was computed. */
   #view: ClusterView | undefined;
 
   /** @param others the URLs of further origins that the operator allows. */
@@ -130,7 +133,9 @@ export class Origins {
     this.#others = others;
   }
 
-  /** Whether `origin` is listed, belongs to a member, or is the address that the request was sent to. */
+  /**
+   * Whether `origin` was allowed by the operator, belongs to a member, or is the address that the request was sent to.
+   */
   allows(origin: string, context: ApiContext): boolean {
     if (origin.length > ORIGIN_CHARACTERS_MAX) return false;
     return this.#members().has(origin) || isOwnAddress(origin, singleHeader(context, "host"));
@@ -158,7 +163,7 @@ export class Origins {
 /** These names of the loopback address are treated as equivalent, because users may type any of them. */
 const LOOPBACK: readonly string[] = ["localhost", "127.0.0.1", "[::1]"];
 
-/** The origins of pages at a member's URL. */
+/** Returns the origin of a URL. For a loopback URL, returns one origin for each name of the loopback address. */
 function equivalentOrigins(text: string): readonly string[] {
   if (!URL.canParse(text)) return [];
   const url = new URL(text);
@@ -168,8 +173,9 @@ function equivalentOrigins(text: string): readonly string[] {
 }
 
 /**
- * Whether the request is same-origin. A node is often reached at an address that it does not know, such as a container's published
- * port. Only IP addresses and localhost count, because other names are open to DNS rebinding.
+ * Whether `origin` equals the request's Host header. This check is needed because clients often reach a node at an
+ * address that the node does not know, such as a container's published port. Only IP addresses and localhost count,
+ * because other names are open to DNS rebinding.
  */
 function isOwnAddress(origin: string, host: string | undefined): boolean {
   if (host === undefined || !URL.canParse(origin)) return false;

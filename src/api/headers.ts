@@ -23,8 +23,8 @@ export function parseIdempotencyToken(call: Call, sessions: boolean): Idempotenc
 }
 
 /**
- * Refuses idempotency keys and sessions on the routes that change settings. A response that contains a new token must
- * not be stored for replay, and the other requests are safe to repeat without a key.
+ * Refuses idempotency keys and sessions on the routes that change settings. A response that contains a new API token
+ * must not be stored for replay, and the other changes of settings are safe to repeat without a key.
  */
 export function refuseRetries(call: Call): void {
   if (call.header("idempotency-key") === undefined && call.header("raftally-session") === undefined) return;
@@ -79,9 +79,14 @@ export function parseIfMatch(text: string): ExpectedRevision {
   throw new ProblemError("INVALID_HEADER", `${wanted}; got ${JSON.stringify(tag.slice(0, 64))}`);
 }
 
-/** Text between quotes as RFC 8941 section 3.3.3 writes it: printable ASCII; `\` only before `"` and `\`. */
+/**
+ * Matches a quoted string of RFC 8941, section 3.3.3: printable ASCII, in which a backslash may escape only `"` and
+ * `\`.
+ */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"$/;
-/** An unquoted key must not contain commas or spaces, because Node joins repeated headers with them. */
+/**
+ * Matches an unquoted idempotency key. Commas and spaces are excluded, because Node uses them to join repeated headers.
+ */
 const BARE = /^[!-+\--~]*$/;
 
 /**
@@ -147,7 +152,7 @@ export function noneMatch(header: string | undefined, etag: string): boolean {
   return header.split(",").some((item) => item.trim().replace(/^W\//, "") === etag);
 }
 
-/** Whether the client prefers the bare number to JSON. */
+/** Whether the `Accept` header prefers text/plain to JSON. Such a client gets only the counter's value. */
 export function prefersText(accept: string | undefined): boolean {
   if (accept === undefined || accept === "*/*" || accept === "application/json") return false;
   const ranges = accept.toLowerCase().split(",").map(parseRange);
@@ -171,7 +176,10 @@ interface MediaRange {
   readonly quality: number;
 }
 
-/** Invalid ranges have quality 0, as RFC 9110 allows. Parameters other than q are ignored. */
+/**
+ * Parses one media range of an `Accept` header. An invalid range gets quality 0, as RFC 9110 allows. Parameters other
+ * than q are ignored.
+ */
 function parseRange(text: string): MediaRange {
   const [range = "", ...parameters] = text.split(";").map((part) => part.trim());
   const [type = "", subtype = ""] = range.split("/");
@@ -181,7 +189,10 @@ function parseRange(text: string): MediaRange {
   return { type, subtype, quality: valid ? Number(weight) : 0 };
 }
 
-/** The quality that the most specific matching range gives; 0 if none matches (RFC 9110 section 12.5.1). */
+/**
+ * Returns the quality (`q`) of the most specific range that matches a media type, or 0 if no range matches (RFC 9110,
+ * section 12.5.1).
+ */
 function qualityOf(type: string, subtype: string, ranges: readonly MediaRange[]): number {
   const find = (t: string, s: string): MediaRange | undefined =>
     ranges.find((range) => range.type === t && range.subtype === s);

@@ -18,16 +18,20 @@ const LONG = /[0-9]{16}/;
 /** Matches a number in value position that has a fraction or an exponent, or has too many digits for 64 bits. */
 const NO_INTEGER = /(?:^|[:,[])\s*-?(?:[0-9]{20}|[0-9]+[.eE])/;
 const INTEGER = /^-?[0-9]+$/;
-/** The longest text of a signed 64-bit integer. */
+/** The maximum number of characters in a signed 64-bit integer, including the sign. */
 const INTEGER_CHARACTERS_MAX = 20;
 
 type Reviver = (name: string, value: unknown, context: { readonly source?: string }) => unknown;
-/** The ES2023 types lack the reviver's third parameter, which holds the source text of a number. */
+/**
+ * `JSON.parse` with a corrected type. The ES2023 types lack the reviver's third parameter, which holds the source text
+ * of a number.
+ */
 const parseWithSource = JSON.parse as (text: string, reviver: Reviver) => unknown;
 
 /**
- * Parses JSON. A number becomes a safe integer, a `bigint`, or a {@link NumberToken}. `__proto__` is an ordinary name.
- * Repeated names are refused, because parsers differ in which value they take (RFC 8259, section 4).
+ * Parses JSON. A number becomes a safe integer, a `bigint`, or a {@link NumberToken}. `__proto__` is treated like any
+ * other field name. Duplicate field names are refused, because parsers differ in which value they take (RFC 8259,
+ * section 4).
  * @throws {ProblemError} INVALID_JSON.
  */
 export function parseJson(text: string): unknown {
@@ -60,9 +64,9 @@ const OPEN = 0x7b;
 const CLOSE = 0x7d;
 
 /**
- * The first name that an object of `text` has twice; undefined if there is none. JSON.parse reports only the last value of
- * a repeated name, so this scans the text itself.
- * @param text valid JSON, in which a string followed by a colon is a name of the innermost object.
+ * Returns the first field name that occurs twice in one object, or undefined if there is none. JSON.parse silently
+ * keeps the last value of a duplicate field, so this function scans the text itself.
+ * @param text must be valid JSON. A string that is followed by a colon is then a field name of the innermost object.
  */
 function duplicateName(text: string): string | undefined {
   // The names seen so far in each open object, outermost first. The sets are reused.
@@ -102,7 +106,7 @@ function endOfString(text: string, start: number): number {
 
 function isFollowedByColon(text: string, end: number): boolean {
   let at = end + 1;
-  // Outside strings, valid JSON has only white space at or below 0x20.
+  // Skip white space. Outside strings, valid JSON contains no other characters up to 0x20.
   while (text.charCodeAt(at) <= 0x20) at += 1;
   return text.charCodeAt(at) === COLON;
 }

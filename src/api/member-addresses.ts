@@ -4,7 +4,7 @@ import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import type { NodeService } from "../service/index.ts";
 
-/** Names are looked up again after this, ms. */
+/** The host names of the members are resolved again after this many ms. */
 const LOOKUP_MS = 10_000;
 
 export class MemberAddresses {

@@ -156,7 +156,10 @@ const COUNTERS: readonly NodeMetric[] = [
   ),
 ];
 
-/** Disk and network traffic. Divide by the leader's `changes_acknowledged` to get the cost per change. */
+/**
+ * Metrics of disk and network traffic. Divide them by the leader's `changes_acknowledged` metric to get the cost per
+ * change.
+ */
 const TRAFFIC: readonly NodeMetric[] = [
   counter(
     "wal_writes",
@@ -269,7 +272,10 @@ const HEALTH: readonly NodeMetric[] = [
   ),
 ];
 
-/** Builds the metrics of the table {@link COUNTS}. Counts with the same metric name become the series of one metric. */
+/**
+ * Builds the metrics that the table {@link COUNTS} declares. Rows with the same metric name become one metric, with one
+ * series per `outcome` label.
+ */
 function countMetrics(): readonly NodeMetric[] {
   const rows = (Object.keys(COUNTS) as CountName[]).flatMap((count) => {
     const metric: CountMetric | undefined = COUNTS[count];

@@ -14,8 +14,9 @@ import {
 } from "./metrics-node.ts";
 
 /**
- * Default metrics that are not exported, because `raftally_http_thread_active_seconds_total` already gives the event
- * loop utilization. The library cannot turn them off, so their timer gets the longest interval instead.
+ * The library's default metrics that are not exported, because `raftally_http_thread_active_seconds_total` already
+ * gives the event loop utilization. The library cannot stop sampling them, so their sampling interval is set to
+ * `TIMER_MS_MAX`.
  */
 const UNUSED_DEFAULTS = ["nodejs_eventloop_utilization_summary", "nodejs_eventloop_utilization_histogram"];
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -25,7 +26,7 @@ export class MetricsRegistry {
   readonly #prefix: string;
   #scrape: Scrape | undefined;
 
-  /** @param prefix is put before every metric name, except the library's default metrics of the process. */
+  /** @param prefix is prepended to every metric name, except to the names of the library's default process metrics. */
   constructor(prefix: string, histograms: readonly HistogramMetric[]) {
     this.#prefix = prefix;
     for (const metric of NODE_METRICS) this.#register(metric);
@@ -83,7 +84,7 @@ function clear(metric: Gauge | Counter, labels: readonly string[]): void {
   if (labels.length === 0) metric.remove();
 }
 
-/** The shape from which the library renders the lines of a histogram. */
+/** The object from which the Prometheus client library renders a histogram. */
 interface Exported extends Pick<HistogramMetric, "name" | "help"> {
   readonly type: "histogram";
   readonly aggregator: "sum";

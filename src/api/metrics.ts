@@ -24,12 +24,12 @@ const EXPORTED_MAX = 1_000;
 interface MetricsOptions {
   /** Whether to export the values of the first 1,000 counters in key order, as `raftally_counter{key=…}`. */
   readonly exportCounters?: boolean | undefined;
-  /** Called with the number of omitted counters, the first time that there are more than can be exported. */
+  /** Called once, with the number of omitted counters, when a scrape first finds more counters than can be exported. */
   readonly onLeftOut?: ((counters: number) => void) | undefined;
   readonly droppedLogLines?: () => number | Promise<number>;
   /** Returns when the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs?: () => number | undefined;
-  /** Fetches the counts of the other threads that serve HTTP. */
+  /** Fetches the request counts and resource use of the other threads that serve HTTP. */
   readonly others?: () => Promise<readonly HttpUse[]>;
   /** Delegates the scrape to another thread, so that per-thread metrics always describe the same thread. */
   readonly elsewhere?: ((withCounters: boolean) => Promise<string>) | undefined;
@@ -96,7 +96,7 @@ export class Metrics {
   async text(withCounters: boolean): Promise<string> {
     if (this.#elsewhere !== undefined) return await this.#elsewhere(withCounters);
     this.#registry ??= newRegistry().catch((error: unknown) => {
-      // The next scrape tries again.
+      // Forget the failed import, so that the next scrape tries again.
       this.#registry = undefined;
       throw error;
     });
@@ -113,7 +113,10 @@ export class Metrics {
     return text + counters;
   }
 
-  /** Renders the counter values without the library, whose floating-point numbers would round 64-bit integers. */
+  /**
+   * Renders the counter values by hand, because the Prometheus client library uses doubles and would round 64-bit
+   * integers.
+   */
   async #countersText(): Promise<string> {
     const query = { kind: "list", prefix: "", after: undefined, limit: EXPORTED_MAX } as const;
     const result = await this.#service.read(query, "stale");
@@ -124,7 +127,8 @@ export class Metrics {
       assert(result.answer.kind === "list", "metrics: a list query returns a list");
       const { rows, more } = result.answer;
       for (const { key, value } of rows) lines.push(`${name}{key="${escapeLabel(key)}"} ${value}`);
-      // The total is read after the list and may have changed in between, hence the minimum of 1 below.
+      // The number of counters is read after the list, and may have dropped in between. `Math.max` keeps `leftOut` at 1
+      // or more if the list was truncated.
       const { counters } = await this.#service.status();
       const leftOut = more ? Math.max(1, counters - rows.length) : 0;
       lines.push(`\n# HELP ${name}s_left_out Counters beyond those whose values are given.`);

@@ -10,10 +10,11 @@ import { LOOPBACK, type PageControl } from "./control.ts";
 
 export interface PageOptions {
   /**
-   * The directory with the built `index.html` and `assets/`. If they are missing, `GET /` always returns the help text.
+   * The directory with the built `index.html` and `assets/`. If either is missing, `GET /` always returns the
+   * plain-text help.
    */
   readonly directory: string;
-  /** The control server of a local cluster. Only requests from this machine learn about it. */
+  /** The control server of a local cluster. Its URL and token are revealed only to requests from this machine. */
   readonly control?: PageControl;
   /** Whether other machines may reach the node. */
   readonly beyondLoopback?: boolean;
@@ -84,7 +85,10 @@ function readAssets(directory: string): ReadonlyMap<string, Asset> | undefined {
   );
 }
 
-/** @param made the precompressed copies. A missing copy is compressed here, once. */
+/**
+ * @param made the compressed copies that the build has written. If a copy is missing, this function compresses `bytes`
+ * itself.
+ */
 function createAsset(
   extension: string,
   bytes: Buffer<ArrayBuffer>,
@@ -136,9 +140,9 @@ export function contentSecurityPolicy(status: NodeStatus, control: PageControl |
  * Returns the members' origins for `connect-src`. For a loopback address any port is allowed, because a replaced member
  * comes back on another port and the page should keep working without a reload.
  *
- * A policy cannot contain an IPv6 address, because host-char is a letter, a digit or a hyphen (CSP3, section 2.3.1).
- * The narrowest source that allows one is any host with the same scheme and port, which works in Chromium, Firefox and
- * WebKit.
+ * A Content-Security-Policy cannot contain an IPv6 address, because a host may consist only of letters, digits and
+ * hyphens (CSP3, section 2.3.1). For an IPv6 member the policy therefore allows any host with the same scheme and port.
+ * That is the narrowest possible rule, and it works in Chromium, Firefox and WebKit.
  */
 function memberOrigins({ apiUrl, configuration }: NodeStatus): readonly string[] {
   const urls = [apiUrl, ...configuration.members.map(({ api }) => api)].filter((url) => URL.canParse(url));

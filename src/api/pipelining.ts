@@ -1,21 +1,22 @@
 /**
  * Runs the pipelined requests of a connection one at a time (RFC 9112, section 9.3.2).
  *
- * Node's server emits every request as soon as it has parsed it, and orders only the responses: a response gets the
- * socket when the previous one has been flushed. A request waits for that event here. So a client that does not read
- * has one response in memory, and no request runs after a response that closes the connection.
+ * Node's server emits every request as soon as it is parsed, and orders only the responses: a response gets its
+ * `socket` event when the previous response has been flushed. This module delays each request until that event. As a
+ * result, a client that does not read has only one response in memory, and no request runs after a response that closes
+ * the connection.
  */
 
 import type { ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
 /**
- * The socket is not read while this many requests wait, although Node still parses the rest of its last read (64 KiB).
- * Below the limit reading continues, so that the server notices a disconnect.
+ * The socket is paused while this many requests are queued, although Node still parses the rest of the chunk that it
+ * has read (64 KiB). Below this limit the socket is still read, so that the server notices a disconnect.
  */
 const WAITING_REQUESTS_MAX = 16;
 
-/** Only connections that have pipelined a request have an entry. */
+/** The request queue of each connection. Only connections that have pipelined a request have an entry. */
 const pipelines: WeakMap<Duplex, Pipeline> = new WeakMap();
 
 /** Whether an earlier response on the same connection is unfinished. `outgoing` must be unfinished itself. */
@@ -32,8 +33,9 @@ export function runInTurn(outgoing: ServerResponse, run: () => void): void {
 }
 
 /**
- * To be called for each request. Node pauses its parser if a request arrives while output is backed up, but TLS still
- * delivers the records that it has read, and the parser drops them (HPE_PAUSED). The queue's limit replaces that pause.
+ * Undoes the pause that Node applies when a request arrives while output is backed up. Call this for each request.
+ * During that pause TLS would still deliver the records that it has read, and Node's parser would drop them
+ * (HPE_PAUSED). `WAITING_REQUESTS_MAX` provides the backpressure instead.
  */
 export function keepParsing(socket: Duplex & { _paused?: boolean }): void {
   if (socket._paused !== true) return;
@@ -61,15 +63,16 @@ class Pipeline {
     outgoing.once("socket", () => {
       this.waiting -= 1;
       if (this.waiting === WAITING_REQUESTS_MAX - 1) this.#socket.resume();
-      // Node is still handing the socket over, and would finish a synchronous response twice.
+      // Defer `run`, because Node is still assigning the socket to this response. A response that ended synchronously
+      // would be finished twice.
       process.nextTick(run);
     });
   }
 
   #pauseIfFull(): void {
     if (this.waiting < WAITING_REQUESTS_MAX) return;
-    // Node's server starts and stops reading on these events. A late "resume" can reach a stream that is paused
-    // already, and `pause()` would then emit nothing.
+    // Node's server starts reading on the socket's "resume" event and stops on "pause". A late "resume" can arrive when
+    // the socket is already paused. `pause()` would then emit nothing, so the event is emitted by hand.
     if (this.#socket.isPaused()) this.#socket.emit("pause");
     else this.#socket.pause();
   }

@@ -3,7 +3,7 @@
 import { ERRORS, type ErrorCode } from "../base/index.ts";
 import { formatTimestamp } from "./response-bodies.ts";
 
-/** The details of one error, beyond its row in the error table. */
+/** The details of one occurrence of an error. The fixed properties of each error code are in the table `ERRORS`. */
 interface ProblemDetails {
   /** A sentence that says what is wrong with this request. */
   readonly detail: string;
@@ -34,7 +34,10 @@ interface LimitFields {
   readonly expiry?: { readonly at: number; readonly inMs: number };
 }
 
-/** Thrown for an invalid request. It becomes the response, and nothing is changed. */
+/**
+ * Thrown for an invalid request. The error is sent to the client as a problem document, and the request changes
+ * nothing.
+ */
 export class ProblemError extends Error {
   override readonly name: string = "ProblemError";
   readonly code: ErrorCode;
@@ -54,9 +57,10 @@ const RETRY_AFTER_MS = 1_000;
 export const ERRORS_PATH = "/docs/errors";
 
 /**
- * Returns the `type` of a problem: a link to the explanation of its code, which works on every node. It is a full path
- * (RFC 9457, section 3.1.1) but not an absolute URL, because a node does not know the name under which clients reach
- * it, and a forwarded response must be identical byte for byte. Programs should use `code`.
+ * Returns the `type` field of a problem document: a link to the explanation of the error code, valid on every node. The
+ * link is a full path (RFC 9457, section 3.1.1) and not an absolute URL, for two reasons: a node does not know the host
+ * name that clients use, and a forwarded response must be identical byte for byte. Programs should use the `code`
+ * field.
  */
 export function problemType(code: ErrorCode): string {
   return `${ERRORS_PATH}#${errorAnchor(code)}`;
@@ -67,7 +71,7 @@ export function errorAnchor(code: ErrorCode): string {
   return code.toLowerCase().replaceAll("_", "-");
 }
 
-/** The problem document as JSON. `status` overrides that of the error table. */
+/** Returns the problem document as JSON. `about.status` overrides the code's usual HTTP status. */
 export function problemText(
   code: ErrorCode,
   particulars: ProblemDetails,
@@ -90,7 +94,7 @@ export function problemText(
     expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),
   });
   if (particulars.limit === undefined) return text;
-  // JSON.stringify cannot serialise a bigint, so these two fields are appended by hand.
+  // JSON.stringify cannot serialise a bigint, so `value` and `remaining` are appended by hand.
   const { value, remaining } = particulars.limit;
   return `${text.slice(0, -1)},"value":${value},"remaining":${remaining}}`;
 }
@@ -114,7 +118,7 @@ export function problemResponse(code: ErrorCode, particulars: ProblemDetails, re
 
 /**
  * Returns how long the client should wait before a retry. A redirect has no delay, because clients should follow it at
- * once. LIMIT_REACHED has a delay only if the counter expires, because it then starts again at 0.
+ * once. LIMIT_REACHED has a delay only if the counter has an expiry, because an expired counter starts again at 0.
  */
 function retryAfterMs(code: ErrorCode, particulars: ProblemDetails): number | undefined {
   if (particulars.limit !== undefined) {

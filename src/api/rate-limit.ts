@@ -1,9 +1,9 @@
 /**
- * `--rate-limit`: limits the requests of each client. A client is a valid token, or the address of a request without
- * one. Each node counts by itself, in bounded memory.
+ * Implements `--rate-limit`, which limits the requests of each client. A client is identified by its token, or by its
+ * address if it has no valid token. Each node counts separately, in bounded memory.
  *
- * This does not protect against insiders: on a machine with a member, every program has the member's address and can
- * claim that its requests were forwarded. Behind a proxy all clients without a token have the proxy's address.
+ * This does not protect against insiders: any program on a member's machine has that member's address, and can claim
+ * that its requests were forwarded. Behind a proxy, all clients without a token share the proxy's address.
  */
 
 import { type Authenticator, validTokenName } from "../access/index.ts";
@@ -42,7 +42,7 @@ export class RateLimiter {
     const incoming = context.env?.incoming;
     const address = incoming?.socket.remoteAddress;
     const headers = incoming?.headers;
-    // The member that forwarded the request has counted it.
+    // A request that a member has forwarded is not counted again, because that member has already counted it.
     const isForwarded = headers?.[FORWARDED_BY.toLowerCase()] !== undefined;
     if (isForwarded && address !== undefined && (await this.#peers.has(address))) return;
     const token = tokenOf(context);
@@ -56,7 +56,7 @@ export class RateLimiter {
     throw new ProblemError("TOO_MANY_REQUESTS", detail, { retryAfterMs: charge.resetMs });
   }
 
-  /** Adds the headers of draft-ietf-httpapi-ratelimit-headers. */
+  /** Adds the `RateLimit` and `RateLimit-Policy` headers (draft-ietf-httpapi-ratelimit-headers) to a response. */
   mark(response: Response, context: ApiContext): Response {
     const charge = this.#charges.get(context);
     if (charge === undefined) return response;

@@ -10,7 +10,7 @@ import { ProblemError } from "./problem.ts";
 import { choice, limitedText, wholeNumber } from "./request/query.ts";
 import type { Position } from "./response-bodies.ts";
 
-/** The maximum number of counters in one page of a listing, and in the response to an expression. */
+/** The maximum number of counters in one page of a listing, and in one response of `GET /v1/query`. */
 export const PAGE_MAX = 1_000;
 
 /** The errors of every read that needs the node's state. */
@@ -62,8 +62,8 @@ type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 export interface StateRead<Kind extends StateQuery["kind"]> extends Position {
   readonly answer: Extract<QueryAnswer, { readonly kind: Kind }>;
   /**
-   * For a stale read: the ms since this node last had contact with a leader, or "unknown" if it has had none since it
-   * started.
+   * For a stale read: the time in ms since this node last had contact with a leader. The value is "unknown" if there
+   * has been no contact since the node started.
    */
   readonly age: number | "unknown" | undefined;
 }
@@ -82,7 +82,10 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
   return await readState<Kind>(service, query, { consistency, minIndex });
 }
 
-/** Reads without checking permissions. Use it if they were already checked, or if the caller does not see the result. */
+/**
+ * Reads without checking permissions. Use this only if the permissions were already checked, or if the client does not
+ * see the result.
+ */
 export async function readState<Kind extends StateQuery["kind"]>(
   service: NodeService,
   query: StateQuery & { readonly kind: Kind },

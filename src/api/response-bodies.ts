@@ -1,6 +1,7 @@
 /**
  * Serializes response bodies. Bodies with counter values are concatenated by hand, because the values are bigints and
- * because it is fast; the tests validate them against src/schemas. The compiler checks the other bodies.
+ * because concatenation is fast. Tests validate those bodies against src/schemas, and the compiler checks all other
+ * bodies.
  */
 
 import { type Changed, type CounterRow, eachResult, type Outcome } from "../counter/index.ts";
@@ -9,7 +10,7 @@ import type { MemberStatus, MembershipPlan, MembershipResult, NodeId, NodeStatus
 
 export type DoneOutcome = Extract<Outcome, { readonly kind: "done" }>;
 
-/** The log entry that a response belongs to. */
+/** The position in the Raft log that a response reflects. */
 export interface Position {
   readonly index: number;
   readonly term: number;
@@ -44,7 +45,10 @@ export function changedText(changed: Changed, at: Position): string {
   return `{${counterFields(changed)},"changed":${changed.changed},${appliedField(changed)}${positionFields(at)}}`;
 }
 
-/** Only a saturating add reports the amount that it applied. */
+/**
+ * Formats the `applied` field. Only an increment with `"onLimit":"saturate"` has it, because that may add less than
+ * requested.
+ */
 function appliedField({ applied }: Changed): string {
   return applied === undefined ? "" : `"applied":${applied},`;
 }
@@ -80,7 +84,7 @@ export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: 
   return `{"results":[${list.slice(1)}],${positionFields(at)}}`;
 }
 
-/** Formatting a number is faster than formatting a bigint. */
+/** Formats a value as a `number` if that is exact, because formatting a bigint is slower. */
 function formatValue(value: bigint): string {
   const small = Number(value);
   return Number.isSafeInteger(small) ? `${small}` : `${value}`;

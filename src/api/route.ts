@@ -1,6 +1,6 @@
 /**
- * A route is one declaration. `mount` derives its request handling from it, and reference/ derives the OpenAPI document and
- * the reference pages.
+ * Each route is defined by one declaration. `mount` builds the request handler from the declaration, and the code in
+ * reference/ builds the OpenAPI document and the API reference pages from it.
  */
 
 import type { z } from "zod";
@@ -17,7 +17,7 @@ import { refuseHead } from "./sse.ts";
 import { refuseParameters } from "./target.ts";
 import type { WatchLimits } from "./watch.ts";
 
-/** The chapters of the reference. */
+/** The OpenAPI tags, which are the chapters of the API reference. */
 export type Tag =
   | "Counting"
   | "Reading"
@@ -28,7 +28,7 @@ export type Tag =
   | "Forms of other services"
   | "Pages";
 
-/** A path, query or header parameter, as the reference describes it. */
+/** A path, query or header parameter, as the API reference describes it. */
 export interface Parameter {
   readonly name: string;
   readonly in: "path" | "query" | "header";
@@ -38,14 +38,17 @@ export interface Parameter {
   readonly example?: string | number;
   /** For parameters without a value, such as `?verbose`. */
   readonly allowEmptyValue?: true;
-  /** Lists this parameter before the named one. Generated clients take their arguments in the listed order. */
+  /**
+   * The name of another parameter, before which this one is listed. Generated clients take their arguments in the
+   * listed order.
+   */
   readonly before?: string;
 }
 
 /** Example values by name. */
 export type Examples = Readonly<Record<string, unknown>>;
 
-/** One part of a request: how to parse it, and what the reference says about it. */
+/** One part of a request (path, query, headers or body): how to parse it, and how the API reference describes it. */
 export interface Input<T> {
   readonly parameters?: readonly Parameter[];
   /** The errors that this input can cause. */
@@ -55,7 +58,7 @@ export interface Input<T> {
 }
 
 export interface PathInput<T> extends Input<T> {
-  /** Reports an invalid query or header first, instead of an invalid path. */
+  /** Parses the path parameter after the query and the headers, so that their errors are reported first. */
   readonly afterHeaders?: true;
 }
 
@@ -77,15 +80,18 @@ export interface Content {
   /** A zod schema, or the name of a shared response schema. Absent for binary content. */
   readonly schema?: z.ZodType | string;
   readonly examples?: Examples;
-  /** For event streams: the name of the shared schema of each event's `data`. */
+  /** For event streams: maps each event name to the name of the schema of that event's `data`. */
   readonly events?: Readonly<Record<string, string>>;
 }
 
 export interface ResponseDescription {
   readonly description: string;
-  /** Names from reference/response-headers.ts, besides the headers that every response may have. */
+  /**
+   * The names of the response's headers, from reference/response-headers.ts. Headers that every response may have are
+   * not listed.
+   */
   readonly headers?: readonly string[];
-  /** By media type. Absent if the response has no body. */
+  /** The possible bodies, keyed by media type. Absent if the response has no body. */
   readonly content?: Readonly<Record<string, Content>>;
 }
 
@@ -128,23 +134,28 @@ export interface RouteDeclaration<Param = unknown, Query = unknown, Headers = un
   /** Markdown. */
   readonly description: string;
   /**
-   * The route's text in the help at `GET /`; the summary by default. `false` leaves the route out, and `request` replaces
-   * the method and path, for a line that covers several routes.
+   * The route's line in the plain-text help at `GET /`; `summary` by default. `false` omits the route from the help.
+   * For a line that covers several routes, `request` replaces the method and path.
    */
   readonly help?: string | false | { readonly request: string; readonly text: string };
   /** The path parameter. */
   readonly param?: PathInput<Param>;
-  /** Without this, every query parameter is refused. */
+  /** The query parameters. A route that declares none refuses every query parameter. */
   readonly query?: Input<Query>;
   readonly headers?: Input<Headers>;
   readonly body?: BodyInput<Body>;
   /** The responses other than errors, by status. */
   readonly responses: Readonly<Record<number, ResponseDescription>>;
-  /** The handler's own errors. Errors that follow from the method, the permission and the inputs are added. */
+  /**
+   * The errors that the handler itself can cause. Errors that follow from the method, the permission and the inputs
+   * need not be listed.
+   */
   readonly errors?: readonly ErrorCode[];
-  /** Replaces problem documents, on routes that imitate another service. */
+  /**
+   * Set on routes that imitate another service. Their errors are sent in this format instead of as problem documents.
+   */
   readonly errorFormat?: ErrorFormat;
-  /** An example request: `curl OPTIONS http://node TARGET`. */
+  /** An example request for the API reference: the curl options, and the path and query that follow the node's URL. */
   readonly curl: { readonly options?: string; readonly target: string };
   /** The command-line option that enables the route, if it is off by default. */
   readonly needs?: string;
@@ -186,7 +197,10 @@ export function mount(declaration: RouteDeclaration, node: RouteServices): Route
   return { ...declaration, handler: (context) => handler(context, new Call(context)) };
 }
 
-/** Holds state that a route keeps between requests. `create` runs once for each API instance, on first use. */
+/**
+ * Returns a getter for state that a route keeps between requests. `create` runs once for each API instance, on first
+ * use.
+ */
 export function perNode<T>(create: (node: RouteServices) => T): (node: RouteServices) => T {
   const states = new WeakMap<RouteServices, { readonly value: T }>();
   return (node) => {

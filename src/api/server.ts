@@ -26,9 +26,12 @@ import { originForm } from "./target.ts";
 export interface ServeOptions {
   /** The address to listen on, such as 127.0.0.1. */
   readonly host: string;
-  /** 0 lets the system choose. */
+  /** The port to listen on. With 0, the operating system chooses a free port. */
   readonly port: number;
-  /** Shares the port with other threads that set this option (SO_REUSEPORT). The OS balances connections among them. */
+  /**
+   * Shares the port with other threads that set this option (SO_REUSEPORT). The OS distributes connections among the
+   * threads.
+   */
   readonly reusePort?: boolean;
   /** If set, the port also serves HTTPS. */
   readonly tls?: ServerTls | undefined;
@@ -53,8 +56,8 @@ export interface ServerLimits {
   /** How often `headersTimeout` and `requestTimeout` are checked. */
   readonly connectionsCheckingInterval: number;
   /**
-   * Longer than the usual 60 s of load balancers, so that the balancer closes first and never sends a request on a closed
-   * connection.
+   * How long an idle connection stays open. This should exceed the usual 60 s of load balancers, so that the balancer
+   * closes first and never sends a request on a closed connection.
    */
   readonly keepAliveTimeout: number;
   /** The maximum size of the request line and the headers together. */
@@ -93,7 +96,8 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     (respond: RequestListener): RequestListener =>
     (incoming, outgoing) => {
       keepParsing(incoming.socket);
-      // The response could not be delivered (RFC 9112, section 9.6). The request still counts towards the queue's limit.
+      // An earlier response closes this connection, so this request is not executed (RFC 9112, section 9.6). The
+      // request is still queued, so that it counts towards the limit on pipelined requests.
       if (isOver(incoming.socket, latest))
         return isQueued(outgoing) ? runInTurn(outgoing, ignore) : undefined;
       latest.set(incoming.socket, outgoing);
@@ -133,7 +137,8 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
     else lane.take(socket);
   };
-  // With TLS, a connection is passed on only when requests can be read from it, that is, after any handshake.
+  // With TLS, `SecurePort` calls `accept` only when requests can be read from the connection, that is, after any
+  // handshake.
   const secure =
     tls === undefined
       ? undefined
@@ -152,8 +157,8 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     renew: (certificate) => secure?.renew(certificate),
     close: (graceMs) => {
       closing = true;
-      // Responses whose headers are not sent yet get "Connection: close". The others have promised keep-alive, so another request
-      // may arrive on their connections and must still be served.
+      // Responses whose headers are not sent yet get "Connection: close". Responses whose headers are already sent have
+      // promised keep-alive, so another request may arrive on their connections and must still be served.
       for (const outgoing of latest.values()) {
         if (!outgoing.headersSent) outgoing.shouldKeepAlive = false;
       }
@@ -163,7 +168,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
   };
 }
 
-/** Checks the head of a request, and passes the request to `api`. */
+/** Returns a listener that checks a request's Host header, target and scheme, and then passes the request to `api`. */
 function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
   const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
   const slices = new Slices();
@@ -173,7 +178,7 @@ function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
     if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
     slices.run(() => {
-      // Skip the request if the client disconnected before it was started.
+      // The request may have waited for its time slice. Skip it if the client has disconnected in the meantime.
       if (incoming.socket.destroyed) return;
       // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
       void handle(incoming, outgoing);
@@ -209,8 +214,8 @@ function recordScheme(incoming: IncomingMessage, { only }: ServerTls): boolean {
 }
 
 /**
- * Converts the request target to origin form. Returns false if it has a backslash, which is invalid in a URI: a `Request` built
- * from it would have a different path than the client sent.
+ * Reduces the request target to a path and query. Returns false if the target contains a backslash, which is invalid in
+ * a URI: a `Request` built from such a target would have a different path than the client sent.
  */
 function prepareTarget(incoming: IncomingMessage): boolean {
   const target = incoming.url ?? "/";
@@ -222,7 +227,7 @@ function prepareTarget(incoming: IncomingMessage): boolean {
 interface EarlyRefusal {
   readonly code: ErrorCode;
   readonly detail: string;
-  /** Overrides the status of the error table where HTTP requires a specific one. */
+  /** Overrides the error code's usual HTTP status, where HTTP requires a specific status. */
   readonly status?: number;
   /** The target of a redirect. */
   readonly location?: string;
@@ -254,8 +259,8 @@ const EXPECTATION_UNKNOWN: EarlyRefusal = {
 };
 
 /**
- * RFC 9112, section 3.2 requires exactly one Host header; HTTP/1.0 requires none. Duplicates are refused because Node uses the
- * first, while a proxy may have used another.
+ * Checks that a request has exactly one Host header (RFC 9112, section 3.2). An HTTP/1.0 request may omit the header.
+ * Duplicates are refused because Node uses the first one, while a proxy may have used another.
  */
 function hostProblem({ headers, httpVersion, rawHeaders }: IncomingMessage): EarlyRefusal | undefined {
   if (headers.host === undefined) return httpVersion === "1.1" ? HOST_MISSING : undefined;
@@ -342,21 +347,25 @@ function toEarlyRefusal({ code = "", reason }: ClientError): EarlyRefusal {
 /** For each open connection, the response object of its latest request. */
 type LatestRequests = Map<Duplex, ServerResponse>;
 
-/** Connections that got an error response before any request was parsed. */
+/** Connections that got an error response before any of their requests was parsed. */
 const REFUSED: WeakSet<Duplex> = new WeakSet();
 
 /** Queued requests whose body turned out to be malformed. They are refused when their turn comes. */
 const BROKEN_WHILE_QUEUED: WeakMap<ServerResponse, EarlyRefusal> = new WeakMap();
 
-/** Whether the connection's final response is already determined. Requests that arrive after it are not executed. */
+/**
+ * Whether a response that closes the connection has already been chosen. Requests that arrive afterwards are not
+ * executed.
+ */
 function isOver(socket: Duplex, latest: LatestRequests): boolean {
   const before = latest.get(socket);
   return before === undefined ? REFUSED.has(socket) : !before.shouldKeepAlive;
 }
 
 /**
- * Handles the errors of Node's parser and timers. The server may stop reading in the middle of a request while earlier
- * ones are queued. That delay is not the client's fault, so the request gets another `requestMs`.
+ * Handles the errors of Node's parser and timers. While earlier requests are queued, the server may stop reading in the
+ * middle of a later request. A timeout is then not the client's fault, so the later request gets another `requestMs` to
+ * arrive.
  */
 function clientErrorListener(
   latest: LatestRequests,
@@ -366,7 +375,8 @@ function clientErrorListener(
     if (error.code === "ERR_HTTP_REQUEST_TIMEOUT" && hasQueuedRequests(socket)) extend(error, socket);
     else handleClientError(error, socket, latest);
   };
-  // Node reports the timeout of a request only once.
+  // Checks the request again after `requestMs`. This needs its own timer, because Node reports a request's timeout only
+  // once.
   const extend = (error: ClientError, socket: Duplex): void => {
     const before = latest.get(socket)?.req;
     const wasComplete = before?.complete;
@@ -382,8 +392,8 @@ function clientErrorListener(
 }
 
 /**
- * Responds to unparsable input, but only if no earlier request is in progress on the connection: the client would mistake the error
- * for the response to that request.
+ * Responds to unparsable input, but only if no earlier request is in progress on the connection. Otherwise the client
+ * would mistake the error for the response to the earlier request.
  */
 function handleClientError(error: ClientError, socket: Duplex, latest: LatestRequests): void {
   const pending = latest.get(socket);
@@ -400,8 +410,8 @@ function handleClientError(error: ClientError, socket: Duplex, latest: LatestReq
   } else if (isQueued(pending)) {
     BROKEN_WHILE_QUEUED.set(pending, toEarlyRefusal(error));
   } else if (!pending.headersSent) {
-    // The error is in the request's body, so the request has not been executed and no earlier response is pending. Pausing hides
-    // the rest of a late body from the handler.
+    // The error is in the request's body, so the request has not been executed and no earlier response is pending. The
+    // request is paused, so that the handler never sees the rest of the body if it arrives late.
     pending.req.pause();
     pending.shouldKeepAlive = false;
     refuseBytes(toEarlyRefusal(error), socket);
@@ -410,7 +420,7 @@ function handleClientError(error: ClientError, socket: Duplex, latest: LatestReq
   }
 }
 
-/** How long a client that was refused may take to close its side, ms. */
+/** How long a client has to close its side of the connection after an error response, in ms. */
 const LINGER_MS = 1_000;
 
 function refuseBytes(refusal: EarlyRefusal, socket: Duplex): void {
@@ -430,8 +440,9 @@ function refuseBytes(refusal: EarlyRefusal, socket: Duplex): void {
 }
 
 /**
- * The listen backlog; the OS may cap it (net.core.somaxconn), and Node's default is 511. When a leader dies, all of its clients
- * connect at once, and a connection that does not fit is retried only after a second.
+ * The listen backlog. Node's default is 511, and the OS may cap the value (net.core.somaxconn). When a leader dies, all
+ * of its clients connect to the other nodes at once, and a connection that overflows the backlog is retried only after
+ * a second.
  */
 const BACKLOG = 4_096;
 
@@ -447,8 +458,9 @@ function listen(server: Server, { host, port, reusePort = false }: ServeOptions)
 }
 
 /**
- * How often a closing server ends streams and closes idle connections, ms. Few connections need this: those with a request in
- * transit, and those whose response headers were sent too early to include "Connection: close".
+ * How often a server that is shutting down ends streams and closes idle connections, in ms. Only a few connections need
+ * the repeated check: those with a request in transit, and those whose response headers were sent too early to include
+ * "Connection: close".
  */
 const IDLE_CHECK_MS = 20;
 
@@ -469,8 +481,8 @@ async function closeServer(
     lane.closeIdle();
     secure?.dropWaiting();
   };
-  // A connection with a received but unread request counts as idle. After two turns of the event loop, such requests have been
-  // read.
+  // A connection whose request has arrived but has not been read yet would be closed as idle. Wait two turns of the
+  // event loop, so that such requests are read first.
   for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
   await new Promise<void>((resolve) => {
     const idle = setInterval(closeIdleAndStreams, IDLE_CHECK_MS);

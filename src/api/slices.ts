@@ -20,7 +20,7 @@ export class Slices {
     this.#now = now;
   }
 
-  /** Calls `handler` at once, or in a later turn of the event loop if this one has used up its slice. */
+  /** Calls `handler` at once, or in a later turn of the event loop if the current time slice is used up. */
   run(handler: () => void): void {
     if (this.#deadlineMs === undefined) {
       this.#deadlineMs = this.#now() + SLICE_MS;
@@ -39,7 +39,8 @@ export class Slices {
       handler?.();
     }
     if (this.#next < this.#waiting.length) {
-      // An immediate that is set here runs after the next poll for I/O.
+      // This `setImmediate` callback runs after the event loop's next poll for I/O, so sockets are served between two
+      // slices.
       setImmediate(() => this.#continue());
       return;
     }

@@ -1,6 +1,7 @@
 /**
- * Streams of server-sent events, with a heartbeat and a limited buffer. They end when the server stops. Events are written directly
- * to Node's response; the web stream only keeps the response open.
+ * Streams of server-sent events, with a heartbeat and a limited buffer. All streams end when the server stops. Events
+ * are written directly to Node's `ServerResponse`; the `ReadableStream` that the handler returns only keeps the
+ * response open.
  */
 
 import type { ServerResponse } from "node:http";
@@ -10,9 +11,12 @@ import { problemResponse } from "./problem.ts";
 import { pathOf } from "./target.ts";
 
 export interface SseOptions {
-  /** An idle stream gets a comment after this time, ms; {@link HEARTBEAT_MS} by default. */
+  /** An idle stream gets a heartbeat (an SSE comment line) after this many ms; {@link HEARTBEAT_MS} by default. */
   readonly heartbeatMs?: number;
-  /** A client with more unread bytes is disconnected; 1 MiB by default. It can resume. */
+  /**
+   * A client is disconnected if more bytes than this are waiting to be sent to it; 1 MiB by default. The client can
+   * reconnect and resume.
+   */
   readonly bufferBytesMax?: number;
   /** Headers to send in addition to the standard ones. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -20,18 +24,18 @@ export interface SseOptions {
   readonly onEnd?: () => void;
 }
 
-/** Only `data` may contain line breaks. */
+/** One server-sent event. Only `data` may contain line breaks. */
 interface SseEvent {
   readonly event?: string;
   readonly id?: string;
-  /** How long to wait before opening the stream again, ms. */
+  /** How long the client should wait before it reconnects, in ms. */
   readonly retryMs?: number;
   readonly data: string;
 }
 
 /**
- * Well below the idle timeouts of load balancers: 60 s for nginx (proxy_read_timeout) and AWS, 50 s in Debian's HAProxy,
- * 15 s in strict setups.
+ * The default heartbeat interval. It is well below the idle timeouts of load balancers: 60 s for nginx
+ * (proxy_read_timeout) and AWS, 50 s for Debian's HAProxy, and 15 s in strict setups.
  */
 export const HEARTBEAT_MS = 10_000;
 const BUFFER_BYTES_MAX = 1_048_576;
@@ -53,7 +57,7 @@ export function eventText({ event, id, retryMs, data }: SseEvent): string {
   if (event !== undefined) text += `event: ${event}\n`;
   if (id !== undefined) text += `id: ${id}\n`;
   if (retryMs !== undefined) text += `retry: ${retryMs}\n`;
-  // JSON, which nearly all data is, has no line breaks.
+  // Nearly all data is JSON without line breaks, and needs no splitting.
   const lines = LINE_BREAK.test(data) ? data.split(LINE_BREAK) : [data];
   for (const line of lines) text += `data: ${line}\n`;
   return `${text}\n`;
@@ -66,7 +70,7 @@ export function refuseHead(call: Call): Response | undefined {
   return problemResponse("METHOD_NOT_ALLOWED", { detail, allow: "GET" }, call.requestId());
 }
 
-/** A connection runs one request at a time, so it has at most one stream. */
+/** The open stream of each connection. A connection runs one request at a time, so it has at most one stream. */
 const streams: WeakMap<Socket, SseStream> = new WeakMap();
 
 /** Ends the stream on the connection of `outgoing`, if there is one. */
@@ -91,8 +95,8 @@ export class SseStream {
     this.#outgoing = env?.outgoing;
     this.#bufferBytesMax = options.bufferBytesMax ?? BUFFER_BYTES_MAX;
     this.#onEnd = options.onEnd;
-    // The body that @hono/node-server sees stays empty and open. The library cancels it when the client disconnects, and closing it
-    // ends the response.
+    // The body that @hono/node-server sees stays empty and open. That library cancels the body when the client
+    // disconnects. Closing the body ends the response.
     const body = new ReadableStream<Uint8Array>({
       start: (controller) => {
         this.#controller = controller;
@@ -124,8 +128,8 @@ export class SseStream {
   }
 
   /**
-   * Sends text from {@link eventText}, or its bytes, which many streams can share. A client that reads too slowly is disconnected.
-   * Returns false if the stream has ended.
+   * Sends an event from {@link eventText}. The event may be given as bytes, which many streams can share. A client that
+   * reads too slowly is disconnected. Returns false if the stream has ended.
    */
   send(text: string | Uint8Array): boolean {
     if (this.#isOver) return false;
@@ -139,7 +143,8 @@ export class SseStream {
   end(): void {
     if (this.#isOver) return;
     this.#finish();
-    // If the headers are not written yet, the buffered events go through the library, which writes them after the headers.
+    // If the headers are not written yet, the buffered events are passed to @hono/node-server, which writes them after
+    // the headers.
     for (const bytes of this.#held ?? []) this.#controller?.enqueue(bytes);
     this.#held = undefined;
     this.#controller?.close();
@@ -160,7 +165,10 @@ export class SseStream {
     this.#outgoing?.destroy();
   }
 
-  /** Writes the buffered events once the library has written the response headers, which takes a few turns of the event loop. */
+  /**
+   * Writes the buffered events once @hono/node-server has written the response headers, which takes a few turns of the
+   * event loop.
+   */
   #release(): void {
     const outgoing = this.#outgoing;
     if (outgoing === undefined || outgoing.destroyed) return;

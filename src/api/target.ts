@@ -1,6 +1,6 @@
 /**
- * Parses the request target as the client sent it. The URL of a `Request` cannot be used: it resolves `.` and `..` and
- * changes the percent-encoding, so two different keys could become the same.
+ * Parses the request target (path and query) as the client sent it. `Request.url` cannot be used, because it resolves
+ * `.` and `..` and changes the percent-encoding. Two different keys could then become the same key.
  */
 
 import { keyProblem } from "../counter/index.ts";
@@ -10,14 +10,14 @@ const COUNTERS_PATH = "/v1/counters/";
 
 const ABSOLUTE = /^https?:\/\/[^/?#]*/i;
 
-/** Path and query of a request line, whose target may also be a whole URL (RFC 9112, 3.2.2). */
+/** Returns the path and query of a request target, which may also be an absolute URL (RFC 9112, section 3.2.2). */
 export function originForm(target: string): string {
   if (target.charCodeAt(0) === 47) return target;
   const rest = target.replace(ABSOLUTE, "");
   return rest.startsWith("/") ? rest : `/${rest}`;
 }
 
-/** The path of a target in origin form, still encoded. */
+/** Returns the path of a `path?query` target, still percent-encoded. */
 export function pathOf(target: string): string {
   const end = target.indexOf("?");
   return end === -1 ? target : target.slice(0, end);
@@ -43,7 +43,7 @@ export function parseKey(path: string, base: string = COUNTERS_PATH): string {
   return key;
 }
 
-/** Unreserved characters and `:` need no decoding. Most keys have nothing else. */
+/** Matches text that needs no percent-decoding because it has only unreserved characters and `:`. Most keys match. */
 const PLAIN = /^[A-Za-z0-9._~:-]*$/;
 const BROKEN_ESCAPE = /%(?![0-9A-Fa-f]{2})/;
 /** Characters that must be percent-encoded; `#` would start a fragment. */

@@ -1,13 +1,13 @@
 /**
- * Explains why a body cannot be read: what arrived, and which program usually causes that.
+ * Explains why a request body cannot be parsed: what arrived, and which program usually causes that.
  *
- * People often read a detail as raw JSON, where quotes and backslashes are escaped. So the detail describes in words what to
- * type, and /docs/errors shows it literally.
+ * People often read an error's `detail` field as raw JSON, where quotes and backslashes are escaped. The `detail`
+ * therefore describes in words what to type, and /docs/errors shows the literal commands.
  */
 
 import { encodingOf, visible } from "../base/index.ts";
 
-/** How much of a body to show, in characters. */
+/** How many characters of the body an error message quotes. */
 const SHOWN_MAX = 80;
 
 /** @param bytes a body that is not valid UTF-8. */
@@ -34,10 +34,10 @@ const WHOLE_BODY = /, ".*" is not valid JSON$/s;
 
 /** @param reason the message of the parser. */
 export function whyNotJson(text: string, reason: string): string {
-  // Skips only the white space of JSON: other kinds may be the error.
+  // Skip only the white space that JSON allows, because any other white space may be the cause of the error.
   const from = text.search(/[^ \t\r\n]/);
   if (from === -1) return "it is blank";
-  // The patterns run only on this excerpt, because a crafted long body could make them slow.
+  // The patterns of `CAUSES` run only on this excerpt, because a crafted long body could make them slow.
   const body = text.slice(from, from + SHOWN_MAX).replace(/[ \t\r\n]+$/, "");
   const got = `${visible(body)}${text.length > from + SHOWN_MAX ? "…" : ""}`;
   const cause = CAUSES.find(({ sign }) => sign.test(body))?.cause ?? visible(reason.replace(WHOLE_BODY, ""));
@@ -45,9 +45,10 @@ export function whyNotJson(text: string, reason: string): string {
 }
 
 /**
- * The ways in which shells corrupt a body given on the command line. Windows programs split their own command line, and drop double
- * quotes that have no backslash. Windows PowerShell and PowerShell before 7.3 add no backslashes (about_Preference_Variables,
- * PSNativeCommandArgumentPassing). For cmd.exe a single quote is an ordinary character.
+ * The ways in which shells corrupt a JSON body that is given on the command line. Windows programs split their own
+ * command line, and drop double quotes that are not escaped with a backslash. Windows PowerShell and PowerShell before
+ * 7.3 do not add those backslashes (see PSNativeCommandArgumentPassing in about_Preference_Variables). cmd.exe treats a
+ * single quote as an ordinary character.
  */
 const CAUSES: readonly { readonly sign: RegExp; readonly cause: string }[] = [
   {

@@ -1,9 +1,11 @@
 /**
- * Sends counter changes to the watchers on this node. A flush reads the changes once, however many watchers there are,
- * and encodes the events once for all watchers with the same filter and position. Without watchers nothing runs.
+ * Sends counter changes to the watchers on this node. Each periodic flush reads the changes once, however many watchers
+ * there are, and encodes the events once for all watchers with the same filter and position. Without watchers nothing
+ * runs.
  *
- * All changes up to a watcher's `position` have been examined for it, and its last event ended at revision `sentUpTo`.
- * Its next event starts right after `sentUpTo`, so the revision ranges of its events have no gaps.
+ * A watcher has two revisions. `position` is the last revision that was checked against its filter, and `sentUpTo` is
+ * the last revision that its events have covered. The next event starts right after `sentUpTo`, so the revision ranges
+ * of the events have no gaps.
  */
 
 import type { NodeService, ReadResult } from "../service/index.ts";
@@ -58,7 +60,7 @@ interface Watcher {
   readonly stream: SseStream;
   position: number;
   sentUpTo: number;
-  /** Whether the cluster is known to have reached the watcher's position. */
+  /** Whether the cluster is known to have reached the revision in `position`. */
   isVerified: boolean;
 }
 
@@ -133,7 +135,7 @@ export class WatchHub {
     return undefined;
   }
 
-  /** Sends the changes to the watchers that they concern. Returns the watchers that need a further read. */
+  /** Sends each watcher the changes that match its filter. Returns the watchers that need a further read. */
   #notify(watchers: readonly Watcher[], result: ChangesResult): Watcher[] {
     const { answer } = result;
     if (answer.kind !== "changes") return [];
@@ -166,7 +168,8 @@ export class WatchHub {
   }
 
   /**
-   * If the watcher's position is ahead of this node, checks that the cluster has reached it, and sends `resync` if not.
+   * Handles a watcher whose revision is ahead of this node. Checks that the cluster has reached that revision, and
+   * otherwise sends a `resync` event, which tells the client to read its counters again.
    */
   #verify(watcher: Watcher, revision: number): void {
     watcher.isVerified = true;
@@ -213,8 +216,8 @@ class EventCache {
       const { prefix } = filter;
       return this.#changes.filter(({ key, revision }) => revision > after && key.startsWith(prefix));
     }
-    // Each key occurs once in the changes. With this index, watching 1,000 different counters costs no more than
-    // watching one.
+    // Each key occurs at most once in the changes, so they can be indexed by key. Watching 1,000 different counters
+    // then costs no more than watching one.
     this.#byKey ??= new Map(this.#changes.map((change) => [change.key, change]));
     const change = this.#byKey.get(filter.key);
     return change !== undefined && change.revision > after ? [change] : [];

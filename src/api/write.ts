@@ -65,7 +65,8 @@ async function redirectOrRefuse(
   service: WriteAccess["service"],
 ): Promise<LeaderRedirect | NodeRefusal> {
   const { id, leader } = await service.status();
-  // A node with a diverged state does not redirect, so that the client stops using it for later writes.
+  // A node whose state has diverged from the other replicas returns the error instead of a redirect, so that the client
+  // stops sending writes to this node.
   const isElsewhere = refusal.code !== "STATE_DIVERGED" && leader !== undefined && leader.id !== id;
   return isElsewhere ? { kind: "redirect", leader: leader.id, url: leader.url } : refusal;
 }
@@ -105,7 +106,7 @@ type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
 
 function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }: Write): Response {
   const { code, detail, position, replayed, limit } = outcome;
-  // Errors about the idempotency key or the session concern the whole batch.
+  // An error about the idempotency key or the session concerns the whole batch, so it reports no `position`.
   const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
   const change = changesOf(command.operation)[position];
   const met =
@@ -113,7 +114,10 @@ function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }:
   return problemResponse(code, { detail, replayed, ...where, ...met }, call.requestId());
 }
 
-/** Returns how much could still be added in the direction of the refused add before it reaches its limit. */
+/**
+ * Returns how far the counter could still move, in the direction of the refused increment, before it reaches `min` or
+ * `max`.
+ */
 function remainingAmount(change: Change | undefined, value: bigint): bigint {
   if (change?.kind !== "add" || change.by === 0n) return 0n;
   const { by, min = value, max = value } = change;
@@ -133,7 +137,7 @@ export function counterHeaders(call: Call, outcome: DoneOutcome): Record<string,
   return headers;
 }
 
-/** Responds with the changed counter, as JSON or as the bare number. */
+/** Responds with the changed counter as JSON, or with only its value if the client prefers text/plain. */
 export const CHANGE_RESPONDER: WriteResponder = {
   positions: false,
   done(call, outcome, at) {

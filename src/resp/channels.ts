@@ -6,7 +6,10 @@
 import { CommandError, type CommandInput } from "./plan.ts";
 import { array, bulk, integer, nil, type Protocol } from "./replies.ts";
 
-/** The commands that a subscriber may use in RESP2, which cannot distinguish messages from replies. */
+/**
+ * The only commands that a client with subscriptions may use in RESP2, because RESP2 cannot distinguish published
+ * messages from replies.
+ */
 const SUBSCRIBER_COMMANDS: ReadonlySet<string> = new Set([
   ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe"],
   ...["ping", "quit", "reset"],
@@ -32,7 +35,10 @@ export class Channels {
     return `ERR Can't execute '${command}': ${allowed}`;
   }
 
-  /** A RESP2 subscriber gets the reply to `PING` in the form of a message. Returns undefined for other clients. */
+  /**
+   * Returns the reply to `PING` for a RESP2 client with subscriptions, which has the form of a pub/sub message. Returns
+   * undefined for other clients.
+   */
   pong(protocol: Protocol, text: string): string | undefined {
     return protocol === 3 || this.#count === 0 ? undefined : array([bulk("pong"), bulk(text)]);
   }

@@ -18,45 +18,61 @@ const IDEMPOTENT_IN_FLIGHT_MAX = 256;
 const WAITING_MAX = 20_000;
 /** A client is disconnected once more than this many OVERLOADED replies are queued for it. */
 const REFUSED_MAX = 1_000_000;
-/** Parsing stops once this many bytes of replies are queued, or of requests received, until all queued commands are answered. */
+/**
+ * Parsing stops when the queued replies reach `QUEUED_REPLY_BYTES_MAX` or the received requests reach
+ * `RECEIVED_BYTES_MAX`. It resumes when all queued commands are answered.
+ */
 const QUEUED_REPLY_BYTES_MAX = 1_048_576;
 const RECEIVED_BYTES_MAX = 32 * 1_048_576;
 /** While parsing is stopped, the socket is paused once this many bytes are buffered. */
 const UNPARSED_BYTES_MAX = 65_536;
 /**
- * Replaces the limits on queued and unread replies until the client has authenticated. It must not be below the socket's
- * high-water mark, or no `drain` event would follow.
+ * The limit on queued replies and on unread replies for a client that still has to authenticate. The value must not be
+ * below the socket's high-water mark, or no `drain` event would follow.
  */
 const UNAUTHENTICATED_REPLY_BYTES_MAX = 65_536;
 /** A client that needs to authenticate is disconnected if it has not done so after this many ms. */
 export const AUTH_TIMEOUT_MS = 10_000;
 /** How often a paused connection checks whether it can resume, ms. */
 const RESUME_CHECK_MS = 100;
-/** The socket is paused once this many bytes of replies are unread, and closed if the client then reads nothing for `UNREAD_MS`. */
+/**
+ * The socket is paused once this many bytes of replies are unread. It is closed if the client then reads nothing for
+ * `UNREAD_MS`.
+ */
 const UNREAD_BYTES_MAX = 1_048_576;
 const UNREAD_MS = 30_000;
-/** How long the socket stays open after this side has closed it, so that late input does not cause a reset, ms. */
+/**
+ * How many ms the socket stays open after the server has ended its side, so that late input does not cause a TCP reset.
+ */
 const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands wait for a leader. Nothing was changed");
-/** These "commands" are lines of an HTTP request, which a web page can make a browser send. They close the connection. */
+/**
+ * Matches the first word of lines in an HTTP request. A web page can make a browser send HTTP to this port, so such a
+ * line closes the connection.
+ */
 const HTTP_LINE = /^(?:post|host:)$/i;
-/** The limits and permissions of later requests depend on the result of these commands. */
+/**
+ * The commands that can change who the client is. The limits and permissions of later requests depend on their result.
+ */
 const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
 
 export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
-  /** Undefined without a rate limit. */
+  /** Counts requests against the rate limit. Undefined if there is no rate limit. */
   readonly admit: Admit | undefined;
-  /** Called with the name of each command, and the number of times that it was repeated in a row. */
+  /**
+   * Called for the statistics with the name of each command, and the number of times that the command was repeated in a
+   * row.
+   */
   readonly count: (name: string, times: number) => void;
   readonly onError: (failure: Error) => void;
   /** {@link AUTH_TIMEOUT_MS} by default. */
   readonly authTimeoutMs?: number | undefined;
 }
 
-/** A plan that can run in a batch with others, or a finished reply. */
+/** A finished reply, or a command whose operations can run in one batch with those of other commands. */
 type Batchable = string | OperationPlan;
 
 export class Connection {
@@ -68,10 +84,13 @@ export class Connection {
   #isParsing = false;
   /** Whether the socket is paused until the parser has caught up. */
   #isBacklogged = false;
-  /** Both byte counts are reset whenever the queue becomes empty. */
+  /**
+   * The bytes of queued replies and of received requests. Both counts are reset whenever the command queue becomes
+   * empty.
+   */
   #replyBytes = 0;
   #receivedBytes = 0;
-  /** Whether the queued commands have to be answered before another is planned. */
+  /** Whether all queued commands must be answered before the next request is processed. */
   #mustDrain = false;
   /** Whether the remaining input is ignored, after QUIT or a protocol error. */
   #isOver = false;
@@ -104,7 +123,8 @@ export class Connection {
       this.#onDrain?.();
       this.#resume();
     });
-    // Node.js does not time out while the client is still reading part of a write.
+    // This fires if the client reads nothing for `UNREAD_MS`. Node.js does not time out while a write is still making
+    // progress.
     socket.on("timeout", () => socket.destroy());
     // A client that has half-closed the connection may still read replies.
     socket.on("end", () => this.end());
@@ -113,7 +133,7 @@ export class Connection {
       clearInterval(this.#pauseTimer);
       clearTimeout(this.#authTimer);
     });
-    // A `close` event follows every socket error.
+    // Socket errors need no handling here, because a `close` event follows each of them.
     socket.on("error", () => undefined);
     this.#startAuthTimer();
   }
@@ -129,7 +149,8 @@ export class Connection {
     const expire = async (): Promise<void> => {
       this.#authTimer = undefined;
       await identity.refresh();
-      // No error is sent: the client would take it for the reply to its next command.
+      // The socket is closed without an error reply, because the client would mistake that for the reply to its next
+      // command.
       if (identity.needsAuth) this.#socket.destroy();
     };
     this.#authTimer ??= setTimeout(
@@ -150,7 +171,10 @@ export class Connection {
     }
   }
 
-  /** Plans the buffered requests in portions, because a few bytes of requests can ask for megabytes of replies. */
+  /**
+   * Parses and queues the buffered requests. It works in portions, because a few bytes of requests can ask for
+   * megabytes of replies.
+   */
   async #parse(): Promise<void> {
     const { session, admit } = this.#parts;
     this.#isParsing = true;
@@ -185,7 +209,10 @@ export class Connection {
     }
   }
 
-  /** Charges and plans the buffered requests, up to the first one that can change the client's identity. */
+  /**
+   * Counts the buffered requests against the rate limit and queues them. Stops after the first request that can change
+   * the client's identity.
+   */
   async #chargeBuffered(admit: Admit): Promise<void> {
     const { session } = this.#parts;
     const requests: (readonly string[])[] = [];
@@ -207,7 +234,7 @@ export class Connection {
     }
   }
 
-  /** Undefined if no complete request is buffered, or the input is invalid. */
+  /** Returns the next request, or undefined if no complete request is buffered or the input is invalid. */
   #nextRequest(): readonly string[] | undefined {
     try {
       const request = this.#parser.next(this.#parts.session.identity.needsAuth);
@@ -238,7 +265,7 @@ export class Connection {
       return;
     }
     const { name, plan } = session.plan(request);
-    // Identical consecutive adds become one plan with a repeat count.
+    // Identical consecutive increments are queued as one entry with a repeat count.
     const combines = isPlainAdd(plan) && this.#parts.admit === undefined;
     const times = combines ? 1 + this.#parser.repeats(BATCH_OPERATIONS_MAX - 1) : 1;
     this.#parts.count(name, times);
@@ -250,7 +277,8 @@ export class Connection {
   #push(plan: Plan): void {
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
-    // Parsing continues without a leader, so that a disconnect is noticed. These refusals share one string.
+    // OVERLOADED replies all share one string and do not count towards the limit. Parsing thus continues while there is
+    // no leader, so that a disconnect is noticed.
     if (plan !== OVERLOADED) this.#replyBytes += replyBytesOf(plan);
     if (this.#replyBytes >= this.#replyLimit(QUEUED_REPLY_BYTES_MAX)) this.#mustDrain = true;
   }
@@ -259,7 +287,10 @@ export class Connection {
     return this.#parts.session.identity.needsAuth ? UNAUTHENTICATED_REPLY_BYTES_MAX : bytes;
   }
 
-  /** Pauses the socket until half of the queued commands have run, or no leader is known. */
+  /**
+   * Pauses the socket. Reading resumes when the queue is below half of its limit, or when commands are waiting for a
+   * leader.
+   */
   #pause(): void {
     if (this.#pauseTimer !== undefined || this.#parts.runner.waitsForLeader) return;
     this.#socket.pause();
@@ -308,7 +339,10 @@ export class Connection {
     if (this.#isEnding && !this.#isParsing) this.#finish();
   }
 
-  /** Dequeues the leading plans that can run as one batch. Returns none if the next plan must run separately. */
+  /**
+   * Dequeues the commands at the front of the queue that can run as one batch. Returns an empty list if the next
+   * command must run separately.
+   */
   #takeBatch(): readonly Batchable[] {
     const group: Batchable[] = [];
     let [size, bytes, replyBytes] = [0, 0, 0];
@@ -329,7 +363,7 @@ export class Connection {
     return group;
   }
 
-  /** Dequeues the leading plans that have an idempotency key. */
+  /** Dequeues the commands at the front of the queue that have an idempotency key. */
   #takeIdempotent(): readonly OperationPlan[] {
     const group: OperationPlan[] = [];
     for (const plan of this.#plans) {
@@ -378,7 +412,8 @@ export class Connection {
     this.#out += this.#finalError ?? "";
     this.#finalError = undefined;
     this.#flush();
-    // Clients in a pool do not notice that it ends, and would keep the server from stopping.
+    // Destroy the socket shortly after ending it. A pooled client does not notice the end, and its connection would
+    // keep the server from stopping.
     if (!this.#socket.destroyed)
       this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
   }
@@ -388,13 +423,13 @@ function timesOf(plan: Plan): number {
   return typeof plan === "object" && plan.kind === "count" ? (plan.times ?? 1) : 1;
 }
 
-/** How many commands a plan counts as in the queue. A command with several operations counts once for each. */
+/** How much a command counts towards `WAITING_MAX`: once for each of its operations and repetitions. */
 function weightOf(plan: Plan): number {
   if (typeof plan === "string" || plan.kind === "ask") return 1;
   return Math.max(1, plan.operations.length) * timesOf(plan);
 }
 
-/** The part of a reply that is built before the command runs. */
+/** The size in bytes of the part of a command's reply that is built before the command runs. */
 function replyBytesOf(plan: Plan): number {
   return typeof plan === "string" ? plan.length : (plan.replyBytes ?? 0);
 }

@@ -45,7 +45,7 @@ function count(operations: readonly ListedOperation[], reply: OperationPlan["rep
 
 export function makeAdd(key: string, by: bigint): Add {
   const add = { kind: "add", key, by } as const;
-  // Redis creates a missing key even when it adds 0, and `strict` does the same.
+  // Redis creates a missing key even for an increment by 0. The `strict` flag makes the state machine do the same.
   return by === 0n ? { ...add, strict: true } : add;
 }
 
@@ -74,7 +74,10 @@ export function decrby({ args }: CommandInput): OperationPlan {
   return addCommand(args[0], -by);
 }
 
-/** Hashes the producer and the ID into a short, printable key, because it is forwarded to other nodes in an HTTP header. */
+/**
+ * Turns the arguments of `IDMP producer id` into an idempotency key. They are hashed, because the key is forwarded to
+ * other nodes in an HTTP header and must be short and printable.
+ */
 function idempotencyToken(producer: string, id: string): IdempotencyToken {
   const hash = createHash("sha256").update(`${producer.length} ${producer}${id}`, "latin1");
   return { kind: "key", key: `idmp-${hash.digest("base64url")}` };
@@ -229,7 +232,8 @@ export function mset({ args }: CommandInput): OperationPlan {
 
 export function msetnx({ args }: CommandInput): OperationPlan {
   const changes = parsePairs(args, "msetnx").map((change) => ({ ...change, ifRevision: 0 }));
-  // The size is checked here, because a later refusal would also hit the other commands in the same batch.
+  // The size is checked here, because a later refusal would also fail the other pipelined commands that run together
+  // with this one.
   if (changes.length > BATCH_MAX)
     throw new CommandError(`ERR too much for one step: at most ${BATCH_MAX} counters, all or none`);
   return count([{ kind: "batch", changes }], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));

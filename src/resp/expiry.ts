@@ -34,7 +34,8 @@ export function parseExpiry(unit: Unit, argument: string | undefined, command: s
 export function parseAnyExpiry(unit: Unit, argument: string | undefined, command: string): Expiry {
   const { ms, isTimestamp } = UNITS[unit];
   const total = parseInt64(argument) * ms;
-  // Redis accepts any time that fits into 64 bits of ms. Past times are not stored, so only future ones get a lower limit.
+  // Redis accepts any time that fits into 64 bits of ms. Here a future time must not exceed `EXPIRY_MS_MAX`, because it
+  // is stored. A past time is never stored, so it may use the full range.
   if (total > EXPIRY_MS_MAX || total < INT64_MIN) throw invalid(command);
   if (total <= 0n) return LONG_AGO;
   return isTimestamp ? { at: Number(total) } : { afterMs: Number(total) };
@@ -53,7 +54,9 @@ export function leftMs(
   return counter.expiresAt === undefined ? -1 : Math.max(0, counter.expiresAt - time);
 }
 
-/** Redis rounds to the nearest second. */
+/**
+ * Converts a TTL to seconds, rounding to the nearest second as Redis does. The special values -1 and -2 are unchanged.
+ */
 export function inSeconds(ms: number): number {
   return ms < 0 ? ms : Math.floor((ms + 500) / 1_000);
 }

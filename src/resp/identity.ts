@@ -61,7 +61,8 @@ export class Identity {
 
   #update(caller: Identified): void {
     if (caller === "unknown") this.#needsAuth = true;
-    // A node that cannot read the tokens keeps its latest result. Commands on counters are checked again when they run.
+    // If the node cannot read the token list, `#needsAuth` keeps its previous value. Commands on counters are checked
+    // again when they run.
     else if (!("kind" in caller))
       this.#needsAuth =
         caller.token === undefined && Object.values(caller.permissions).every(({ length }) => length === 0);
@@ -73,10 +74,11 @@ export class Identity {
   }
 
   /**
-   * Returns the client's restrictions: undefined if it has all permissions, or a refusal if the node cannot verify the token now.
-   * The result is a promise only if the node has to be queried.
-   * The check uses the cluster's current tokens, because this node forwards writes with its own token, so the leader never checks
-   * the client's.
+   * Returns the client's restrictions, or undefined if the client has all permissions, or a refusal if the node cannot
+   * verify the token now. The result is a promise only if the node has to be queried.
+   *
+   * The token list must be up to date here. This node forwards writes with its own token, so the leader never checks
+   * the client's token.
    */
   restrictions(): Restricted | Promise<Restricted> {
     const caller = this.#access.identify(this.#token, "current");
@@ -97,7 +99,10 @@ export class Identity {
 export type Restricted = Restrictions | NodeRefusal | undefined;
 
 export const NOAUTH = "NOAUTH Authentication required.";
-/** A refusal lists the token's prefixes, and is repeated for every command of a pipeline. */
+/**
+ * The maximum length of a NOPERM message. The message lists the token's key prefixes, and is repeated for every command
+ * of a pipeline.
+ */
 const REFUSAL_CHARACTERS_MAX = 300;
 
 export class Restrictions {

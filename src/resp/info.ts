@@ -54,7 +54,8 @@ export async function infoText(
     ],
     Commandstats: [...use.commands].map(([name, calls]) => [
       `cmdstat_${name}`,
-      // Monitoring tools skip lines that lack these fields. Real timings are in the node's metrics.
+      // Monitoring tools skip a line that lacks `usec` and the fields after it, so they are sent as 0. Real timings are
+      // in the node's metrics.
       `calls=${calls},usec=0,usec_per_call=0.00,rejected_calls=0,failed_calls=0`,
     ]),
     Cluster: [["cluster_enabled", 0]],

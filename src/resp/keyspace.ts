@@ -1,4 +1,7 @@
-/** The commands that search for keys. Patterns are matched by the scan worker, never in the thread that serves clients. */
+/**
+ * The commands that search for keys. Glob patterns are matched in a worker thread, never in the thread that serves
+ * clients.
+ */
 
 import { compileGlob, GLOB_BYTES_MAX, hash52 } from "../base/index.ts";
 import type { NodeService } from "../service/index.ts";
@@ -10,7 +13,10 @@ import type { Runner } from "./runner.ts";
 const KEYS_MAX = 100_000;
 const PAGE_MAX = 1_000;
 const PAGE_DEFAULT = 10;
-/** The number of cached cursors. Any other cursor is resolved by reading all keys. */
+/**
+ * The maximum number of `SCAN` cursors whose keys are cached. The key of an uncached cursor is found by reading all
+ * keys.
+ */
 const CURSORS_MAX = 10_000;
 
 /** Runs reads with the client's permissions. */
@@ -38,7 +44,8 @@ export class Keyspace {
     return {
       kind: "ask",
       ask: async () => {
-        // After a linearizable read, this node has applied every acknowledged write, so its count is current.
+        // The page is read only as a barrier. After a linearizable read this node has applied every acknowledged write,
+        // so its number of counters is current.
         await readPage(runner, ALL_KEYS, undefined, 1);
         return integer((await this.#service.status()).counters);
       },
@@ -62,8 +69,9 @@ export class Keyspace {
   }
 
   /**
-   * `SCAN cursor [MATCH glob] [COUNT n] [TYPE name]`. The scan is in key order, so a key that exists throughout is returned exactly
-   * once. A cursor is a hash of the last key: this node caches it, and other nodes find the key by searching.
+   * `SCAN cursor [MATCH glob] [COUNT n] [TYPE name]`. The scan is in key order, so a key that exists throughout the
+   * scan is returned exactly once. A cursor is a hash of the last key examined. This node caches the key of each
+   * cursor, and other nodes find the key by searching.
    */
   scan({ args }: CommandInput, runner: Reader): AsyncPlan {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
@@ -125,7 +133,10 @@ interface Page {
   readonly last: string | undefined;
 }
 
-/** The matches among the next `limit` keys, so the cost of a page does not depend on how rare matches are. */
+/**
+ * Examines the next `limit` keys and returns those that match. The cost of a page therefore does not depend on how rare
+ * matches are.
+ */
 async function readPage(
   runner: Reader,
   { prefix, match }: Pattern,
@@ -149,12 +160,15 @@ async function readPage(
   return { keys, last: answer.more ? keys.at(-1) : undefined };
 }
 
-/** A cursor is a safe integer, and never 0, which marks the start and the end of a scan. */
+/**
+ * Hashes a key to a `SCAN` cursor, which is a safe integer. The result is never 0, because 0 marks the start and the
+ * end of a scan.
+ */
 function cursorOf(key: string): number {
   return hash52([key]) + 1;
 }
 
-/** @throws {CommandError} if it is too long. */
+/** @throws {CommandError} if the pattern is too long. */
 function parsePattern(argument: string): Pattern {
   if (argument.length > GLOB_BYTES_MAX)
     throw new CommandError(`ERR a pattern has at most ${GLOB_BYTES_MAX} bytes`);

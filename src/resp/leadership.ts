@@ -3,7 +3,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeService } from "../service/index.ts";
 
-/** The offset of the cluster's clock is cached for this long, ms. It changes too often to be part of the cluster view. */
+/**
+ * The offset between this node's clock and the cluster's clock is cached for this many ms. The offset changes too often
+ * to be published in `cluster.view`.
+ */
 const CLOCK_CACHE_MS = 200;
 /** The shortest and the longest pause before commands that found no leader are retried, ms. */
 const RETRY_MS_MIN = 20;
@@ -18,18 +21,24 @@ export class Leadership {
     this.#service = service;
   }
 
-  /** Whether writes go to this node. They also do while no leader is known: the node then refuses them, or becomes the leader. */
+  /**
+   * Whether writes are submitted to this node instead of being forwarded. That is also true while no leader is known:
+   * this node then either refuses the writes or becomes the leader.
+   */
   get writesLocally(): boolean {
     const { isLeader, leader } = this.#service.cluster.view;
     return isLeader || leader === undefined;
   }
 
-  /** Whether commands are held because no leader is known. */
+  /** Whether any command is waiting for a leader to be elected. */
   get isAwaited(): boolean {
     return this.#retry !== undefined;
   }
 
-  /** Resolves when held commands should be retried. They all share one promise, which keeps them in order. */
+  /**
+   * Resolves when the commands that wait for a leader should be retried. All of them share one promise, which keeps
+   * them in order.
+   */
   nextRetry(): Promise<void> {
     this.#retry ??= this.#pause();
     return this.#retry;

@@ -11,7 +11,7 @@ const ARGUMENT_BYTES_MAX = 65_536;
 const REQUEST_BYTES_MAX = 1_048_576;
 /** The maximum length of a line, without its terminator. */
 const LINE_BYTES_MAX = 65_536;
-/** The limits of Redis for a client that still has to authenticate. */
+/** The request limits for a client that still has to authenticate. They are the same as in Redis. */
 const UNAUTHENTICATED_ARGUMENTS_MAX = 10;
 const UNAUTHENTICATED_ARGUMENT_BYTES_MAX = 16_384;
 
@@ -28,10 +28,13 @@ const ZERO = 48;
 const DIGITS_MAX = 10;
 
 export class RequestParser {
-  /** The buffered input. It is one string, because creating a string for each part would take most of the parsing time. */
+  /**
+   * The buffered input. It is kept as one string, because decoding each argument separately would take most of the
+   * parsing time.
+   */
   #text = "";
   #at = 0;
-  /** The offset of the latest request, if all of it is in `#text`. */
+  /** The offset in `#text` at which the latest request starts. Undefined if that request began in an earlier chunk. */
   #start: number | undefined;
   /** The arguments parsed so far of an incomplete request. */
   #arguments: string[] = [];
@@ -147,9 +150,12 @@ function parseLength(text: string, from: number, to: number): number {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
 
-/** Only ASCII separates words: 0xA0, which `\s` matches, is part of many UTF-8 characters. */
+/**
+ * Matches the white space between words. `\s` is not used, because it matches 0xA0, which is a byte of many UTF-8
+ * characters.
+ */
 const SPACE = /[ \t\n\v\f\r]/;
-/** As in Redis, a vertical tab or form feed inside a word is part of it. */
+/** Matches the characters that end a word. As in Redis, a vertical tab or a form feed does not end a word. */
 const WORD_END = /[ \t\n\r]/;
 
 /** Splits an inline command into words, with shell-like quoting. */

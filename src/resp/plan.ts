@@ -1,4 +1,7 @@
-/** The plan of a command: either a finished reply, or operations on counters and a function that formats their outcomes. */
+/**
+ * A plan describes how to execute a parsed command. It is either a finished reply, or operations on counters together
+ * with a function that formats their outcomes.
+ */
 
 import {
   type IdempotencyToken,
@@ -10,7 +13,7 @@ import {
 } from "../counter/index.ts";
 import type { Protocol } from "./replies.ts";
 
-/** Operations that may share a log entry with those of other commands. */
+/** A command as a list of operations on counters. The operations may share a log entry with those of other commands. */
 export interface OperationPlan {
   readonly kind: "count";
   readonly operations: readonly ListedOperation[];
@@ -25,18 +28,24 @@ export interface OperationPlan {
   /** Makes the command take effect only once, however often it is sent. */
   readonly idempotency?: IdempotencyToken;
   /**
-   * Resolves when the previous command has finished. This command may start earlier if the order of the two is still guaranteed.
+   * Resolves when the connection's previous command has finished. This command may start before then, as long as the
+   * two commands are certain to take effect in order.
    */
   readonly after?: Promise<unknown>;
   /** Whether the plan is a transaction, whose reply is an array. */
   readonly isTransaction?: true;
-  /** How many identical plain adds in a row this plan stands for; 1 by default. */
+  /** The number of identical consecutive increments that this plan stands for; 1 by default. */
   readonly times?: number;
-  /** For a transaction: the size of the replies that are already built. */
+  /**
+   * For a transaction: the size in bytes of the replies that are built before the transaction runs, such as those of
+   * ECHO.
+   */
   readonly replyBytes?: number;
 }
 
-/** A command that is more than a list of operations. It runs alone, after all earlier commands have finished. */
+/**
+ * A command that cannot be expressed as a list of operations. It runs alone, after all earlier commands have finished.
+ */
 export interface AsyncPlan {
   readonly kind: "ask";
   readonly ask: () => Promise<string>;
@@ -60,7 +69,7 @@ export class CommandError extends Error {
   }
 }
 
-/** The input from which a command is planned. */
+/** The arguments and the protocol version that a command's implementation receives. */
 export interface CommandInput {
   /** The arguments after the command's name. */
   readonly args: readonly string[];

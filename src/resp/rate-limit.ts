@@ -1,8 +1,9 @@
 /**
- * `--rate-limit` for one connection: a command counts for the connection's token, or for its address without a valid one.
+ * Implements `--rate-limit` for one connection. A command counts against the connection's token, or against the
+ * client's address if there is no valid token.
  *
- * Pipelined commands are charged before the AUTH in front of them has run, so the limiter follows AUTH, HELLO and RESET
- * itself. It grants no permissions: those come from `Identity`.
+ * Pipelined commands are counted before a preceding AUTH has run, so the limiter tracks AUTH, HELLO and RESET itself.
+ * The limiter grants no permissions: those come from `Identity`.
  */
 
 import { type Authenticator, validTokenName } from "../access/index.ts";
@@ -12,8 +13,8 @@ import { error } from "./replies.ts";
 type Request = readonly string[];
 
 /**
- * Charges requests in their order. Resolves with the error reply for each refused request, and undefined for the others.
- * Calls must not overlap.
+ * Counts requests against the rate limit, in order. Resolves with one element per request: the error reply if the
+ * request is refused, and otherwise undefined. Calls must not overlap.
  */
 export type Admit = (requests: readonly Request[]) => Promise<readonly (string | undefined)[]>;
 
@@ -27,7 +28,7 @@ export function rateLimiter(
   let token: string | undefined;
   return async (requests) => {
     const offered = requests.map(offeredToken);
-    // All at once, so that unknown tokens share one query to the cluster.
+    // All tokens are looked up concurrently, so that unknown tokens share one query to the cluster.
     const [current, ...callers] = await Promise.all([
       token === undefined ? undefined : access.identify(token, "latest"),
       ...offered.map((one) => (one === undefined ? undefined : access.find(one))),
@@ -41,7 +42,8 @@ export function rateLimiter(
       // A starting node cannot verify the token yet, but may accept it by the time that AUTH runs.
       else if (typeof caller === "object" && "kind" in caller) token ??= offered[at];
       const { isRefused } = await limits.charge(address, name);
-      // If a switch were refused, the commands after it would run as one client and count for another.
+      // A command that changes the client's identity is never refused. Otherwise the following commands would run as
+      // one client but be counted against another.
       return isRefused && !switches ? refusal : undefined;
     });
     return await Promise.all(charges);

@@ -5,7 +5,10 @@ export type Protocol = 2 | 3;
 
 const ASCII = /^[\x20-\x7e]*$/;
 
-/** Encodes text as UTF-8 with one character per byte, which is how replies and arguments are represented. */
+/**
+ * Converts text to its UTF-8 bytes, as a latin1 string with one character per byte. Replies and arguments are
+ * represented this way.
+ */
 export function bytesOf(text: string): string {
   return ASCII.test(text) ? text : Buffer.from(text, "utf8").toString("latin1");
 }
@@ -30,7 +33,7 @@ export function integers(first: bigint, by: bigint, count: number): string {
   let text = "";
   const last = first + by * BigInt(count);
   if (isSafe(first) && isSafe(last)) {
-    // Numbers are several times faster than bigints.
+    // Use plain numbers where they are exact, because they are several times faster than bigints.
     const step = Number(by);
     for (let value = Number(first), left = count; left > 0; left--, value += step) text += `:${value}\r\n`;
     return text;
@@ -43,7 +46,10 @@ function isSafe(value: bigint): boolean {
   return value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER;
 }
 
-/** @param bytes see {@link bytesOf}. */
+/**
+ * Encodes a bulk string.
+ * @param bytes a latin1 string with one character per byte, as {@link bytesOf} returns it.
+ */
 export function bulk(bytes: string): string {
   return `$${bytes.length}\r\n${bytes}\r\n`;
 }

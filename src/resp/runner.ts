@@ -1,8 +1,9 @@
 /**
  * Executes the operations of commands, on this node or at the leader.
  *
- * Plain adds are combined into runs, together with those from HTTP. Read-only commands bypass the log. All other commands of a
- * batch become one list operation in one log entry, which takes about as long as a single operation.
+ * Identical simple increments, including those from HTTP, are merged into one operation with a repeat count.
+ * Read-only commands bypass the log. All other commands of a batch become one `list` operation in one log entry, which
+ * takes about as long as a single operation.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -48,13 +49,19 @@ const HOLD_MS = 3_000;
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
-/** Adds are submitted in bundles of about this many bytes, which is a few hundred counters. Identical adds count once. */
+/**
+ * Increments are submitted to the node in groups of about this many bytes, which is a few hundred counters. Identical
+ * increments count only once towards the size.
+ */
 const BUNDLE_BYTES = 16_384;
 
-/** Refuses an operation that must not enter the log. Nothing was changed. */
+/** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
 class Inadmissible extends CommandError {}
 
-/** The outcome of each operation of a list, and the cluster's time when the list ran. */
+/**
+ * The result of a `list` operation: the outcome of each operation in the list, and the cluster's time when the list
+ * ran.
+ */
 interface ListDone {
   readonly parts: readonly Outcome[];
   readonly time: number;
@@ -94,12 +101,15 @@ export class Runner {
     this.#isGone = isGone;
   }
 
-  /** Whether commands are held because no leader is known. */
+  /** Whether any command is waiting for a leader to be elected. */
   get waitsForLeader(): boolean {
     return this.#leadership.isAwaited;
   }
 
-  /** Runs a batch of commands. Returns one string for each plan, with the replies to all of its repetitions. */
+  /**
+   * Runs a batch of commands. Returns one string for each plan. For a repeated command, the string holds the replies to
+   * all repetitions.
+   */
   async run(given: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
       const restrictions = this.#restrictions();
@@ -151,7 +161,8 @@ export class Runner {
       if (operations.every(isRead)) return await this.#read(plans, operations);
       const [first] = operations;
       const { idempotency, needsTime, after } = defined(plans[0], "resp: a batch has at least one command");
-      // A command with an idempotency key is always sent as a list, to match the form in which other nodes forward it.
+      // A command with an idempotency key is always sent as a `list` operation. Followers forward it in that form, and
+      // a retry must be identical whichever node receives it.
       const isAlone =
         operations.length === 1 &&
         first !== undefined &&
@@ -163,7 +174,8 @@ export class Runner {
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       if (refusal instanceof Inadmissible && plans.length > 1) {
-        // Only the command at fault gets the error, and commands that are too large together run in parts.
+        // Split the batch in half and run each half. In the end only an invalid command gets the error, and commands
+        // that are too large together still run.
         const half = plans.length >> 1;
         return [...(await this.#run(plans.slice(0, half))), ...(await this.#run(plans.slice(half)))];
       }
@@ -172,8 +184,8 @@ export class Runner {
   }
 
   /**
-   * Runs commands that have idempotency keys. On the leader they run concurrently and share log entries, in order. On a follower
-   * each waits for the previous one.
+   * Runs commands that have idempotency keys. On the leader the commands run concurrently and share log entries, but
+   * keep their order. On a follower each command waits for the previous one.
    */
   async runEach(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const areAhead = this.#leadership.writesLocally;
@@ -239,7 +251,7 @@ export class Runner {
     return this.#leadership.time();
   }
 
-  /** The minimum number of other nodes that have a write when it is acknowledged. */
+  /** The minimum number of other nodes that have stored a write by the time that the write is acknowledged. */
   followers(): number {
     return Math.floor(this.#service.cluster.view.configuration.voters.length / 2);
   }
@@ -259,7 +271,7 @@ export class Runner {
     return this.#replies(plans, outcomes, time);
   }
 
-  /** Reads one counter. The service batches such reads across all connections. */
+  /** Reads one counter. The node batches single-counter reads across all connections. */
   async #readCounter(key: string): Promise<Outcome> {
     const answer = await this.#query({ kind: "get", key });
     if (answer.kind !== "get") throw new CommandError("ERR the node gave another answer");
@@ -267,7 +279,10 @@ export class Runner {
     return readOutcome(row);
   }
 
-  /** Runs plain adds. Identical adds become a run, which costs as much as one add. A failed add does not affect the others. */
+  /**
+   * Runs simple increments. Identical increments are merged into one operation with a repeat count, which costs as much
+   * as one increment. A failed increment does not affect the others.
+   */
   async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const replies: Promise<readonly string[]>[] = [];
     let combiner = new Combiner();
@@ -281,14 +296,18 @@ export class Runner {
     return replies.length === 1 ? ((await replies[0]) ?? []) : (await Promise.all(replies)).flat();
   }
 
-  /** @param tickets one for each plan. */
+  /**
+   * Submits a group of merged increments to this node.
+   * @param tickets one for each plan. A ticket locates the plan's outcome in the result.
+   */
   async #addBundle(
     plans: readonly OperationPlan[],
     bundle: Bundle,
     tickets: readonly Ticket[],
   ): Promise<readonly string[]> {
     const result = await this.#service.writeNow(bundle);
-    // Nothing was applied. Retry as a list, which is forwarded to the leader, or waits for a leader or for capacity.
+    // Nothing was applied. Retry the increments as a `list` operation, because that path can forward them to the
+    // leader, or wait for a leader or for capacity.
     if (result.kind === "redirect" || (result.kind === "failed" && TRANSIENT.has(result.code)))
       return joinRepeats(plans, await this.#list(plans.flatMap(expandRepeats)));
     if (result.kind === "failed") {
@@ -302,7 +321,7 @@ export class Runner {
     });
   }
 
-  /** Runs the plans as one list, in which each operation succeeds or fails independently. */
+  /** Runs the commands as one `list` operation, in which each operation succeeds or fails independently. */
   async #list(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const operations = plans.flatMap((plan) => plan.operations);
     try {
@@ -343,7 +362,7 @@ export class Runner {
     return await this.#query(query);
   }
 
-  /** @throws {CommandError} if the client may not do this. */
+  /** @throws {CommandError} if the client lacks one of the permissions in `needs`. */
   async #permit(needs: () => readonly Need[]): Promise<void> {
     const problem = (await this.#restrictions())?.checkNeeds(needs());
     if (problem !== undefined) throw new CommandError(problem);
@@ -352,7 +371,8 @@ export class Runner {
   async #query(query: Query): Promise<QueryAnswer> {
     const { answer } = await this.#withRetries(async (): Promise<ReadResult> => {
       const result = await this.#service.read(query, "linearizable");
-      // `busy` means that the scan worker's queue is full, so the query is retried.
+      // `busy` means that the worker thread that runs scans has a full queue. Reporting OVERLOADED makes `#withRetries`
+      // try again.
       if (result.kind === "answer" && result.answer.kind === "tooMuch" && result.answer.busy === true)
         return {
           kind: "failed",
@@ -403,7 +423,7 @@ function isRead(operation: ListedOperation): operation is Read {
   return operation.kind === "read";
 }
 
-/** Whether a plan is one add that combines with equal ones. */
+/** Whether a command is a single, simple increment that can be merged with identical increments. */
 export function isPlainAdd(plan: Plan): plan is OperationPlan {
   if (typeof plan === "string" || plan.kind !== "count") return false;
   if (plan.idempotency !== undefined || plan.isTransaction === true) return false;
@@ -412,7 +432,7 @@ export function isPlainAdd(plan: Plan): plan is OperationPlan {
 }
 
 /**
- * Joins the replies of each repeated plan.
+ * Concatenates the replies to the repetitions of each command, so that there is one string per plan.
  * @param replies one for each repetition of each plan.
  */
 function joinRepeats(plans: readonly OperationPlan[], replies: readonly string[]): readonly string[] {
@@ -429,7 +449,7 @@ function expandRepeats(plan: OperationPlan): readonly OperationPlan[] {
   return times === undefined ? [plan] : Array.from({ length: times }, () => one);
 }
 
-/** The replies to an add that was repeated `times` times. */
+/** Returns the concatenated replies to an increment that was repeated `times` times. */
 function repliesOf(plan: OperationPlan, times: number, outcome: ItemOutcome): string {
   assert(outcome.kind === "run", "resp: plain adds are a run");
   const { first, by, applied, refusal } = outcome;

@@ -1,7 +1,7 @@
 /**
- * Native implementations of the Lua scripts of popular rate limiters, identified by the SHA-1 of their text. Each runs atomically;
- * there is no Lua interpreter. A test compares the hashes with the installed packages, because even a changed space changes the
- * hash.
+ * Native implementations of the Lua scripts of popular rate limiters; there is no Lua interpreter. Each script is
+ * identified by the SHA-1 of its text and runs atomically. A test compares the hashes with the scripts in the installed
+ * packages, because even a change of white space changes a hash.
  */
 
 import { createHash } from "node:crypto";
@@ -31,7 +31,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
       counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], valueAndTtl),
   ],
   [
-    // rate-limit-redis, increment: a counter without an expiry restarts from 0.
+    // The increment script of rate-limit-redis. A counter without an expiry restarts from 0.
     "895b92e1712734e1b464999be23953485475357b",
     (key, [windowMs]) =>
       counted(
@@ -43,7 +43,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
       ),
   ],
   [
-    // rate-limit-redis, get.
+    // The get script of rate-limit-redis, which returns the value and the TTL.
     "6aeb97ed6086dcdeafdc6fda3999a0d0e38ec96a",
     (key, _, protocol) =>
       counted([{ kind: "read", key }], ([outcome], time) => {
@@ -62,7 +62,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
       }),
   ],
   [
-    // Laravel: sets the counter if there is none.
+    // Laravel: sets the counter only if it does not exist.
     "a08c9c69b7c07ae2485190873b90d128a23e502d",
     (key, [value, seconds], protocol) =>
       counted(
@@ -99,9 +99,10 @@ export function sha1(text: string): string {
 }
 
 /**
+ * Runs the native implementation of the script with the hash `sha`.
  * @param args the number of keys, then the keys, then the other arguments.
- * @throws {CommandError} with the text `unknown` if the script is not known. EVALSHA and EVAL need different texts, because clients
- *   fall back to EVAL after NOSCRIPT.
+ * @throws {CommandError} with the message `context.unknown` if the script is not known. EVALSHA and EVAL need different
+ * messages, because clients fall back to EVAL after NOSCRIPT.
  */
 export function runScript(
   sha: string,

@@ -27,11 +27,11 @@ export interface RedisOptions {
   readonly host: string;
   readonly port: number;
   readonly reusePort?: boolean;
-  /** Accepts TLS connections, and with `only` refuses plain ones. */
+  /** If set, the port accepts TLS connections. With `only`, it refuses unencrypted connections. */
   readonly tls?: { readonly certificate: Certificate; readonly only: boolean } | undefined;
   /** The timeout for a write that is forwarded to the leader, ms. */
   readonly writeMs: number;
-  /** How long a client may take to authenticate where that is required, ms; 10 s by default. */
+  /** How long a client may take to authenticate if authentication is required, in ms; 10 s by default. */
   readonly authTimeoutMs?: number;
   readonly rateLimit?: { readonly limit: RateLimit; readonly limits: NodeLimits } | undefined;
   readonly access: Pick<Authenticator, "identify" | "find" | "refusals">;
@@ -115,7 +115,10 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   };
 }
 
-/** On a port with TLS, a socket becomes a `Connection` only with its first byte, so until then it needs its own AUTH timeout. */
+/**
+ * Closes a socket that must authenticate but sends nothing. On a port with TLS, a socket gets its `Connection`, which
+ * has the usual AUTH timeout, only when its first byte arrives.
+ */
 function closeIfSilent(
   socket: Socket,
   { access, authTimeoutMs = AUTH_TIMEOUT_MS, onError }: RedisOptions,
@@ -149,7 +152,8 @@ function securePort(
 }
 
 /**
- * Creates the forwarding client on first use. It gets the URLs of all members, so that it finds the next leader after a failure.
+ * Returns a getter for the HTTP client that forwards writes to the leader. The client is created on first use. It knows
+ * the URLs of all members, so that it can find the next leader after a failure.
  */
 function forwardingClient(
   service: NodeService,

@@ -17,13 +17,16 @@ import {
 import { array, bulk, error, integer, map, nil, nilArray, OK, type Protocol, simple } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
-/** The maximum size of a transaction. A command with several operations counts once for each. */
+/** The maximum number of operations in a transaction. Every command counts as at least one operation. */
 const TRANSACTION_MAX = 10_000;
-/** The maximum bytes of replies in a transaction that are built before EXEC, such as those of ECHO. */
+/** The maximum total size of a transaction's replies that are built before EXEC, such as the replies to ECHO. */
 const KNOWN_BYTES_MAX = 1_048_576;
 /** The maximum number of watched keys. */
 const WATCHED_MAX = 10_000;
-/** The Redis version that the server reports. Clients choose their commands by it, and Valkey reports the same one. */
+/**
+ * The Redis version that the server reports. Clients use it to decide which commands they can send. Valkey reports the
+ * same version.
+ */
 export const REDIS_VERSION = "7.2.4";
 
 export interface SessionParts {
@@ -63,7 +66,7 @@ export class Session {
   #size = 0;
   #knownBytes = 0;
   #isBroken = false;
-  /** Whether a WATCH was planned since the latest transaction. */
+  /** Whether the client has sent WATCH since the latest transaction. That WATCH may not have run yet. */
   #watches = false;
   readonly #watched = new Map<string, number>();
   /** Whether the connection ends with the next reply. */
@@ -76,7 +79,7 @@ export class Session {
     this.identity = parts.identity;
   }
 
-  /** Turns a request into a plan, and returns it with the command's name. */
+  /** Turns a request into a plan, which is a finished reply or the work to execute. Also returns the command's name. */
   plan(request: readonly string[]): { readonly name: string; readonly plan: Plan } {
     let name = "unknown";
     try {
@@ -89,7 +92,7 @@ export class Session {
       const input = { args: request.slice(1), protocol: this.#protocol };
       if (this.#queued === undefined || NEVER_QUEUED.has(name))
         return { name, plan: command.plan(input, this) };
-      // A deferred command keeps its arguments in memory until EXEC, so they count towards the limit.
+      // A deferred command keeps its arguments in memory until EXEC, so the arguments count towards `KNOWN_BYTES_MAX`.
       if (DEFERRED.has(name)) this.#knownBytes += input.args.reduce((sum, { length }) => sum + length, 0);
       return { name, plan: this.#queue(name, () => command.plan(input, this)) };
     } catch (refusal) {
@@ -100,8 +103,8 @@ export class Session {
   }
 
   /**
-   * Refuses a request without planning it. A transaction that loses a command this way is aborted. A refused MULTI still opens the
-   * transaction and makes EXEC fail, because the commands that follow it would otherwise run individually.
+   * Refuses a request without executing it. If a transaction is open, the transaction is aborted. A refused MULTI still
+   * opens a transaction and makes EXEC fail, because the commands after the MULTI would otherwise run individually.
    * @param reply the error to send.
    */
   refuse([name = ""]: readonly string[], reply: string): Plan {
@@ -119,7 +122,10 @@ export class Session {
     return reply;
   }
 
-  /** A transaction can be open here if the token was revoked, or access was required, after its MULTI. */
+  /**
+   * Refuses a command with NOAUTH. A transaction can be open here if the token was revoked, or access control was
+   * turned on, after MULTI.
+   */
   #refuseUnauthenticated(name: string): Plan {
     this.identity.countRefusal();
     this.#isBroken = true;
@@ -175,7 +181,8 @@ export class Session {
     if (queued === undefined) throw new CommandError("ERR EXEC without MULTI");
     this.#queued = undefined;
     if (this.#isBroken) return this.#unwatchThenReply(error(ABORTED));
-    // Deferred commands are evaluated now, because they can change the protocol of requests that have already arrived.
+    // The `DEFERRED` commands are evaluated now, because a HELLO among them can change the protocol for requests that
+    // have already arrived.
     const plans = queued.map((plan) => (typeof plan === "function" ? plan() : plan));
     const reply = (outcomes: Parameters<OperationPlan["reply"]>[0], time: number): string => {
       let at = 0;
@@ -215,8 +222,8 @@ export class Session {
   }
 
   /**
-   * Clears the watched keys and then sends `reply`. This must wait for earlier commands, because a WATCH among them may not have
-   * run yet.
+   * Clears the watched keys and then sends `reply`. Clearing waits for the earlier commands, because a WATCH among them
+   * may not have run yet.
    */
   #unwatchThenReply(reply: string): Plan {
     if (!this.#watches) return reply;
@@ -359,7 +366,7 @@ export class Session {
     this.#watches = false;
     return {
       kind: "ask",
-      // This waits for earlier commands, which may include an AUTH.
+      // Signing out is queued behind the earlier commands, because they may include an AUTH.
       ask: async () => {
         this.identity.signOut();
         this.#watched.clear();

@@ -1,6 +1,7 @@
 /**
- * The sliding-window scripts of the Python package `limits`. They use two counters, for the current and the previous window. The
- * current counter lives for two window lengths, and counts as the previous one during the second.
+ * The sliding-window scripts of the Python package `limits`. The scripts use two counters, one for the current window
+ * and one for the previous window. The current counter lives for two window lengths. During the second length, it
+ * stands for the previous window.
  */
 
 import { makeAdd } from "./counting.ts";
@@ -21,7 +22,10 @@ interface Window {
 interface Windows {
   readonly before: Window;
   readonly current: Window;
-  /** Whether the current counter now represents the previous window, but has not been moved to that key yet. */
+  /**
+   * Whether the counter under the current window's key now stands for the previous window, but has not been moved to
+   * the previous window's key yet.
+   */
   readonly isShifted: boolean;
 }
 
@@ -67,7 +71,8 @@ export function acquireInWindow(
   { protocol, runner }: { readonly protocol: Protocol; readonly runner: Runner },
 ): Plan {
   const [beforeKey, key] = [parseKey(keys[0]), parseKey(keys[1])];
-  // Rejects a window that is not positive, as the script's `SET … PX` does in Redis.
+  // This call only validates: it rejects a window length that is not positive, as the script's `SET … PX` does in
+  // Redis.
   parseExpiry("EX", seconds, "evalsha");
   const [max, by, lengthMs] = [parseInt64(limit), parseInt64(amount), parseLengthMs(seconds)];
   const attempt = async (): Promise<boolean | undefined> => {
@@ -84,7 +89,8 @@ export function acquireInWindow(
             { kind: "set", key, value: by, expiry: { at: expiresAt + lengthMs } },
           ]
         : [{ ...makeAdd(key, by), max: room, expiry: { afterMs: 2 * lengthMs } }],
-      // Concurrent increments are allowed, but the transaction fails if another client has shifted the window.
+      // The keys to watch. Concurrent increments are allowed, but the transaction fails if another client has started a
+      // new window.
       [beforeKey, ...(isShifted ? [key] : [])].map((name, at) => ({
         key: name,
         revision: seen[at]?.revision ?? 0,

@@ -1,6 +1,7 @@
 /**
- * Forwards the writes of a follower's clients to the leader. Concurrent writes are sent as one list, in a session of this node, so
- * that a request whose response was lost can be retried and still counts once.
+ * Forwards the writes of a follower's clients to the leader. Concurrent writes are sent as one `list` operation. They
+ * use this node's own client session, so that a request whose response was lost can be retried and still counts only
+ * once.
  */
 
 import { distrust, OutcomeUnknown, type RaftallyClient, Refused, Unavailable } from "../client/index.ts";

@@ -56,7 +56,7 @@ const statusSnapshot = z.looseObject({
     .object({ elapsedMs: ms, timeoutMs: ms })
     .meta({ description: "How long the node has not heard from a leader, and its election timeout" })
     .optional(),
-  /** At most 40 entries. */
+  /** The tail of the log has at most 40 entries. */
   tail: z
     .array(z.object({ index: whole, term: whole, kind: z.enum(["command", "noop", "configuration"]) }))
     .meta({ description: "The last entries of the log, oldest first" }),
@@ -67,12 +67,18 @@ const statusSnapshot = z.looseObject({
   apply: percentiles.optional(),
   eventLoopDelay: percentiles.optional(),
   messages: z.array(z.looseObject({ to: nodeId, kind: z.string(), count: whole })),
-  /** The state digests at the most recently compared indexes: at most 8, newest last. */
+  /**
+   * The checksums of the state at the log indexes that the nodes compared most recently. There are at most 8, newest
+   * last.
+   */
   digests: z.array(z.object({ index: whole, digest: z.number() })),
   memoryBytes: whole,
 });
 
-/** The field `tally` of a status snapshot: request counts since the process started. The OpenAPI document does not list it. */
+/**
+ * The `tally` field of a status snapshot, which counts requests since the process started. The OpenAPI document does
+ * not list this field.
+ */
 export const tally = z.object({
   acknowledgedWrites: whole.describe("Writes that this node acknowledged"),
   acknowledgedChanges: whole.describe(

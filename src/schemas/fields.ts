@@ -16,5 +16,7 @@ export const whole = z.int().nonnegative().meta({ maximum: undefined });
 
 export const ms = z.number().nonnegative();
 
-/** A plain string on the wire. The cast gives the server's inferred types the brand. */
+/**
+ * A node id is a plain string on the wire. The cast makes the server's inferred types use the branded type `NodeId`.
+ */
 export const nodeId = z.string() as unknown as z.ZodType<NodeId>;

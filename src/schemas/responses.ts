@@ -1,6 +1,7 @@
 /**
- * The zod schema of every response. The OpenAPI document publishes them, and the tests validate every response against
- * it. The published schemas allow additional fields, because later versions may add some; the tests do not.
+ * The zod schema of every response. The OpenAPI document publishes these schemas, and the tests validate every response
+ * against that document. The published schemas allow additional fields, because later versions may add some. The tests
+ * allow no additional fields.
  */
 
 import { z } from "zod";
@@ -102,7 +103,7 @@ const configuration = z.object({
     .optional(),
 });
 const memberStatus = member.extend({
-  /** `joining` and `leaving`: the member votes in only one half of a joint configuration. */
+  /** A `joining` or `leaving` member votes in only the new or only the old voter set of a Raft joint configuration. */
   role: z.enum(["voter", "learner", "joining", "leaving"]),
   leads: z.boolean(),
   reachable: z.boolean().meta({ description: "Whether the answering node is connected to it" }),
@@ -142,7 +143,7 @@ const peer = z.object({
   reachable: z.boolean(),
   roundTripMs: z.number().optional(),
   match: whole.describe("Only on the leader").optional(),
-  /** The replication state. Only the leader knows it. */
+  /** How the leader is replicating its log to this peer. Only the leader reports this field. */
   state: z.enum(["probe", "replicate", "snapshot"]).optional(),
 });
 const status = z.object({

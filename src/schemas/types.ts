@@ -17,7 +17,10 @@ type Frozen<T> = T extends Primitive
 /** The response or event with this name in the OpenAPI document. */
 export type ResponseBody<Name extends keyof Schemas> = Frozen<z.output<Schemas[Name]>>;
 
-/** Turns each optional field of `T` into a required one that may be undefined, so that the server cannot forget it. */
+/**
+ * Turns each optional field of `T` into a required field that may be undefined, so that server code cannot forget to
+ * set the field.
+ */
 export type Complete<T> = T extends Primitive
   ? T
   : T extends readonly (infer Item)[]

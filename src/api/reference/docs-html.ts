@@ -88,7 +88,7 @@ function createRenderer(contents: ContentsEntry[]): Marked {
       heading({ depth, text }) {
         const [, words = text, givenId] = /^(.*) \{#(.+)\}$/.exec(text) ?? [];
         const id = givenId ?? headingAnchor(words);
-        // Routes are the only subheadings that are listed.
+        // The table of contents lists second-level headings, and headings that name a route, such as `GET /v1/sum`.
         if (depth === 2 || /^[A-Z]+ \//.test(words)) contents.push([id, words.replaceAll("`", "")]);
         const html = marked.parseInline(words, { async: false });
         return `<h${depth} id="${escapeHtml(id)}"><a href="#${escapeHtml(id)}">${html}</a></h${depth}>\n`;
@@ -105,8 +105,8 @@ function createRenderer(contents: ContentsEntry[]): Marked {
 }
 
 /**
- * Only pages of this node become links. A file is shown by its path in the repository, and another site by its URL.
- * Both arguments must already be escaped.
+ * Renders a Markdown link. Only a target that this node serves becomes an HTML link. Any other target is shown as text:
+ * a file by its path in the repository, and another site by its URL. Both arguments must already be HTML-escaped.
  */
 function linkHtml(words: string, target: string): string {
   const [, name, anchor = ""] = /^([\w-]+)\.md(#.*)?$/.exec(target) ?? [];

@@ -17,7 +17,7 @@ export interface RouteEntry {
   readonly operation: OperationObject;
 }
 
-/** Every operation of a chapter, in the document's order. */
+/** Returns every operation with the given tag, in the document's order. Each tag is one chapter of the reference. */
 export function listRoutes(document: OpenApiDocument, tag: string): readonly RouteEntry[] {
   return Object.entries(document.paths).flatMap(([path, item]) =>
     Object.entries(item)
@@ -26,7 +26,10 @@ export function listRoutes(document: OpenApiDocument, tag: string): readonly Rou
   );
 }
 
-/** The overview has one table of routes for each audience. This lists the chapters in each table. */
+/**
+ * The reference starts with one table of routes for each audience. Each entry gives a table's heading and the tags of
+ * its routes.
+ */
 const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] = [
   ["For clients", ["Counting", "Reading", "Watching"]],
   ["For operators", ["Cluster", "Health and metrics", "Pages"]],

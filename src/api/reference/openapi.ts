@@ -149,7 +149,8 @@ function describe(operation: RouteOperation): WholeOperation {
 }
 
 function describeParameter({ schema, required, ...rest }: Parameter): ParameterObject {
-  // A query parameter arrives as text, so the document describes its parsed value. Its annotations are already in `rest`.
+  // A query parameter arrives as text, so the document describes its parsed value (`io: "output"`). The description and
+  // example are dropped from the schema, because `rest` already has them.
   const converted = z.toJSONSchema(schema, { ...CONVERSION, io: "output" });
   const { description: _description, example: _example, allowEmptyValue: _empty, ...type } = converted;
   return { ...rest, required: required === true, schema: bare(type) };
@@ -222,7 +223,9 @@ function describeContent({ schema, examples, events = {} }: Content): MediaTypeO
   };
 }
 
-/** Groups codes by status. An error format may change the status. */
+/**
+ * Groups error codes by HTTP status. If `format` is given, the status is the one that `format` rewrites the error to.
+ */
 function byStatus(
   refusals: readonly ErrorCode[],
   format?: ErrorFormat,
@@ -235,7 +238,10 @@ function byStatus(
   return found;
 }
 
-/** The cluster stores these outcomes of a write, so a retry with the same idempotency token gets them again. */
+/**
+ * The cluster stores these errors as the outcome of a write, so a retry with the same idempotency token gets the same
+ * error.
+ */
 const REMEMBERED: readonly ErrorCode[] = ["COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH"];
 
 /** Returns the headers that these errors may have, besides the headers of every response. */

@@ -14,7 +14,10 @@ const JSON_ERRORS: readonly ErrorCode[] = [
   "UNSUPPORTED_MEDIA_TYPE",
 ];
 
-/** A required body has `missing`, the error message for a request without it. An optional body has a `default`. */
+/**
+ * A required body must set `missing`, which is the error message for a request without a body. An optional body must
+ * set `default`.
+ */
 type BodyOptions<T> = Omit<BodyDescription, "required"> & {
   /** Accepts a body that has no JSON Content-Type. */
   readonly untyped?: true;
@@ -41,7 +44,10 @@ export function customBody<T>(options: BodyOptions<T>, parse: (text: string) => 
   };
 }
 
-/** Refuses a body, after the checks of its size and Content-Type. @param action such as "opening a session". */
+/**
+ * For routes that take no body. Checks the size and Content-Type of a body, and then refuses it.
+ * @param action names the request in the error message, such as "opening a session".
+ */
 export function noJsonBody(action: string): BodyInput<void> {
   return {
     errors: JSON_ERRORS,
@@ -52,7 +58,10 @@ export function noJsonBody(action: string): BodyInput<void> {
   };
 }
 
-/** Refuses a body, whatever its Content-Type. @param action such as "deleting a counter". */
+/**
+ * For routes that take no body. Refuses any body, whatever its Content-Type.
+ * @param action names the request in the error message, such as "deleting a counter".
+ */
 export function noBody(action: string): BodyInput<void> {
   return {
     errors: ["INVALID_BODY", "BODY_TOO_LARGE"],
@@ -65,7 +74,9 @@ export function noBody(action: string): BodyInput<void> {
 
 type Issue = z.core.$ZodIssue;
 
-/** Sets the message of an unknown-field issue to the fields of the object that refused it. */
+/**
+ * Parse options for zod. They make the message of an unknown-field issue list the fields that the object does accept.
+ */
 const WITH_KNOWN_FIELDS: z.core.ParseContext<Issue> = {
   error: ({ code, inst }) =>
     code === "unrecognized_keys" ? Object.keys((inst as z.ZodObject).shape).join(", ") : undefined,
@@ -88,7 +99,10 @@ export function check<T>(schema: z.ZodType<T>, input: unknown): T {
   throw new ProblemError(code, formatIssue(issue, input), position === undefined ? {} : { position });
 }
 
-/** If a value has the type of one alternative of a union, returns the issues inside that alternative. */
+/**
+ * Replaces a zod union issue by the issues of the alternative whose type the value has. Any other issue is returned
+ * unchanged.
+ */
 function unwrapUnion(issue: Issue): readonly Issue[] {
   if (issue.code !== "invalid_union") return [issue];
   const inner = issue.errors.find((issues) => issues.some(({ path }) => path.length > 0));
@@ -105,7 +119,9 @@ export function problemsByField(schema: z.ZodType, input: unknown): ReadonlyMap<
   return found;
 }
 
-/** The message of a union or of a custom issue continues a sentence that begins with the field's path. */
+/**
+ * Turns a zod issue into a sentence. The message of a union issue or a custom issue is appended to the field's path.
+ */
 function formatIssue(issue: Issue, input: unknown): string {
   const path = formatPath(issue.path);
   const value = issue.path.reduce<unknown>(ownProperty, input);

@@ -9,7 +9,7 @@ export type ListOrder = Extract<StateQuery, { readonly kind: "scan" }>["order"];
 /** The last counter of a page. */
 interface PagePosition {
   readonly key: string;
-  /** The counter's value. It is 0 in a listing by key, which does not use it. */
+  /** The counter's value. A listing that is sorted by key does not need the value, and sets it to 0. */
   readonly value: bigint;
 }
 

@@ -5,10 +5,10 @@ import { keyProblem } from "../../counter/index.ts";
 import { ProblemError } from "../problem.ts";
 import { decodeStrictly } from "../target.ts";
 
-/** Follows the word "expression" in the error message. */
+/** The error message for a missing `expression` parameter. The parameter's name is prepended to it. */
 export const EXPRESSION_MISSING = "is missing: name counters, such as expression=a,b,items:*";
 
-/** The maximum number of names in one expression. */
+/** The maximum number of keys and globs in one expression. */
 const NAMES_MAX = 100;
 
 interface Names {
@@ -17,8 +17,8 @@ interface Names {
 }
 
 /**
- * Splits an expression into keys and globs. It is split before it is decoded, so that a percent-encoded comma stays
- * part of its name. A name is a glob if it has an unescaped wildcard.
+ * Splits an expression into keys and globs. Splitting comes before percent-decoding, so that an encoded comma (%2C)
+ * stays part of a key. An item is a glob if it contains an unescaped wildcard.
  * @param raw the parameter's value, still percent-encoded.
  * @throws {ProblemError} INVALID_QUERY, INVALID_KEY.
  */

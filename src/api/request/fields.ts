@@ -1,6 +1,7 @@
 /**
- * The field schemas that request bodies share. Integers are checked as they were written (see json.ts), so that nothing is
- * rounded before it is validated. An error message continues a sentence that begins with the field's name.
+ * The field schemas that request bodies share. Integers are checked as they were written (see json.ts), so that nothing
+ * is rounded before it is validated. Error messages here have no subject, because the field's name is prepended to
+ * them.
  */
 
 import { z } from "zod";
@@ -86,14 +87,14 @@ export function expiry<const Word extends string = never>(
 }
 
 /**
- * A string that `read` parses. It is invalid if `read` returns undefined.
+ * A schema for a string that `read` converts to a value. The string is invalid if `read` returns undefined.
  * @param wanted describes a valid value in the error message, after "must be".
  */
 export function parsedString<T>(read: (text: string) => T | undefined, wanted: string): z.ZodType<T> {
   return z.string().transform((text, context): T => {
     const found = read(text);
     if (found !== undefined) return found;
-    // The message does not quote a URL with credentials, because clients log it.
+    // The error message does not quote text that may be a URL with credentials, because clients log error messages.
     const got = /@|password=/.test(text) ? "" : `; got ${describeJson(text)}`;
     context.issues.push({ code: "custom", input: text, message: `must be ${wanted}${got}` });
     return z.NEVER;

@@ -66,7 +66,7 @@ const IF_NONE_MATCH_ANY: Parameter = {
 const KEY_ERRORS: readonly ErrorCode[] = ["IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY"];
 const TOKEN_ERRORS: readonly ErrorCode[] = [...KEY_ERRORS, "SESSION_EXPIRED"];
 
-/** Accepts an idempotency key or a session, and refuses conditions. */
+/** Accepts `Idempotency-Key` or `Raftally-Session`, and refuses `If-Match` and `If-None-Match`. */
 export const IDEMPOTENT: Input<IdempotencyToken | undefined> = {
   parameters: [IDEMPOTENCY_KEY, SESSION],
   errors: TOKEN_ERRORS,
@@ -76,7 +76,7 @@ export const IDEMPOTENT: Input<IdempotencyToken | undefined> = {
   },
 };
 
-/** Accepts an idempotency key, and refuses a session and conditions. */
+/** Accepts `Idempotency-Key`, and refuses `Raftally-Session`, `If-Match` and `If-None-Match`. */
 export const IDEMPOTENT_BY_KEY: Input<IdempotencyToken | undefined> = {
   parameters: [IDEMPOTENCY_KEY],
   errors: KEY_ERRORS,
@@ -86,7 +86,7 @@ export const IDEMPOTENT_BY_KEY: Input<IdempotencyToken | undefined> = {
   },
 };
 
-/** Refuses an idempotency key, a session and conditions. */
+/** Refuses `Idempotency-Key`, `Raftally-Session`, `If-Match` and `If-None-Match`. */
 export const NOT_IDEMPOTENT: Input<void> = {
   parse(call) {
     refuseConditions(call);

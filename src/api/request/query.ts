@@ -6,8 +6,8 @@ import type { Input, Parameter } from "../route.ts";
 import { parseQuery, queryOf, quote } from "../target.ts";
 
 /**
- * The query of a route. The `meta` of each field gives its `description` and `example` for the reference. An error message
- * of a field continues a sentence that begins with the parameter's name.
+ * Declares the query parameters of a route. The zod `meta` of each field supplies the `description` and `example` for
+ * the API reference. The parameter's name is prepended to a field's error message.
  */
 export function query<Shape extends Record<string, z.ZodType>>(
   shape: Shape,
@@ -15,7 +15,7 @@ export function query<Shape extends Record<string, z.ZodType>>(
   const schema = z.object(shape);
   const names = Object.keys(shape);
   return {
-    // A getter, so that a node does this work only if it serves the reference.
+    // This is a getter, so that the descriptions are built only when the API reference is requested.
     get parameters() {
       return Object.entries(shape).map(([name, field]) => describeField(name, field));
     },
@@ -42,10 +42,16 @@ function describeField(name: string, schema: z.ZodType): Parameter {
   };
 }
 
-/** For routes that accept any query, or whose handler checks it. */
+/**
+ * Skips the validation of the query string. For routes that accept any query, or that validate the query in their
+ * handler.
+ */
 export const ANY_QUERY: Input<undefined> = { parse: () => undefined };
 
-/** A parameter that is one of `words`. @param expected how the error message lists them. */
+/**
+ * A query parameter that must be one of `words`.
+ * @param expected the list of valid words as the error message shows it.
+ */
 export function choice<const Word extends string>(words: readonly Word[], expected = words.join(" or ")) {
   return z.enum(words, { error: ({ input }) => `must be ${expected}; got ${quote(String(input))}` });
 }

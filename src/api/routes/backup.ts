@@ -1,4 +1,4 @@
-/** The routes that download a backup and announce the next one. */
+/** The routes that download a backup and that record when the next backup is due. */
 
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";

@@ -89,7 +89,8 @@ export const hitBadge = route({
   async handle({ call, param: key, query: { label, color }, headers: idempotency }, node) {
     const style = { label, color: COLORS[color] ?? `#${color}` };
     if (call.method === "HEAD" || isPrefetch(call)) {
-      // HEAD and prefetches only read. The count permission is enough, because every count reveals the value anyway.
+      // HEAD requests and prefetches read the counter without incrementing it. They need only the `count` permission,
+      // because an increment reveals the value anyway.
       requirePermissions(call, () => [{ permission: "count", start: key }]);
       const { answer } = await readState(node.service, { kind: "get", key }, LINEARIZABLE);
       return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, style);
@@ -136,7 +137,8 @@ function badge(call: Call, { value, replayed }: BadgeValue, style: BadgeStyle): 
     // A cached badge would not count the visit. `Expires` is for old image proxies.
     "Cache-Control": "no-store, no-cache, max-age=0, must-revalidate",
     Expires: "0",
-    // An SVG that is opened directly is a document, so it is forbidden to run scripts or load anything.
+    // An SVG that is opened directly is a document that could run scripts. This policy forbids scripts and external
+    // resources.
     "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
     "X-Content-Type-Options": "nosniff",
     "X-Request-Id": call.requestId(),

@@ -89,7 +89,10 @@ function toChange(operation: z.output<typeof operationSchema>, position: number)
   }
 }
 
-/* The fast path for the batches that nearly all clients send: plain adds, as JSON libraries write them. */
+/*
+ * The fast path for the batches that nearly all clients send: operations with only `key` and `by`, as JSON libraries
+ * write them.
+ */
 
 const HEAD = /[ \t\r\n]*\{[ \t\r\n]*"operations"[ \t\r\n]*:[ \t\r\n]*\[/y;
 
@@ -103,8 +106,8 @@ const OPERATION =
 const TAIL = /[ \t\r\n]*\}[ \t\r\n]*$/y;
 
 /**
- * Parses a batch of plain adds. Returns undefined for any other text, valid or not, which the general parser then
- * handles. Identical operations share one entry in `changes`.
+ * Parses a batch whose operations have only `key` and `by`. Returns undefined for any other text, valid or not; the
+ * caller then uses the general parser. Identical operations share one entry in `changes`.
  */
 export function parseCommonBatch(text: string): Batch | undefined {
   HEAD.lastIndex = 0;
@@ -112,7 +115,7 @@ export function parseCommonBatch(text: string): Batch | undefined {
   const changes: Add[] = [];
   const order = new Uint16Array(BATCH_MAX);
   let size = 0;
-  /** Maps a key and an amount to its index in `changes`. */
+  /** Maps each combination of key and amount to the index of its entry in `changes`. */
   const known = new Map<string, number>();
   OPERATION.lastIndex = HEAD.lastIndex;
   for (;;) {
@@ -140,8 +143,8 @@ export function parseCommonBatch(text: string): Batch | undefined {
 const BATCH_RESPONDER: WriteResponder = {
   positions: true,
   done(call, outcome, at) {
-    // All responses to one log entry are built before the first is sent. A buffer takes less memory than a string that
-    // was concatenated from thousands of pieces.
+    // Requests that share a log entry all have their responses built before the first is sent, so memory matters. A
+    // buffer is smaller than a string that was concatenated from thousands of pieces.
     const body = Buffer.from(batchText(outcome, at));
     return new Response(body, { status: 200, headers: writeHeaders(call, outcome) });
   },

@@ -78,7 +78,10 @@ const DRY_RUN = query({
     .meta({ description: "With `true` nothing changes, and the answer says what the change would mean." }),
 });
 
-/** Changes of the cluster support no conditions and no idempotency keys, so a request with one is refused. */
+/**
+ * Refuses conditional headers, idempotency keys and sessions, which membership changes and leadership transfers do not
+ * support.
+ */
 const NO_RETRY_HEADERS: Input<void> = {
   parse(call) {
     refuseConditions(call);
@@ -411,7 +414,10 @@ const transferLeadership = route({
   },
 });
 
-/** A membership request, or a function that builds it from the member's current fields. */
+/**
+ * A membership request, or a function that builds the request. `known` looks up a member's current incarnation and
+ * addresses.
+ */
 type MembershipChange = MembershipRequest | ((known: (id: NodeId) => Member) => MembershipRequest);
 
 /** Changes the membership. With `?dryRun=true` it only reports the effect that the change would have. */
@@ -445,8 +451,8 @@ function changeMembership(
 }
 
 /**
- * Returns a redirect or NO_LEADER, or undefined if this node is the leader. Only the leader knows the current fields of
- * every member.
+ * Returns undefined if this node is the leader, and otherwise a redirect or NO_LEADER. Only the leader is sure to know
+ * the current addresses of every member.
  */
 function redirectToLeader({
   id,

@@ -60,7 +60,10 @@ const FIXED: ErrorFormat = {
   },
 };
 
-/** These routes report an invalid body before an invalid idempotency token, so {@link write} parses the token. */
+/**
+ * Like `IDEMPOTENT`, but leaves the idempotency headers for {@link write} to parse. These routes must report an invalid
+ * body before an invalid idempotency header.
+ */
 const WRITE_HEADERS: Input<void> = { ...IDEMPOTENT, parse: refuseConditions };
 
 const keyValueBody = z.object({ key: counterKey, value: int64 });
@@ -194,7 +197,7 @@ function itemsKey(tenant: string): string {
   return `items:${tenant}`;
 }
 
-/** An item's id is a string or an integer. An integer is the same id as the string of its digits. */
+/** An item's id is a string or an integer. The integer 17 and the string "17" are the same id. */
 const itemId: z.ZodType<string> = z
   .unknown()
   .transform((value, context): string => {
@@ -216,7 +219,7 @@ const tenantName = checkedString((text) => {
 
 const itemsBody = z.array(z.object({ id: itemId, tenant: tenantName })).meta({ maxItems: BATCH_MAX });
 
-/** Checks the number of items before the items themselves. */
+/** Parses the body of `POST /items`. Too many items are refused before any item is validated. */
 function parseItems(text: string): z.output<typeof itemsBody> {
   const input = parseJson(text);
   if (Array.isArray(input) && input.length > BATCH_MAX) {
@@ -444,7 +447,7 @@ const readMetrics = route({
       }));
     },
     errors: ["INVALID_QUERY"],
-    // Returns undefined for a request of the Prometheus format, which takes no parameters.
+    // Returns undefined if the client asks for the Prometheus format, which takes no query parameters.
     parse(call) {
       if (namesJson(call.header("accept"))) return METRICS_QUERY.parse(call);
       refuseParameters(call.target);

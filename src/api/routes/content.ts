@@ -12,7 +12,7 @@ export const TEXT = z.string();
 export const HTML = z.string().meta({ description: "A page" });
 export const EVENTS_TEXT = z.string().meta({ description: "Server-sent events" });
 
-/** Clients that ask for plain text get the bare number. */
+/** Describes the text/plain response, which contains only the counter's value. */
 export const BARE_NUMBER: ContentByType = {
   "text/plain": { schema: z.string().meta({ pattern: "^-?[0-9]+\\n$" }), examples: { number: "5\n" } },
 };

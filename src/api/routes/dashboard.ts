@@ -1,4 +1,4 @@
-/** The routes of the dashboard, and the plain-text help that shares `GET /` with it. */
+/** The routes of the dashboard. `GET /` serves the dashboard to browsers, and plain-text help to other clients. */
 
 import { isLocalRequest } from "../control.ts";
 import { helpText } from "../help.ts";

@@ -13,7 +13,7 @@ import { EVENTS_TEXT } from "./content.ts";
 
 /** The maximum number of concurrent event streams on a node. */
 const STREAMS_MAX = 256;
-/** The allowed range of the `pictures` parameter, which is the interval between status snapshots. */
+/** The allowed range of the query parameter `pictures`, which sets the interval between status snapshots. */
 const SNAPSHOT_INTERVAL_MS = { min: 50, max: 5_000 };
 
 export const watchCluster = route({
@@ -86,11 +86,13 @@ export const watchCluster = route({
     const stream = new SseStream(context, { onEnd });
     if (stream.isOver) return stream.response;
     const lastId = lastEventId ?? after;
-    // Checked for each message, because a starting node identifies the caller only after the stream has begun.
+    // `mayReadAll` is evaluated for each message, because a starting node identifies the caller only after the stream
+    // has begun.
     const send = (update: TelemetryUpdate): void =>
       void stream.send(formatUpdate(update, mayReadAll(new Call(context))));
     stop = service.telemetry.follow({ lastId, snapshotsMs }, send);
-    // The replayed events may already have overflowed the stream's buffer and closed it.
+    // `follow` replays past events at once, which may already have overflowed the stream's buffer and closed the
+    // stream.
     if (stream.isOver) stop();
     return stream.response;
   },

@@ -1,4 +1,4 @@
-/** The increment route, and all that the HTTP API knows about its options: their schema, description and conversion. */
+/** The increment route, with the schema, the documentation and the conversion of its options. */
 
 import { z } from "zod";
 import { type Add, PERIOD_UNITS } from "../../counter/index.ts";
@@ -51,8 +51,8 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
 export const incrementBody = incrementOptions.superRefine(checkCombination);
 
 /**
- * Converts the options to the counter's `Add`. Absent options stay absent, because the command is stored and compared
- * with retries as the client sent it.
+ * Converts the options of an increment to an `Add` operation. Absent options get no defaults, because the command is
+ * stored as the client sent it and is later compared with retries.
  */
 export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
   const { per } = body;
@@ -62,7 +62,8 @@ export function toAdd(key: string, body: IncrementBody, particulars?: { readonly
     by: body.by ?? 1n,
     ...(body.min === undefined ? {} : { min: body.min }),
     ...(body.max === undefined ? {} : { max: body.max }),
-    // "reject" is the default, so it is left out: a request must be the same with and without it.
+    // `"onLimit":"reject"` is the default and is not stored, so that a request gives the same command with and without
+    // it.
     ...(body.onLimit === "saturate" ? { saturate: true as const } : {}),
     ...(body.once === undefined ? {} : { once: body.once }),
     ...toExpiryOption(body),
@@ -81,7 +82,10 @@ function toExpiryOption({ expires, hold, renew }: IncrementBody): Pick<Add, "exp
 const COMMON_BODY =
   /^[ \t\r\n]*\{[ \t\r\n]*(?:"by"[ \t\r\n]*:[ \t\r\n]*(-?(?:0|[1-9][0-9]{0,14}))[ \t\r\n]*)?\}[ \t\r\n]*$/;
 
-/** Returns only the amount for a body that has no other option, which skips the JSON parser and the schema. */
+/**
+ * Parses the body of an increment. A body with no option other than `by` skips the JSON parser and the schema, and is
+ * returned as just the amount.
+ */
 function parseIncrement(text: string): IncrementBody | bigint {
   const common = COMMON_BODY.exec(text);
   return common === null ? check(incrementBody, parseJson(text)) : BigInt(common[1] ?? "1");

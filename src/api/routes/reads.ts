@@ -29,7 +29,7 @@ import { BARE_NUMBER, jsonContent, POSITION, ROW } from "./content.ts";
 
 const PAGE_DEFAULT = 100;
 
-/** The maximum number of key segments after the prefix by which a sum can be grouped. */
+/** The maximum `depth` of a sum: how many `:`-separated key segments after the prefix are used for grouping. */
 const DEPTH_MAX = 8;
 /** The maximum number of groups in one sum. */
 const GROUPS_MAX = 1_000;
@@ -253,8 +253,8 @@ const queryCounters = route({
 });
 
 /**
- * Adds a hint to an empty result if the query has a plus sign. It was decoded as a space, which surprises users whose
- * keys are phone numbers.
+ * Adds a hint to an empty result if the query string contains a plus sign. A plus sign is decoded as a space, which
+ * surprises users whose keys are phone numbers.
  */
 function withHint(call: Call, body: string): string {
   if (!queryOf(call.target).includes("+")) return body;

@@ -106,7 +106,10 @@ const listTokens = route({
   },
 });
 
-/** A use from before the token was created belongs to a revoked token of the same name, and is ignored. */
+/**
+ * Returns the `lastUsed` field of a token. A use that is older than the token is ignored, because it belongs to a
+ * revoked token of the same name.
+ */
 function lastUsed(usedMs: number | undefined, createdMs: number): { readonly lastUsed?: string } {
   return usedMs === undefined || usedMs < createdMs ? {} : { lastUsed: formatTimestamp(usedMs) };
 }
@@ -278,7 +281,10 @@ const setAccess = route({
   },
 });
 
-/** @throws {ProblemError} INVALID_BODY if `operate` has a prefix, which would suggest a limit that does not exist. */
+/**
+ * @throws {ProblemError} INVALID_BODY if the `operate` permission names a key prefix. That permission always covers the
+ * whole cluster.
+ */
 function refuseLimitedOperate({ operate = [] }: Permissions, field: string): void {
   if (operate.every((prefix) => prefix === "")) return;
   const detail = `${field}.operate must be [""]: it covers the whole cluster, and a prefix cannot limit it`;

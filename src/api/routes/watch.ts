@@ -46,7 +46,7 @@ export const watchCounters = route({
       description:
         "Watch only counters whose keys begin with this. Without key and prefix, watch all. A plus sign is `%2B`.",
     }),
-    // This stays text here, because it is only parsed if there is no Last-Event-ID.
+    // `after` is declared as a string, because it is parsed as a number only if there is no Last-Event-ID header.
     after: z.string().optional().meta({
       type: "integer",
       minimum: 0,
@@ -114,7 +114,10 @@ export const watchCounters = route({
   },
 });
 
-/** Builds the `open` event, which has the starting revision and, when a single key is watched, its value. */
+/**
+ * Builds the `open` event, which contains the starting revision. If a single counter is watched, the event also has
+ * that counter's value.
+ */
 async function openEvent(
   service: NodeService,
   filter: WatchFilter,

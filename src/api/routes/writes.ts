@@ -127,7 +127,10 @@ const HOLD_BODY = jsonBody({
 
 type HoldRequest = ParsedRequest<string, undefined, IdempotencyToken | undefined, z.output<typeof holdBody>>;
 
-/** Ends a hold. @param confirms whether the held amount stays in the counter. */
+/**
+ * Confirms or releases a hold, which is a temporary increment.
+ * @param confirms true keeps the held amount in the counter, and false takes it back.
+ */
 function resolveHold(
   { call, param: key, headers: idempotency, body }: HoldRequest,
   node: RouteServices,
