@@ -37,7 +37,7 @@ import type {
 export interface FrontEndSettings {
   readonly id: NodeId;
   readonly version: string;
-  /** The initial cluster view. Updates arrive through `setView`. */
+  /** The initial information about the cluster's leader, members and version. Updates arrive through `setView`. */
   readonly view: ClusterView;
   readonly api: Pick<
     ApiOptions,
@@ -56,7 +56,7 @@ export interface FrontEndSettings {
   readonly threadIndex: number;
   /** Whether there are several front-end threads. If so, node-wide limits are counted in the main thread. */
   readonly hasSeveralThreads: boolean;
-  /** Whether to report every request. */
+  /** Whether the thread calls `logRequest` for every completed request. */
   readonly reportsRequests: boolean;
 }
 
@@ -67,7 +67,10 @@ interface HeldBackup extends Omit<Backup, "release"> {
 
 /** The calls that a front-end thread makes to the main thread. */
 export interface NodeCalls extends ForwardedMethods {
-  /** Submits a bundle. The reply only means that the next bundle may be sent; the result follows in a `writeResult` call. */
+  /**
+   * Submits a batch of writes (a bundle). The reply only means that the next bundle may be sent. The result follows
+   * later, in a `writeResult` call.
+   */
   readonly write: (
     id: number,
     commands: number,
@@ -95,9 +98,9 @@ export interface NodeCalls extends ForwardedMethods {
   readonly logRequest: (request: AnsweredRequest) => void;
   readonly logOperation: (request: OperatorRequest) => void;
   readonly logRefusals: (counts: RefusalCounts) => void;
-  /** An error while a request was served, or while listening. */
+  /** Reports an error that occurred while serving a request or while listening on a port. */
   readonly reportError: (error: Error, requestId?: string) => void;
-  /** An invariant was violated. */
+  /** Reports a violated invariant, which is fatal. */
   readonly reportViolation: (error: Error) => void;
 }
 
@@ -125,8 +128,9 @@ export interface FrontEndCalls {
 }
 
 /**
- * A bundle's result, packed for sending between threads. Fully applied runs are the most common case, and are fastest to send as
- * plain numbers.
+ * The result of a batch of writes, packed for sending between threads. The most common batch contains only runs
+ * (identical adds to one counter, merged) that all succeeded. For speed, its result is sent as a flat array: the first
+ * value and revision of each run.
  */
 export type PackedResult =
   | Exclude<BundleResult, { readonly kind: "applied" }>
@@ -145,7 +149,10 @@ export function packResult(result: BundleResult): PackedResult {
   return [index, term, runs];
 }
 
-/** @param items the items of the bundle that the result belongs to. */
+/**
+ * Reverses {@link packResult}.
+ * @param items the items of the batch of writes that the result belongs to.
+ */
 export function unpackResult(packed: PackedResult, items: Bundle["items"]): BundleResult {
   if ("kind" in packed) return packed;
   const [index, term, rest] = packed;

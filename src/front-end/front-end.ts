@@ -18,14 +18,18 @@ export interface FrontEndOptions
   /** See {@link FrontEndSettings}. Empty by default. */
   readonly operatorTokens?: readonly string[];
   /**
-   * The number of front-end threads; 1 by default. Several threads need an OS that balances a port's connections (SO_REUSEPORT).
+   * The number of front-end threads; 1 by default. More than one requires an OS that distributes a port's connections
+   * among listeners (SO_REUSEPORT).
    */
   readonly threads?: number;
 }
 
 /** Callbacks for events in the front end. They run in the main thread. */
 interface FrontEndHooks {
-  /** Called for an unexpected error while serving a request (then with the request's ID) or while listening. */
+  /**
+   * Called for an unexpected error while serving a request or while listening. `requestId` is set only in the first
+   * case.
+   */
   readonly onError: (error: Error, requestId?: string) => void;
   /** An invariant was violated, or a front-end thread exited unexpectedly. The process must stop. */
   readonly onFatal: (error: Error) => void;
@@ -111,7 +115,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
 }
 
 function newThread(settings: FrontEndSettings): Worker {
-  // TypeScript in the repository, JavaScript in an installed package.
+  // The thread's entry module is a .ts file in the repository, and a .js file in an installed package.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   const module = new URL(`./thread.${extension}`, import.meta.url);
   const name = settings.threadIndex === 0 ? "raftally-http" : `raftally-http-${settings.threadIndex + 1}`;
@@ -166,9 +170,10 @@ export async function connectThread(
   const listening = await frontEnd.call("listen");
   const end = async (graceMs: number): Promise<void> => {
     isClosing = true;
-    // A thread that has exited never replies.
+    // Also wait for `exited`, because a thread that has exited never replies to the `close` call.
     await Promise.race([frontEnd.call("close", graceMs).catch(() => undefined), exited]);
-    // The thread may still be waiting for other nodes on behalf of clients that were disconnected.
+    // Terminate the thread, which may still be waiting for other nodes on behalf of clients that are already
+    // disconnected.
     await worker.terminate();
   };
   let ended: Promise<void> | undefined;
@@ -240,7 +245,8 @@ function nodeHandlers(
   const subscriptions = new Map<number, () => void>();
   const backups = new Map<number, () => void>();
   let lastBackupId = 0;
-  // Invariant violations are detected here, because the front-end thread only gets a copy of the error without its class.
+  // Check for `InvariantViolation` in the main thread. The front-end thread cannot, because an error loses its class
+  // when it is copied between threads.
   const checkInvariants = <T>(result: T): T => {
     if (!(result instanceof Promise)) return result;
     result.catch((error: unknown) => {

@@ -4,7 +4,7 @@
  *     const server = await startFrontEnd(service, { api, server: { host, port }, hooks })
  *     await server.close(3_000)
  *
- * Each thread runs `src/api` on a `RemoteService`. It batches concurrent writes into a bundle, so that the main thread handles
+ * Each thread runs `src/api` on a `RemoteService`. The thread batches concurrent writes, so that the main thread handles
  * one message instead of many requests.
  *
  * | file | contents |

@@ -22,15 +22,15 @@ export interface ProbeServer {
 }
 
 /**
- * A thread that is unresponsive for longer than this counts as hung, ms. A burst of 20,000 requests keeps it busy for a few
- * seconds.
+ * A front-end thread counts as hung once it has been unresponsive for this many ms. The limit is high because a burst
+ * of 20,000 requests keeps a healthy thread busy for a few seconds.
  */
 const HUNG_MS = 30_000;
-/** Probes need few connections. */
+/** The maximum number of open connections on the probe port. Health probes need only a few. */
 const CONNECTIONS_MAX = 64;
 
 /**
- * Does not keep the process alive.
+ * Opens the port for health probes. The server does not keep the process alive.
  * @throws {ListenError} (rejects) if the address cannot be listened on.
  */
 export function listenForProbes(service: LocalService, options: ProbeOptions): Promise<ProbeServer> {
@@ -51,7 +51,8 @@ export function listenForProbes(service: LocalService, options: ProbeOptions): P
   server.unref();
   server.on("connection", (socket) => socket.unref());
   return new Promise((resolve, reject) => {
-    // Errors after the start concern single connections (too many open files, for example), and are ignored.
+    // Once the server is listening, `reject` has no effect. Later errors concern single connections (too many open
+    // files, for example), and are deliberately ignored.
     server.on("error", (error) => reject(new ListenError({ host, port }, error)));
     server.listen(port, host, () => {
       resolve({

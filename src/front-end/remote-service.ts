@@ -66,7 +66,8 @@ function remoteWrites(
       pending.set(++lastId, { items, onResult });
       const rest = periods === undefined ? options : { ...options, periods };
       const args = [lastId, commands, bytes, packBundle({ items }), rest] as const;
-      // The reply to a call means that the main thread has accepted the bundle.
+      // A full batch of writes is sent with `call`, whose reply tells the `Bundler` that the main thread is ready for
+      // the next batch. Other batches need no reply.
       const accepted = isFull ? node.call("write", ...args) : node.notify("write", ...args);
       node.flush();
       return accepted;
@@ -84,7 +85,8 @@ function remoteWrites(
 }
 
 function remoteRead(node: Link<NodeCalls>): NodeService["read"] {
-  // All reads in one message are served from the same state. Watches rely on that.
+  // Add the batched reads to the next message to the main thread. All reads in one message are served from the same
+  // state, which watches rely on.
   const withNextMessage = (send: () => void): void => node.beforeFlush(send);
   const gets = {
     linearizable: new GetBatcher((query) => node.call("read", query, "linearizable"), withNextMessage),

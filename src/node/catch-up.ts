@@ -11,9 +11,15 @@ export interface CatchUpSample {
 }
 
 export interface CatchUpProgress {
-  /** The progress from 0 to 99, relative to the length of the log when the learner was first seen. */
+  /**
+   * The progress in percent, at most 99. The goal is the length that the leader's log had when tracking of this learner
+   * began.
+   */
   readonly percent: number;
-  /** The estimated time left. It is undefined until a rate is known, and while the learner makes no progress. */
+  /**
+   * The estimated time left, in ms. Undefined until the catch-up rate is known, and while the learner makes no
+   * progress.
+   */
   readonly msLeft: number | undefined;
 }
 

@@ -51,22 +51,28 @@ export interface DriverOptions {
   readonly digests: readonly StateDigest[];
   /** The length of a tick, in ms. */
   readonly tickMs: number;
-  /** Called when the cluster version is above the first. Resolves once the data directory has recorded the version. */
+  /**
+   * Called when the cluster version is above `FIRST_VERSION`. Resolves once the data directory has recorded the
+   * version.
+   */
   readonly onLaterVersion: (version: number) => Promise<void>;
   readonly telemetry: Telemetry;
   readonly onTrace: (trace: NodeTrace) => void;
-  /** Called after each batch of events and before its responses, so that callers see an up-to-date cluster view. */
+  /**
+   * Called after each batch of events, before the responses are sent. Callers then see the current leader and members
+   * when their responses arrive.
+   */
   readonly onBatch: () => void;
   readonly onResponse: (response: Response) => void;
   /** Called at most once, if the node must exit: the disk failed, an invariant broke, or the node was removed. */
   readonly onFatal: (error: Error) => void;
 }
 
-/** How often a node announces its addresses to the leader if the configuration differs, in ms. */
+/** How often a node announces its addresses to the leader while the configuration lists different ones, in ms. */
 const ANNOUNCE_MS = 1_000;
 /** How often a node sends its wall clock to its peers, in ms. */
 const CLOCK_MS = 1_000;
-/** How often the address of an unreachable peer is switched to its alternative, in ms. */
+/** How often an unreachable peer is switched between its configured address and its fallback address, in ms. */
 const SEEK_MS = 2_000;
 /** How often the progress of learners and this node's own lag are sampled, in ms. */
 const SAMPLE_MS = 250;
@@ -75,12 +81,15 @@ const STALL_CHECK_MS = 100;
 /** A removed node keeps running for at most this many ms to finish its pending requests. */
 const LEAVE_MS_MAX = 2_000;
 /**
- * A node becomes idle after this many ms with only routine events. Any work deferred to later ticks is done by then.
+ * A node becomes idle after this many ms with only routine events, such as ticks and heartbeats. Any work that was
+ * deferred to later ticks is done by then.
  */
 const IDLE_AFTER_MS = 100;
 /** An idle node may wake up this many ticks late without concluding that its process was paused. */
 const LATE_TICKS = 2;
-/** Timers can fire up to 1 ms early, because Node rounds their clock down. This margin is added to each timeout. */
+/**
+ * Timers can fire up to 1 ms early, because Node.js rounds the current time down. This margin is added to each timeout.
+ */
 const EARLY_MS = 1;
 
 export class NodeDriver {
@@ -97,16 +106,16 @@ export class NodeDriver {
   readonly #periodic: readonly ((nowMs: number) => void)[];
   /** The protocol version of each peer whose link is up. */
   readonly #reachable: Map<NodeId, number> = new Map();
-  /** The peers whose first clock packet on the current link has been replied to. */
+  /** The peers to which this node has sent its wall clock in reply to theirs, since their link last came up. */
   readonly #clockReplied: Set<NodeId> = new Set();
-  /** The retention that was last passed to the store. */
+  /** Which compacted entries the store was last told to keep on disk. */
   #retention: LogRetention | undefined;
   #totals: Totals;
   /** The latest digest of this node's own state. */
   #latestDigest: StateDigest | undefined;
   #timer: NodeJS.Timeout | undefined;
   #tickedMs = performance.now();
-  /** When the last non-routine event happened. */
+  /** When the last event happened that was not routine (see `isRoutine`). */
   #workedMs = performance.now();
   /** While idle, the driver sleeps through several ticks and then feeds them together. */
   #isIdle = false;
@@ -170,8 +179,8 @@ export class NodeDriver {
 
   /** Starts the tick timer. */
   start(): void {
-    // Replay the stored digests. Otherwise a state that diverged before the restart would be served until the next
-    // check.
+    // Compare the stored state digests with the peers' digests again. Otherwise a state that diverged before the
+    // restart would be served until the next digest is computed.
     const { digests } = this.#options;
     for (const digest of digests) this.feed({ kind: "digest", from: this.#reducer.self, digest });
     this.#latestDigest = digests.at(-1);
@@ -183,15 +192,16 @@ export class NodeDriver {
   }
 
   /**
-   * Sets the timer for the next tick. An idle node skips to the next tick that has work, because wake-ups account for
-   * most of its CPU use.
+   * Sets the timer for the next tick. An idle node sleeps until the next tick that has work, because wake-ups account
+   * for most of an idle node's CPU use.
    */
   #wait(nowMs: number): void {
     const { tickMs } = this.#options;
     this.#isIdle = nowMs - this.#workedMs >= IDLE_AFTER_MS;
     const most = this.#isIdle ? Math.min(this.#reducer.nextTick, this.#reducer.catchUpTicks - LATE_TICKS) : 1;
     this.#untilMs = this.#tickedMs + Math.max(1, most) * tickMs;
-    // Keep a timer that fires earlier, since it sets itself again. Node would wake up for it even if it were cleared.
+    // Keep an existing timer that fires earlier, because `#awake` then sets a new one. Clearing the timer would save
+    // nothing: Node.js would still wake up at that time.
     if (this.#timer !== undefined && this.#firesMs <= this.#untilMs) return;
     clearTimeout(this.#timer);
     this.#firesMs = this.#untilMs;
@@ -199,9 +209,9 @@ export class NodeDriver {
   }
 
   /**
-   * Defers the tick with `setImmediate`. Node runs timers before it reads from sockets, and immediates afterwards
-   * (nodejs.org, "The Node.js Event Loop"). A delayed loop thus reads waiting heartbeats before it counts the leader as
-   * silent.
+   * Handles the tick timer, and defers the tick with `setImmediate`. Node.js runs timers before it reads from sockets,
+   * and immediates afterwards (nodejs.org, "The Node.js Event Loop"). After a delay of the event loop, waiting
+   * heartbeats are thus read before the tick can count the leader as silent.
    */
   #awake(): void {
     this.#timer = undefined;
@@ -286,7 +296,10 @@ export class NodeDriver {
     }
   }
 
-  /** Tells the store which compacted entries to keep. They never take more space than is still free on the disk. */
+  /**
+   * Tells the store which compacted entries to keep for lagging peers. Their size limit is capped at the free disk
+   * space.
+   */
   #retain(): void {
     const wanted = this.#reducer.retention;
     const freeBytes = this.#telemetry.diskSpace?.freeBytes ?? Number.POSITIVE_INFINITY;
@@ -342,8 +355,9 @@ export class NodeDriver {
   }
 
   /**
-   * Replies to a peer's first clock packet on a link with this node's clock. The packet sent when the link came up is
-   * lost if the peer was still starting, and writes wait until a majority of the clocks is known.
+   * Sends this node's wall clock in reply to a peer's first clock packet on a link. This node already sent its clock
+   * when the link came up, but a peer that was still starting dropped that packet. The reply avoids a delay, because
+   * writes wait until the leader knows the clocks of a majority.
    */
   #replyWithClock(peer: NodeId): void {
     if (this.#clockReplied.has(peer)) return;
@@ -361,8 +375,9 @@ export class NodeDriver {
   }
 
   /**
-   * Runs `then` when a store operation resolves, and fails the node if it rejects (rule P12 in raft/DESIGN.md). A lack
-   * of space for a snapshot is handled earlier and does not get here.
+   * Runs `then` when a store operation resolves, and stops the node if the operation rejects (rule P12 in
+   * raft/DESIGN.md). A lack of disk space for a snapshot is not fatal, because `SnapshotKeeper` catches that error
+   * first.
    */
   #await<T>(promise: Promise<T>, then: (value: T) => void): void {
     promise.then(then).catch((error: unknown) => this.fail(asError(error)));
@@ -381,8 +396,8 @@ export class NodeDriver {
   }
 
   /**
-   * Feeds the ticks that are due. Ticks missed on a busy machine are made up for, but those missed in a long pause are
-   * not, so that the node does not wrongly conclude that its peers were silent.
+   * Feeds the ticks that are due. Up to `catchUpTicks` missed ticks are made up for, as on a busy machine. Further
+   * ticks missed in a long pause are dropped, so that the node does not wrongly conclude that its peers were silent.
    */
   #tick(): void {
     if (this.#closed) return;
@@ -399,8 +414,8 @@ export class NodeDriver {
   }
 
   /**
-   * Feeds the ticks that an idle node has slept through, so that they count before the incoming event. This is skipped
-   * if the event loop is late, because more messages may be waiting to be read.
+   * Feeds the ticks that an idle node has slept through, so that the reducer sees them before the incoming event. Does
+   * nothing if the tick timer is overdue, because more messages may be waiting to be read first.
    */
   #tickIfIdle(): void {
     if (this.#isIdle && performance.now() < this.#untilMs) this.#tick();
@@ -457,7 +472,9 @@ export class NodeDriver {
     this.#transfers.refuse(from, offer);
   }
 
-  /** Takes a new snapshot after a peer has repeatedly failed to use this one, whose file may be damaged. */
+  /**
+   * Takes a new snapshot after a peer has repeatedly failed to use the snapshot `suspect`, whose file may be damaged.
+   */
   #retake(suspect: SnapshotMeta, peer: NodeId): void {
     this.#await(this.#keeper.retake(suspect, peer), () => undefined);
   }
@@ -486,7 +503,7 @@ export class NodeDriver {
     return this.#reachable;
   }
 
-  /** The totals of the state as of the last apply. */
+  /** The summary figures of the state, such as its revision and number of counters, as of the last apply. */
   get totals(): Totals {
     return this.#totals;
   }
@@ -497,7 +514,10 @@ export class NodeDriver {
     this.#lagTrend.sample({ ...this.#reducer.lag(nowMs), term, isLoading }, nowMs);
   }
 
-  /** A clause that explains why this node cannot catch up with its leader; undefined if there is no sign of that. */
+  /**
+   * Why this node cannot catch up with its leader, as a clause for use in a message; undefined if no problem is
+   * apparent.
+   */
   get catchUpProblem(): string | undefined {
     return this.#lagTrend.problem;
   }
@@ -508,7 +528,7 @@ export class NodeDriver {
   }
 
   /**
-   * Takes a snapshot that includes every acknowledged write. Its file is kept until the backup is released.
+   * Takes a snapshot that includes every acknowledged write. The snapshot's file is kept until the backup is released.
    * @throws {StorageFailure} (rejects)
    */
   async backup(): Promise<BackupResult> {

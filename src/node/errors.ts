@@ -41,8 +41,8 @@ export function refusalError({ peer, refusal, detail, directory, self }: PeerRef
     case "cluster":
       return new RefusedByPeer(`${peer} refuses the node in ${directory}: ${detail}`);
     case "unknownNode": {
-      // A running node would be accepted as an unknown peer. So this node is bootstrapping a cluster, and has reached a
-      // member of a different one.
+      // Peers accept an unknown node that is already running, so this refusal means that this node is bootstrapping a
+      // new cluster. The peer that it has reached belongs to a different cluster.
       const what = `${peer} belongs to a cluster of which ${self} is no member`;
       return new RefusedByPeer(
         `${what}. If the cluster is to be new, give all its nodes the same list of members; if it runs already, start this node on an empty data directory with --join, under an id that was never used.`,

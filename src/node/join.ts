@@ -32,7 +32,10 @@ interface JoinParts {
   readonly onNotice: (notice: NodeNotice) => void;
 }
 
-/** The first pause after a round in which no member responded, in ms. It doubles with each further such round. */
+/**
+ * The pause after the first round of join requests in which no member responded, in ms. The pause doubles with each
+ * further such round.
+ */
 const PAUSE_MS_MIN = 200;
 const PAUSE_MS_MAX = 5_000;
 
@@ -61,7 +64,7 @@ export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
   }
 }
 
-/** Tries each known address once. */
+/** Sends a join request to each known member address once. */
 async function requestRound({ directory, self, own, ...parts }: JoinParts): Promise<JoinOutcome> {
   const { join, secret, detours, clusterId, signal } = parts;
   const unreachable = (detail: string): JoinOutcome => ({ kind: "unreachable", detail });
@@ -139,7 +142,10 @@ export class JoinHandler {
     return await this.#add(request);
   }
 
-  /** Replies from the committed configuration, if that decides the request. Any member may do so, as it is final. */
+  /**
+   * Returns the reply to a join request if the committed configuration already determines it. Any member may reply in
+   * that case, because a committed configuration cannot be rolled back.
+   */
   #replyFromCommitted({ id, incarnation, clusterId }: JoinRequest): JoinReply | undefined {
     const { clusterId: own } = this.#options;
     if (clusterId !== undefined && clusterId !== own) {

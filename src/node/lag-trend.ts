@@ -1,4 +1,4 @@
-/** Detects that this follower cannot catch up with its leader, so that waiting will not help. */
+/** Detects when this follower will never catch up with its leader at the current rate. */
 
 import type { Lag } from "./decide/reducer.ts";
 
@@ -14,7 +14,8 @@ export const TREND_MS = 30_000;
 export class LagTrend {
   #term = 0;
   /**
-   * The number of snapshots that this node has begun to load in this term since it fell behind, excluding resumed ones.
+   * The number of snapshots that this node has begun to load since it fell behind in this term. A resumed transfer does
+   * not count again.
    */
   #snapshots = 0;
   #restored = 0;
@@ -27,8 +28,8 @@ export class LagTrend {
   }
 
   sample({ entries, isBehind, term, isLoading }: LagSample, nowMs: number): void {
-    // Start over once caught up, or in a new term: a new leader has retained no log for this node, so one more snapshot
-    // is expected.
+    // Reset the history once the node has caught up, or when the term changes. A new leader has kept no compacted
+    // entries for this node, so needing one more snapshot is normal.
     if (!isBehind || term !== this.#term) {
       this.#term = term;
       this.#snapshots = 0;
@@ -42,7 +43,7 @@ export class LagTrend {
     while (nowMs - (this.#points[1]?.atMs ?? nowMs) >= TREND_MS) this.#points.shift();
   }
 
-  /** A clause that explains why this node cannot catch up; undefined if there is no sign of that. */
+  /** Why this node cannot catch up, as a clause for use in a message; undefined if no problem is apparent. */
   get problem(): string | undefined {
     const oldest = this.#points[0];
     const newest = this.#points.at(-1);

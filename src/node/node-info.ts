@@ -1,4 +1,6 @@
-/** The options that identify a node and its cluster. The service reports them before the node has started. */
+/**
+ * The options that identify a node and its cluster. They appear in the node's status even before the node has started.
+ */
 
 /** A member as given on the command line. */
 export interface MemberAddress {
@@ -12,12 +14,12 @@ export interface MemberAddress {
 
 export interface NodeInfo {
   readonly id: string;
-  /** With `join` this may be undefined, in which case the node joins any cluster that has the same secret. */
+  /** May be undefined if the `join` option is set. The node then joins any cluster that has the same secret. */
   readonly clusterId: string | undefined;
   /**
-   * For a new cluster, this lists all initial members and must be the same on every node. On later starts, and with
-   * `join`, this node's own element gives its current addresses, and the others are fallback addresses for unreachable
-   * members.
+   * For a new cluster, this list names all initial members and must be the same on every node. On later starts, and
+   * with the `join` option, the element for this node gives its current addresses. The other elements give fallback
+   * addresses, which are tried when a member is unreachable.
    */
   readonly members: readonly MemberAddress[];
   readonly version: string;

@@ -1,4 +1,7 @@
-/** Notices are the lines that a node writes to the process log. This file defines them and limits their repetition. */
+/**
+ * Notices are the lines that a node writes to the process log. This file defines notices and limits how often each is
+ * repeated.
+ */
 
 import type { Term } from "../raft/index.ts";
 
@@ -38,7 +41,7 @@ export class NoticeFilter {
     }
     const more = Math.max(0, (seen?.times ?? 0) - REPEATS_MAX);
     this.#written.delete(line);
-    // A notice that was suppressed in the previous window is logged only once in this one.
+    // A notice that was suppressed in the previous `WINDOW_MS` window is logged only once in the new window.
     this.#written.set(line, { sinceMs: nowMs, times: more > 0 ? REPEATS_MAX : 1 });
     for (const oldest of this.#written.keys()) {
       if (this.#written.size <= REMEMBERED_MAX) break;

@@ -10,7 +10,10 @@ import type { LocalService } from "./service.ts";
 
 /** How a new node joins a running cluster. */
 export interface JoinSettings {
-  /** Returns the host:port of the peers to contact. It is called before each round, because DNS results may change. */
+  /**
+   * Returns the host:port of the peers to contact. Called before each round of join requests, because DNS results may
+   * change.
+   */
   readonly seeds: () => Promise<readonly string[]>;
   /**
    * - `wait`: wait until an operator adds this node.
@@ -24,8 +27,8 @@ export interface NodeOptions extends NodeInfo {
   /** Makes a node with an empty data directory join a running cluster. On later starts only `as: "voter"` matters. */
   readonly join?: JoinSettings;
   /**
-   * On the first start of a new cluster, how many ms to listen for members of an existing cluster with the same ID. The
-   * default of 0 is suitable for a new random ID.
+   * On the first start of a new cluster, how many ms to listen for members of an existing cluster with the same cluster
+   * ID. The default of 0 is safe if the cluster ID is newly generated and random.
    */
   readonly bootstrapMs?: number;
   /** As leader, this node removes members that have been silent for this many ms. By default it never does. */
@@ -34,7 +37,7 @@ export interface NodeOptions extends NodeInfo {
   readonly wantedVoters?: number;
   readonly directory: string;
   readonly listenPeer: { readonly host: string; readonly port: number };
-  /** Maps the host:port of a peer to another host:port that is dialled instead. */
+  /** Address overrides: to reach a peer at the host:port in a key, this node dials the host:port in the value. */
   readonly detours?: ReadonlyMap<string, string>;
   /** The secret that all nodes share. It may be empty only if every peer address is a loopback address. */
   readonly secret: Secret;
@@ -47,9 +50,9 @@ export interface NodeOptions extends NodeInfo {
   /** Receives every state transition of Raft and the reducer. */
   readonly onTrace?: (trace: NodeTrace) => void;
   /**
-   * Called at most once, when the process must exit with an error. Either something broke, or the node was removed
-   * ({@link RemovedFromCluster}), or it is bootstrapping a cluster that already exists and knows its ID ({@link
-   * RefusedByPeer}).
+   * Called at most once, when the process must exit with an error. The cause is an internal or disk failure, the
+   * removal of this node ({@link RemovedFromCluster}), or an attempt to bootstrap a cluster that already exists and has
+   * a member with this node's ID ({@link RefusedByPeer}).
    */
   readonly onFatal: (error: Error) => void;
   /** Aborts a start that is still waiting for other members. */

@@ -23,11 +23,12 @@ interface PeersOptions {
   /** Whether this node asks to be promoted while it is a learner. */
   readonly wantsVote: boolean;
   /**
-   * Fallback addresses of members (host:port) from the command line. They are tried when a configured address is
-   * unreachable: if all nodes move at once, they cannot announce their new addresses through the log.
+   * Fallback addresses of members (host:port) from the command line, tried when a configured address is unreachable.
+   * They are needed if all nodes change address at once, because then no leader can be elected to record the new
+   * addresses.
    */
   readonly hints: ReadonlyMap<NodeId, string>;
-  /** Called for each configuration change while the committed cluster version is above the first. */
+  /** Called for each configuration change while the committed cluster version is above `FIRST_VERSION`. */
   readonly onLaterVersion: (version: number) => void;
   /** Called instead of sending an announcement when this node is itself the leader. */
   readonly onOwnAnnouncement: (member: Member) => void;
@@ -84,7 +85,7 @@ export class Peers {
   #updateTransport(configurations: Configurations): void {
     const { own, hints, transport } = this.#options;
     const peers = wantedPeers(configurations, own.id);
-    // A joining node has no configuration yet, and keeps the peers from the join reply.
+    // A joining node has no configuration yet. It keeps the peers that were listed in the reply to its join request.
     if (peers === undefined) return;
     const resolved = peers.map((peer) => {
       const hint = this.#usingHint.has(peer.id) ? hints.get(peer.id) : undefined;
@@ -113,9 +114,9 @@ function isSameNode(a: RemovedMember, b: RemovedMember): boolean {
 }
 
 /**
- * Returns the members of the current and the committed configuration, except this node, or undefined if there is no
- * configuration. A configuration takes effect as soon as it is appended, but the members that it removes are still
- * needed until it is committed.
+ * Returns the members of the current and the committed configuration, except this node. Returns undefined if this node
+ * has no configuration yet. Both configurations are needed because a removed member stays a peer until its removal is
+ * committed.
  */
 export function wantedPeers(
   { configuration, committedConfiguration }: Configurations,
@@ -130,8 +131,8 @@ export function wantedPeers(
 }
 
 /**
- * Whether this node is the only voter in both configurations, so that it can serve requests without any other node.
- * This is also the state of a node that was wiped and then bootstrapped its cluster a second time.
+ * Whether this node is the only voter in both the current and the committed configuration, so that it can serve
+ * requests alone. This is also true of a node that was wiped and then bootstrapped its cluster a second time.
  */
 export function isOnlyVoter(
   { configuration, committedConfiguration }: Configurations,

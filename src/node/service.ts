@@ -54,7 +54,7 @@ interface Running extends TelemetryParts {
   readonly own: Member;
 }
 
-/** How many read timeouts a backup waits for the acknowledged writes to be applied. */
+/** A backup waits for the acknowledged writes to be applied for at most this many read timeouts. */
 const BACKUP_READS = 10;
 
 export class LocalService implements NodeService, NodeView {
@@ -92,16 +92,17 @@ export class LocalService implements NodeService, NodeView {
     return this.#failFast.writeAll(bundle);
   }
 
-  /** Submits writes that another thread has already bundled. Calls `callback` exactly once. */
+  /** Submits a batch of writes that a front-end thread has collected. Calls `callback` exactly once. */
   writeBundle(bundle: Bundle, callback: (result: BundleResult) => void): void {
     this.#submit<BundleResult>((id) => ({ kind: "write", id, bundle }), callback);
   }
 
   read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {
-    // Empty settings allow every client to do everything, so they must not be read from a state that is still
-    // incomplete.
+    // A new node that has not caught up may not have the cluster's access settings yet. Do not serve its empty
+    // settings, which would allow every client to do everything.
     if (query.kind === "settings" && consistency === "stale" && this.#lacksSettings()) {
-      // A new cluster is about to elect its first leader, so wait for that instead of refusing.
+      // A new cluster is about to elect its first leader. Wait for the election with a linearizable read instead of
+      // refusing.
       if (this.#starting?.state === "forming") return this.read(query, "linearizable", minIndex);
       return Promise.resolve(CATCHING_UP);
     }
@@ -121,7 +122,8 @@ export class LocalService implements NodeService, NodeView {
   }
 
   async backup(): Promise<BackupResult> {
-    // A backup must include every acknowledged write. A stale read waits until those are applied, or times out.
+    // A backup must include every acknowledged write. The dummy stale read below returns once those writes are applied,
+    // or times out.
     for (let reads = 1; ; reads++) {
       const reached = await this.read({ kind: "get", key: "" }, "stale");
       if (reached.kind !== "failed") break;
@@ -140,8 +142,8 @@ export class LocalService implements NodeService, NodeView {
   }
 
   /**
-   * Submits a request to the driver. It takes a callback, which runs as soon as the result is known, whereas a promise
-   * would continue only after all other work of the current task.
+   * Submits a request to the driver. The result goes to a callback, which runs as soon as the result is known. A
+   * promise would resume the caller only after all other work of the current task.
    */
   #submit<R>(createEvent: (id: RequestId) => NodeEvent, callback: (result: R | NodeRefusal) => void): void {
     const driver = this.#running?.driver;
@@ -177,7 +179,10 @@ export class LocalService implements NodeService, NodeView {
     return this.#starting?.state === "joining" ? JOINING : STARTING;
   }
 
-  /** Runs for every batch of Raft events, so it avoids the cost of a whole status. */
+  /**
+   * Builds the `ClusterView` directly. This runs for every batch of Raft events, so calling `status()` would cost too
+   * much.
+   */
   #clusterView(): ClusterView {
     if (this.#running === undefined) return { ...this.#startingStatus(), isLeader: false };
     const { driver, reducer, own } = this.#running;
@@ -385,7 +390,8 @@ function wholeMs(ms: number | undefined): number | undefined {
 }
 
 /**
- * Checks the lag against the leader's commit index, because a follower's own does not cover the entries that it lacks.
+ * The readiness check for unapplied entries. Lag is measured against the leader's commit index, because a follower's
+ * own commit index does not include the entries that the follower has not received.
  */
 function appliedCheck({ entries, ageMs, isBehind }: Lag): Check {
   const name = "applied";

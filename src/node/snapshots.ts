@@ -31,21 +31,27 @@ interface Sending {
 /** The consecutive failed transfers to one peer. */
 interface Failures {
   readonly times: number;
-  /** The snapshot of the last failed transfer. `sentBytes` says how far that transfer got. */
+  /** The snapshot of the last failed transfer. `sentBytes` is how many bytes of its file were sent. */
   readonly meta: SnapshotMeta;
   readonly sentBytes: number;
-  /** How many transfers of this snapshot in a row failed at the same offset as before, or after sending all of it. */
+  /**
+   * How many consecutive transfers of this snapshot failed after sending the whole file, or at the same offset as the
+   * previous attempt. Such failures suggest a damaged file.
+   */
   readonly fruitless: number;
 }
 
 /** If the disk has no room for a snapshot, the next attempt follows after this many ms. */
 const NO_SPACE_RETRY_MS = 60_000;
-/** How often a receiver reports progress, in ms. */
+/** How often the receiver of a snapshot reports progress to the sender, in ms. */
 const PROGRESS_MS = 1_000;
-/** The first pause after a failed transfer, in ms. It doubles with each further failure. */
+/** The pause after the first failed snapshot transfer, in ms. The pause doubles with each further failure. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
-/** The sender verifies its snapshot file after this many fruitless transfers. */
+/**
+ * The sender verifies its snapshot file after this many consecutive transfers have failed in a way that suggests a
+ * damaged file (see `Failures.fruitless`).
+ */
 const FAILURES_BEFORE_VERIFY = 3;
 
 /**
@@ -85,8 +91,8 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Resends the offer or result that may have been lost with the previous link, so that the leader does not wait
-   * forever.
+   * Called when a link to a peer comes up. Resends any snapshot offer or transfer result that may have been lost with
+   * the previous link, so that the leader does not wait forever.
    */
   reachable(peer: NodeId): void {
     const { transport } = this.#options;
@@ -114,7 +120,7 @@ export class SnapshotTransfers {
 
   /**
    * Reports a failed transfer after a pause, so that the next attempt does not follow immediately. Attempts that fail
-   * at different offsets point to the network, so they do not make the file suspect.
+   * at different offsets indicate a network problem, so they do not count as evidence of a damaged file.
    */
   #failed(to: NodeId, { meta, bytes }: SnapshotOffer, sentBytes: number): void {
     const last = this.#failures.get(to);
@@ -132,7 +138,6 @@ export class SnapshotTransfers {
     this.#pauses.add(pause);
   }
 
-  /** Handles a peer's progress report. */
   progress(from: NodeId): void {
     if (this.#sending.has(from)) this.#options.onProgress(from);
   }
@@ -167,8 +172,8 @@ export class SnapshotTransfers {
   offered(from: NodeId, offer: SnapshotOffer): void {
     const current = this.#fetching;
     if (current !== undefined) {
-      // An offer from a different node comes from a later leader. It always wins, because the earlier leader may be
-      // gone.
+      // An offer from a different node comes from a later leader. That offer always replaces the running transfer,
+      // because the earlier leader may be gone.
       const ahead = current.from === from ? current.offer.meta.index - offer.meta.index : -1;
       // The same snapshot was offered again after a reconnect. The result of the running fetch covers both offers.
       if (ahead === 0) return;
@@ -190,7 +195,7 @@ export class SnapshotTransfers {
       .catch((error: unknown) => this.#options.onFatal(asError(error)));
   }
 
-  /** Declines an offer. The leader then probes this node's log. */
+  /** Declines a snapshot offer. The leader then checks again where this node's log ends. */
   refuse(from: NodeId, offer: SnapshotOffer): void {
     this.#options.transport.send(from, { kind: "snapshotResult", meta: offer.meta, ok: false });
   }
@@ -227,7 +232,10 @@ export class SnapshotTransfers {
     return await this.#verify(from, incoming);
   }
 
-  /** Verifies the received file. It keeps reporting progress, because reading a large file again takes a while. */
+  /**
+   * Verifies the received snapshot file. Progress reports to the sender continue meanwhile, because rereading a large
+   * file could otherwise make the transfer time out.
+   */
   async #verify(from: NodeId, incoming: { finish(): Promise<boolean> }): Promise<boolean> {
     const reporting = setInterval(
       () => this.#options.transport.send(from, { kind: "snapshotProgress" }),
@@ -269,7 +277,7 @@ interface SnapshotKeeperOptions {
 /** Takes snapshots of this node's state, and keeps files from being deleted while they are needed. */
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
-  /** The latest snapshot attempt, which the next one waits for. */
+  /** The latest attempt to take a snapshot. The next attempt starts only after this promise settles. */
   #taking: Promise<unknown> = Promise.resolve();
   /** The pending call of `takeWithRoom`, which may be waiting for disk space. */
   #due: Promise<void> | undefined;
@@ -341,8 +349,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Holds the file of a snapshot that is being installed in the log. The file must remain until the state has been
-   * restored from it, even if a newer snapshot arrives first.
+   * Protects the file of a leader's snapshot from deletion while the snapshot is being installed. The file must remain
+   * until the state has been restored from it, even if a newer snapshot arrives first.
    */
   holdUntilRestored(install: SnapshotMeta): void {
     if (this.#options.store.holdSnapshot(install) !== undefined) this.#installing.push(install);

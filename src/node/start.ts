@@ -40,7 +40,8 @@ export const RAFT_SETTINGS: RaftSettings = {
   electionTicks: 30,
   heartbeatTicks: 5,
   commitNewsTicks: 1,
-  // This is small enough for a follower on a 1 MB/s link to receive a message within each election timeout.
+  // `messageBytesMax` is small enough for a follower on a 1 MB/s link to receive a message within each election
+  // timeout.
   messageBytesMax: 262_144,
   inflightMessagesMax: 256,
   inflightBytesMax: 16_777_216,
@@ -61,8 +62,8 @@ export interface RunningNode {
 }
 
 /**
- * Resolves when the node is running as a member. On a cluster's first start, that is after all initial members have
- * connected. With `join`, it is after the cluster has added the node.
+ * Resolves when the node is running as a member. On a cluster's first start, this waits until all initial members have
+ * connected. With the `join` option, it waits until the cluster has added the node.
  * @throws {IdentityError | CorruptionError | NewerFormatError | StorageFailure} if the data directory is unusable.
  * @throws {TransportError} if the peer port cannot be opened, or the secret is missing.
  * @throws {RefusedByPeer} if a member rejects this node's ID or data directory.
@@ -90,7 +91,10 @@ export async function startNode(given: NodeOptions): Promise<RunningNode> {
 
 type StartOptions = NodeOptions & { readonly service: LocalService };
 
-/** Opens the data directory. An empty one is initialized, either for a new cluster or by joining a running one. */
+/**
+ * Opens the data directory. An empty directory is initialized, either for a new cluster or by joining a running
+ * cluster.
+ */
 async function openOrJoinDirectory(options: StartOptions, self: NodeId): Promise<DataDirectory> {
   const { clusterId, join, members, service } = options;
   if (join !== undefined) return await joinWithDirectory(options, join, self);
@@ -158,7 +162,7 @@ class Start {
   #joinHandler: JoinHandler | undefined;
   /** The protocol version of each peer whose link is up. */
   readonly #linked = new Map<NodeId, number>();
-  /** The latest digest from each peer that arrived before the driver was started. */
+  /** Each peer's latest state digest, among those received before the driver started. */
   readonly #earlyDigests = new Map<NodeId, Packet>();
 
   constructor(options: StartOptions, directory: DataDirectory, self: NodeId) {
@@ -254,11 +258,15 @@ class Start {
 
   #receive(from: NodeId, packet: Packet): void {
     if (this.#driver !== undefined) this.#driver.receive(from, packet);
-    // Raft resends its messages, so they can be dropped. A digest is sent only once per link, so it must be kept.
+    // The driver has not started yet. Raft messages can be dropped, because Raft resends them. A state digest is sent
+    // only once per link, so it must be kept.
     else if (packet.kind === "digest") this.#earlyDigests.set(from, packet);
   }
 
-  /** Records a peer's incarnation. As with any disk write, a failure is fatal (rule P12 in raft/DESIGN.md). */
+  /**
+   * Stores a peer's incarnation, the random ID of its data directory. As with any disk write, a failure is fatal (rule
+   * P12 in raft/DESIGN.md).
+   */
   async #firstContact(peer: NodeId, incarnation: string): Promise<void> {
     try {
       await this.#directory.pinMember(peer, incarnation);
@@ -293,8 +301,8 @@ class Start {
 
   /**
    * Handles a peer that has recorded a different data directory for this node's ID. If this node is bootstrapping or is
-   * the only voter, it was wiped and is creating the cluster a second time, which is fatal. Otherwise it continues: the
-   * other voters have recorded its incarnation, so the peer is wrong.
+   * the only voter, it was wiped and is creating the cluster a second time, which is fatal. Otherwise this node keeps
+   * running: the other voters have accepted its data directory, so the peer's record must be wrong.
    */
   #disowned(peer: NodeId): void {
     const error = new RefusedByPeer(disownedMessage(this.#options.directory, this.#self, peer));
@@ -330,8 +338,8 @@ class Start {
   }
 
   /**
-   * Returns this node as the configuration should list it: at the addresses in the options, or else at its previous
-   * ones.
+   * Returns this node's member record as the configuration should list it. The addresses come from the options, or else
+   * are the ones that the node had before.
    */
   #ownMember(reducer: NodeReducer): Member {
     const { incarnation, members } = this.#directory.identity;
@@ -405,13 +413,13 @@ export const LATE_MS = 30_000;
 
 /**
  * The bootstrap of a new cluster. No node votes before it has connected to every initial member once.
- *
- * A majority is not enough, because a vote is safe only as long as the disk that stores it survives. Each node records
- * a peer's incarnation before it completes the handshake, and then accepts no other disk under the same ID. A member
- * whose disk is wiped later is thus refused by all, and cannot vote twice in one term.
- *
- * The node also listens for a while. If all initial members were wiped, they would connect as if they were new. Members
- * that joined later are still running, and reject the wiped nodes as soon as they dial them.
+ * ¶ A majority is not enough, because a vote is safe only as long as the disk that stores it survives. Each node
+ * records a peer's incarnation (the random ID of the peer's data directory) before completing the handshake, and then
+ * accepts no other incarnation under the same node ID. A member whose disk is wiped later is thus refused by all peers,
+ * and cannot vote twice in one term.
+ * ¶ The node also listens for `listenMs`, in case the cluster already exists. If all initial members were wiped, they
+ * would accept each other as new. Members that joined later would still be running, and would reject the wiped nodes on
+ * connecting to them.
  */
 export class Formation {
   readonly #awaited: Set<NodeId>;
@@ -447,7 +455,7 @@ export class Formation {
     return [...this.#awaited];
   }
 
-  /** Records a completed handshake, after which each side has stored the other's incarnation. */
+  /** Records a completed handshake with a member. Both nodes have then stored the ID of the other's data directory. */
   met(id: NodeId): void {
     this.#awaited.delete(id);
     this.#check();

@@ -1,7 +1,7 @@
 /**
- * Collects a node's telemetry. The driver reports what it does, and subscribers get events, counts and status
- * snapshots. The cost is a few operations per entry, message and bundle. Percentiles are computed only while there is a
- * subscriber.
+ * Collects a node's telemetry. The driver reports its activity here, and subscribers get events, counts and status
+ * snapshots. Collection costs a few operations per log entry, message and batch of writes. Percentiles are computed
+ * only while there is a subscriber.
  */
 
 import { randomUUID } from "node:crypto";
@@ -46,12 +46,18 @@ import { type Measure, Viewer } from "./telemetry/viewer.ts";
 const EVENTS_KEPT = 200;
 /** The number of recent state digests in a status snapshot. */
 const DIGESTS_SHOWN = 8;
-/** Bucket bounds in seconds. They range from a fast disk to one that is about to be treated as failed. */
+/**
+ * The histogram buckets for disk latencies, as upper bounds in seconds. They range from a fast disk to a disk that is
+ * about to be treated as failed.
+ */
 const DISK_BOUNDS = [
   0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024,
   2.048, 4.096,
 ];
-/** Bucket bounds in seconds. They range from one election on fast disks to several terms on slow disks. */
+/**
+ * The histogram buckets for the time without a leader, as upper bounds in seconds. They range from one election on fast
+ * disks to several elections on slow disks.
+ */
 const ELECTION_BOUNDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 4, 8, 16, 32];
 /** After these events, subscribers get a new status snapshot without waiting for their interval. */
 const STATUS_CHANGES: ReadonlySet<TelemetryEvent["kind"]> = new Set([
@@ -71,7 +77,7 @@ export interface TelemetryParts {
   readonly directory: string;
   /** The length of a tick, in ms. */
   readonly tickMs: number;
-  /** The totals of the state at startup. */
+  /** The revision of the state at startup. */
   readonly totals: Pick<Totals, "revision">;
   /** The state digests that were stored before this start, oldest first. */
   readonly digests: readonly StateDigest[];
@@ -118,7 +124,7 @@ export class Telemetry implements TelemetrySource {
   #digests: readonly StateDigest[] = [];
   #role = "follower";
   #term = 0;
-  /** The last leader that this node knew, and its term. */
+  /** The ID and term of the last known leader, joined by a space. */
   #leadership = "";
   #hasLeader = false;
   /** When this node lost its leader; undefined while it knows one. */
@@ -224,7 +230,10 @@ export class Telemetry implements TelemetrySource {
     return { events: this.#events.filter(({ seq }) => seq > afterSeq), first };
   }
 
-  /** Creates a viewer, which collects data between calls of {@link statusSnapshot}. The caller must close it. */
+  /**
+   * Creates a `Viewer`, which collects durations and message counts for one subscriber between calls of {@link
+   * statusSnapshot}. The caller must close the viewer.
+   */
   viewer(): Viewer {
     const viewer = new Viewer(this.#sent, (closed) => {
       this.#viewers.delete(closed);
@@ -279,7 +288,7 @@ export class Telemetry implements TelemetrySource {
     for (const observer of this.#observers) observer.event(event);
   }
 
-  /** Logs, streams and counts an event, as its row in the table of events says. */
+  /** Logs, streams and counts an event, as specified for its kind by `EVENTS` in telemetry/events.ts. */
   report(event: TelemetryEvent): void {
     if (event.kind === "commit") {
       for (const ms of this.#commits.committed(event.index, performance.now()))
@@ -375,7 +384,10 @@ export class Telemetry implements TelemetrySource {
     }
   }
 
-  /** Counts leader changes, and measures how long the node was without a leader, except before its first one. */
+  /**
+   * Counts leader changes, and measures each period without a leader. The wait for the first leader after startup is
+   * not measured.
+   */
   #trackLeader(leader: NodeId | undefined): void {
     const now = performance.now();
     if (leader === undefined) {

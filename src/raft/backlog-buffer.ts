@@ -1,12 +1,15 @@
-/** The compacted entries that a leader has loaded from its disk for one peer. backlog.ts manages them. */
+/**
+ * A backlog holds the compacted entries that a leader has loaded from its disk for one peer. backlog.ts decides when
+ * backlogs are created, filled and dropped.
+ */
 
 import { assert } from "../base/index.ts";
 import { sliceByBytes } from "./log.ts";
 import { chainHash, type Entry, type Index, type SnapshotMeta } from "./types.ts";
 
 /**
- * An entry's position without its contents, which is all that an append carries about the previous
- * entry.
+ * An entry's index, term and chain hash, without its contents. An append message needs no more than this to identify
+ * the entry that precedes its own entries.
  */
 export type Position = Pick<SnapshotMeta, "index" | "term" | "chain">;
 

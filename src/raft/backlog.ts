@@ -1,18 +1,21 @@
 /**
- * Catching up from the leader's disk (P14). When a leader compacts entries that a peer still lacks, the store retains
- * them. The leader loads them again piece by piece, and holds each piece only until the peer has acknowledged it.
+ * Lets a lagging peer catch up from the leader's disk (rule P14 in DESIGN.md). When a leader compacts entries that a
+ * peer still lacks, the store keeps them on disk. The leader loads those entries in batches, and holds each batch in
+ * memory only until the peer has acknowledged it.
  */
 
 import { Backlog, type Position } from "./backlog-buffer.ts";
 import type { Leader, State } from "./state.ts";
 import { before, type Index, minIndex, type NodeId, next } from "./types.ts";
 
-/** Retains the entries after `position` for a peer, unless retention is turned off. */
+/**
+ * Keeps the entries after `position` on disk for a peer, even once compacted. Does nothing if `retainedBytesMax` is 0.
+ */
 export function retainAfter(state: State, role: Leader, peer: NodeId, position: Position): void {
   if (state.settings.retainedBytesMax > 0) role.backlogs.set(peer, new Backlog(position));
 }
 
-/** Called before the log is compacted up to `at`: retains the entries that responsive peers would lose. */
+/** Called before the log is compacted up to `at`. Keeps on disk the entries that responsive peers still need. */
 export function retainForPeers(state: State, role: Leader, at: Index): void {
   const { log } = state;
   for (const [peer, progress] of role.progress) {
@@ -23,14 +26,14 @@ export function retainForPeers(state: State, role: Leader, at: Index): void {
   }
 }
 
-/** The first entry that the store has to retain; undefined if no peer has a backlog. */
+/** The first compacted entry that the store must keep on disk; undefined if no peer needs compacted entries. */
 export function firstRetained({ backlogs }: Leader): Index | undefined {
   let first: Index | undefined;
   for (const { last } of backlogs.values()) first = minIndex(first ?? next(last.index), next(last.index));
   return first;
 }
 
-/** Asks the store for the next piece of a backlog, unless a load is already in progress. */
+/** Asks the store for the next batch of compacted entries that a peer lacks, unless a load is already in progress. */
 export function loadMore(state: State, peer: NodeId, backlog: Backlog): void {
   if (backlog.isLoading) return;
   backlog.isLoading = true;
@@ -38,8 +41,8 @@ export function loadMore(state: State, peer: NodeId, backlog: Backlog): void {
 }
 
 /**
- * Drops the backlogs of peers that have caught up with the in-memory log, have left the cluster, or
- * have been silent for too long.
+ * Stops keeping compacted entries for peers that have caught up with the in-memory log, have left the cluster, or have
+ * been silent for `snapshotTicks`.
  */
 export function tickBacklogs(state: State, role: Leader): void {
   for (const [peer, backlog] of role.backlogs) {

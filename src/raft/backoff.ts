@@ -1,11 +1,13 @@
-/** Exponential backoff for the hand-overs that a leader starts by itself. */
+/** Exponential backoff for the leadership transfers (hand-overs) that a leader starts without being asked. */
 
-/** The delay stops doubling at this multiple of its base. */
+/** The delay stops doubling when it reaches this multiple of the base delay. */
 const FACTOR_MAX = 8;
-/** The delay resets to its base after this many base delays without a hand-over. */
+/** The delay is reset once this many times the base delay has passed without a leadership transfer. */
 const QUIET_FACTOR = 100;
 
-/** A delay that doubles with each recent hand-over. All times are in the unit of `base`, on a monotonic clock. */
+/**
+ * A delay that doubles with each recent leadership transfer. All times are in the unit of `base`, on a monotonic clock.
+ */
 export class Backoff {
   readonly #base: number;
   #factor = 1;
@@ -19,7 +21,7 @@ export class Backoff {
     return this.#base * this.#factorAt(now);
   }
 
-  /** Counts a hand-over, successful or not. */
+  /** Records an attempt to transfer leadership, successful or not, and doubles the delay. */
   record(now: number): void {
     this.#factor = Math.min(2 * this.#factorAt(now), FACTOR_MAX);
     this.#recordedAt = now;

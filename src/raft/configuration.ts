@@ -1,8 +1,8 @@
 /**
- * Quorums of a configuration, and the steps from one configuration to the next (§6). Pure functions.
- *
- * A change of voters leads through a joint configuration, in which the old voters are `outgoing` and decisions need a
- * majority of both halves. `leaveJoint` is the second step.
+ * Pure functions for the quorums of a configuration, and for the steps from one configuration to the next (§6).
+ * ¶ A change of voters takes two steps. The first creates a joint configuration with two halves: the new `voters` and
+ * the old, `outgoing` voters. Decisions then need a majority of each half. The second step, `leaveJoint`, drops the old
+ * voters.
  */
 
 import { FIRST_VERSION } from "../base/index.ts";
@@ -18,8 +18,8 @@ import {
 } from "./types.ts";
 
 /**
- * The configuration of a joining node that has received neither log nor snapshot. It has no voters and no quorum, so
- * the node can neither campaign nor commit. Only found at index 0.
+ * The configuration of a joining node that has received neither log nor snapshot. There are no voters and no quorum, so
+ * the node can neither campaign nor commit. This configuration occurs only at log index 0.
  */
 export const NO_CONFIGURATION: Configuration = {
   voters: [],
@@ -42,7 +42,7 @@ export function memberOf(configuration: Configuration, id: NodeId): Member | und
   return configuration.members.find((member) => member.id === id);
 }
 
-/** Whether `id` is a voter in the new or the outgoing half of the configuration. */
+/** Whether `id` is a voter. During a membership change, the outgoing voters count too. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return configuration.voters.includes(id) || configuration.outgoing.includes(id);
 }
@@ -52,7 +52,10 @@ export function peersOf(configuration: Configuration, self: NodeId): readonly No
   return configuration.members.map((member) => member.id).filter((id) => id !== self);
 }
 
-/** Whether a majority of each half of the configuration satisfies `holds`. */
+/**
+ * Whether `holds` is true for a majority of the voters and, in a joint configuration, for a majority of the outgoing
+ * voters.
+ */
 export function isQuorum(configuration: Configuration, holds: (id: NodeId) => boolean): boolean {
   return (
     halfHolds(configuration.voters, holds) &&
@@ -66,21 +69,24 @@ function halfHolds(half: readonly NodeId[], holds: (id: NodeId) => boolean): boo
   return count >= majority(half.length) && half.length > 0;
 }
 
-/** How many of `size` voters are a majority; 0 for an empty half. */
+/** Returns how many of `size` voters form a majority; 0 if there are no voters. */
 export function majority(size: number): number {
   return size === 0 ? 0 : Math.floor(size / 2) + 1;
 }
 
 type VoteTally = "won" | "lost" | "pending";
 
-/** The result of an election, given the votes so far. It is lost as soon as one half can no longer be won. */
+/**
+ * Returns the result of an election, given the votes so far. The election is lost as soon as a majority of the voters,
+ * or of the outgoing voters, is out of reach.
+ */
 export function tally(configuration: Configuration, votes: ReadonlyMap<NodeId, boolean>): VoteTally {
   if (isQuorum(configuration, (id) => votes.get(id) === true)) return "won";
   const stillPossible = isQuorum(configuration, (id) => votes.get(id) !== false);
   return stillPossible ? "pending" : "lost";
 }
 
-/** The highest index that a majority of each half has reached (§5.3, §5.4). */
+/** The highest index stored by a majority of the voters, and by a majority of any outgoing voters (§5.3, §5.4). */
 export function quorumIndex(configuration: Configuration, matchOf: (id: NodeId) => Index): Index {
   const incoming = halfIndex(configuration.voters, matchOf);
   if (configuration.outgoing.length === 0) return incoming;
@@ -95,9 +101,9 @@ function halfIndex(half: readonly NodeId[], matchOf: (id: NodeId) => Index): Ind
 }
 
 /**
- * Validates a configuration, and returns the problem if there is one. There must be at least one
- * voter, no set may list a node twice, and a learner must not be a voter. `members` must list
- * exactly the nodes in the sets, and no removed node.
+ * Validates a configuration, and returns the problem if there is one. There must be at least one voter, no list may
+ * name a node twice, and a learner must not be a voter. `members` must contain exactly the nodes in `voters`,
+ * `outgoing` and `learners`, and no removed node.
  */
 export function configurationProblem(configuration: Configuration): string | undefined {
   const { voters, outgoing, learners, members, removed } = configuration;
@@ -157,7 +163,7 @@ export function changesVoters(current: Configuration, change: ConfigurationChang
   return change.promote.length > 0 || change.remove.some((id) => isVoter(current, id));
 }
 
-/** Applies `change` to `current`, which is not joint. The result is joint if voters change. */
+/** Applies `change` to `current`, which must not be a joint configuration. The result is joint if the voters change. */
 export function configurationAfter(current: Configuration, change: ConfigurationChange): Configuration {
   const voters = nextVoters(current, change);
   const outgoing = changesVoters(current, change) ? current.voters : [];
@@ -181,7 +187,7 @@ function nextVoters(current: Configuration, { promote, remove }: ConfigurationCh
   return sorted([...current.voters, ...promote].filter((id) => !remove.includes(id)));
 }
 
-/** Moves the members that are no longer in any set to `removed`. */
+/** Moves the members that are no longer in `voters`, `outgoing` or `learners` to `removed`. */
 function narrowed(wide: Configuration): Configuration {
   const named = new Set([...wide.voters, ...wide.outgoing, ...wide.learners]);
   const gone: RemovedMember[] = wide.members

@@ -1,6 +1,6 @@
 /**
- * How much of the log, the term and the vote is on disk, and which messages must wait for it. DESIGN.md has the rules
- * P1 to P14.
+ * Tracks which log entries, term and vote are on disk, and holds back the messages that depend on unfinished writes.
+ * DESIGN.md defines the persistence rules P1 to P14.
  */
 
 import { assert } from "../base/index.ts";
@@ -29,11 +29,10 @@ interface Outstanding {
 }
 
 /**
- * Turns changes in memory into numbered writes, and knows which of them are durable. Writes become durable in order
- * (P1).
- *
- * An index is durable only through the write that carried its entry. The acknowledgement of an older write proves
- * nothing if its entries were truncated and replaced meanwhile (T20).
+ * Turns changes in memory into numbered disk writes, and tracks which writes are durable. Writes become durable in
+ * order (P1).
+ * ¶ An index counts as durable only when the write that contains its current entry has completed. An older write proves
+ * nothing if its entries have since been truncated and replaced (T20).
  */
 export class DurabilityTracker {
   #seq = 0;
@@ -41,7 +40,7 @@ export class DurabilityTracker {
   /** The value of `#persisted` when {@link giveUp} was last called. */
   #givenUp: number | undefined;
   #outstanding: Outstanding[] = [];
-  /** The term and vote of the last write that carried any. */
+  /** The term, vote and commit index that were most recently put into a write. */
   #written: HardState;
   #durableTerm: Term;
   /** The sequence number of the last write that changed the term or vote. */
@@ -90,7 +89,7 @@ export class DurabilityTracker {
     return this.#persisted;
   }
 
-  /** Whether the record of an installed snapshot is still being written. */
+  /** Whether the log write that installs a leader's snapshot is still pending. */
   get installing(): boolean {
     return this.#install !== undefined || this.#outstanding.some((write) => write.install !== undefined);
   }
@@ -133,7 +132,8 @@ export class DurabilityTracker {
     this.#truncateFrom = undefined;
     this.#compact = undefined;
     this.#emitted = meta.index;
-    // The new log is not durable until the install record is, even at indexes that the old log had.
+    // No part of the new log is durable until the write that installs the snapshot completes. This holds even for
+    // indexes that were durable in the old log.
     this.#durable = minIndex(this.#durable, before(meta.index));
     for (const write of this.#outstanding) write.through = undefined;
   }
@@ -155,8 +155,7 @@ export class DurabilityTracker {
     const voteChanged = state.term !== this.#written.term || state.vote !== this.#written.vote;
     const other = append.length > 0 || this.#truncateFrom !== undefined || this.#install !== undefined;
     if (!voteChanged && !other && this.#compact === undefined) return undefined;
-    // A change of the commit index alone never triggers a write; it is only added to other writes
-    // (P8).
+    // A new commit index alone never triggers a write. The commit index is stored only along with other changes (P8).
     const hardState = { term: state.term, vote: state.vote, commit: log.committed };
     const withHardState = voteChanged || hardState.commit !== this.#written.commit;
     const write: LogWrite = {
@@ -201,7 +200,10 @@ export class DurabilityTracker {
     }
   }
 
-  /** Returns a snapshot whose record became durable since the last call: the state machine may now be replaced. */
+  /**
+   * Returns the snapshot whose installation became durable since the last call, if any. The state machine may now be
+   * restored from that snapshot.
+   */
   takeInstalled(): SnapshotMeta | undefined {
     const meta = this.#installed;
     this.#installed = undefined;
@@ -258,7 +260,7 @@ function requiredSeq(message: Message, durability: DurabilityTracker): number {
       if (message.ok && message.match > durability.durable) return durability.latestSeq;
       return durability.hardStateSeq;
     default:
-      // This also covers a granted vote, which is part of the latest write of term and vote.
+      // This includes a granted vote: the vote is stored by the write numbered `hardStateSeq`.
       return durability.hardStateSeq;
   }
 }

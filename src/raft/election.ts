@@ -22,13 +22,13 @@ import {
 import { type MessageOf, type NodeId, type Term, term } from "./types.ts";
 
 /**
- * A candidate's vote is assumed to be on its disk after this many election timeouts. The doctor's
- * `timeoutAdvice` checks this assumption.
+ * A candidate is assumed to have written its own vote to disk within this many election timeouts. `raftally doctor`
+ * checks this assumption against the disk's latency (`timeoutAdvice`).
  */
 const SUPPORT_TIMEOUTS = 4;
 /**
- * The maximum rounds of vote requests in one term after a refusal. The voters that have not
- * responded may be dead.
+ * Once a voter has refused, a candidate sends at most this many rounds of vote requests in one term. The voters that
+ * have not responded by then may be dead.
  */
 const ROUNDS_MAX = 3;
 
@@ -46,10 +46,10 @@ export function mayCampaign(state: State): boolean {
 }
 
 /**
- * Called when a link to a peer comes up. A node without a leader then campaigns within half an
- * election timeout, so that a freshly started cluster elects a leader as soon as a majority is
- * connected. If there is a leader, the peers refuse the pre-vote. The delay is random and chosen
- * only once, so that nodes do not all campaign at the same time.
+ * Called when a link to a peer comes up. A node without a leader then campaigns within half an election timeout, so
+ * that a freshly started cluster elects a leader as soon as a majority is connected. If the cluster already has a
+ * leader, the peers refuse the pre-vote. The delay before campaigning is random and chosen only once, so that nodes do
+ * not all campaign at the same time.
  */
 export function campaignSoon(state: State): void {
   const { prng, role, settings } = state;
@@ -82,9 +82,9 @@ function requestPreVote(state: State, to: NodeId): void {
 }
 
 /**
- * Handles a pre-vote request, without changing the term, vote or timer and without writing to disk.
- * The request is ignored while there is a live leader, unless it comes from that leader, which may
- * have stepped down (T09).
+ * Handles a pre-vote request, without changing the term, vote or timer and without writing to disk. While this node has
+ * a live leader, it ignores requests from all other nodes. A request from the leader itself is handled, because the
+ * leader may have stepped down (T09).
  */
 export function handleRequestPreVote(state: State, message: MessageOf<"requestPreVote">): void {
   const leader = leaderOf(state);
@@ -102,8 +102,8 @@ function mayGrantPreVote(state: State, message: MessageOf<"requestPreVote">): bo
 }
 
 /**
- * Whether the vote that this node is still writing could decide the current term. It cannot if the
- * vote is for the sender, because the sender has given up on that term.
+ * Whether the vote that this node is still writing to disk could decide the election of the current term. A vote for
+ * the sender of the pre-vote request cannot, because that sender has given up on the current term.
  */
 function mayBeDecided(state: State, { from, term: asked }: MessageOf<"requestPreVote">): boolean {
   return asked === state.term + 1 && from !== state.vote && isRecordingVote(state);
@@ -129,9 +129,9 @@ function takesPrecedence(state: State, { from, term: asked, last }: MessageOf<"r
 }
 
 /**
- * Whether this node may grant a pre-vote to `from`. It supports only one candidate per term,
- * because that candidate may still be writing its own vote. After a while it grants others too, so
- * that the cluster does not wait for a node that cannot win.
+ * Whether this node may grant a pre-vote to `from`. A node supports only one candidate per term, because that candidate
+ * may still be writing its own vote to disk. After `SUPPORT_TIMEOUTS` election timeouts the node grants pre-votes to
+ * other candidates too, so that the cluster does not wait for a candidate that cannot win.
  */
 function supports(state: State, { from, term: asked }: MessageOf<"requestPreVote">): boolean {
   const { support, settings } = state;
@@ -204,9 +204,9 @@ export function handleTimeoutNow(state: State, message: MessageOf<"timeoutNow">)
 }
 
 /**
- * Called when a candidate's election timer expires. While it can still win, it asks the silent
- * voters again in the same term, because they may still be writing their votes. A new term would
- * only cost more syncs.
+ * Called when a candidate's election timer expires. A candidate that can still win repeats its request, in the same
+ * term, to the voters that have not responded. Those voters may still be writing their votes to disk, and a new term
+ * would only cost more disk syncs.
  */
 export function retryCampaign(state: State): void {
   const { role } = state;
@@ -218,8 +218,8 @@ export function retryCampaign(state: State): void {
   role.ticks = 0;
   role.timeout = randomTimeout(state);
   for (const id of otherVoters(state)) {
-    // Only the first round sets `transfer`. If the old leader is still leading by now, it must not
-    // be deposed.
+    // Only the first round of vote requests sets `transfer`. If the old leader is still in office by now, a retry must
+    // not depose it.
     if (!role.votes.has(id))
       send(state, id, { kind: "requestVote", last: lastEntryId(state), transfer: false });
   }
@@ -237,9 +237,9 @@ function lastEntryId({ log }: State): { index: typeof log.last.index; term: Term
 export function handleRequestVote(state: State, message: MessageOf<"requestVote">): void {
   assert(message.term === state.term, "election: the message is of the current term");
   const mayVote =
-    state.vote === message.from || // a repeated request,
-    (state.vote === undefined && leaderOf(state) === undefined); // or no vote and no known leader (T06);
-  const granted = mayVote && isUpToDate(message.last, state.log.last); // and its log holds all of ours.
+    state.vote === message.from || // The request is a retry.
+    (state.vote === undefined && leaderOf(state) === undefined); // No vote cast, no leader known (T06).
+  const granted = mayVote && isUpToDate(message.last, state.log.last); // Election restriction (§5.4.1).
   if (granted) {
     state.vote = message.from;
     if (state.role.kind === "follower") state.role.ticks = 0;

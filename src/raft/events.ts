@@ -22,8 +22,8 @@ export type Event =
   /** `data` is the encoded entry, `crc` its CRC32C. */
   | { readonly kind: "propose"; readonly id: ProposalId; readonly data: Uint8Array; readonly crc: number }
   /**
-   * Change the configuration (§6). The outcome `committed` refers to the first entry of the change. After a joint
-   * configuration, the leader appends the second one by itself.
+   * Change the configuration (§6). A change of voters takes two log entries, and the outcome `committed` refers to the
+   * first, the joint configuration. The leader appends the second entry automatically.
    */
   | {
       readonly kind: "proposeConfiguration";
@@ -34,9 +34,9 @@ export type Event =
   | { readonly kind: "read"; readonly id: ReadId }
   /** Hand leadership to `to`, or to the most up-to-date voter. */
   | { readonly kind: "transfer"; readonly to: NodeId | undefined }
-  /** This write and all earlier ones are on disk. */
+  /** The log write numbered `seq` and all earlier writes are on disk. */
   | { readonly kind: "persisted"; readonly seq: number }
-  /** The state machine has applied all entries up to here. */
+  /** The state machine has applied all entries up to `index`. */
   | { readonly kind: "applied"; readonly index: Index }
   /** A snapshot of this node's state machine is durable. */
   | { readonly kind: "snapshotTaken"; readonly snapshot: SnapshotMeta }
@@ -45,13 +45,13 @@ export type Event =
    * has no term, because a snapshot contains only committed entries, whichever node leads now.
    */
   | { readonly kind: "snapshotReceived"; readonly snapshot: SnapshotMeta }
-  /** A transfer from `sendSnapshot` makes progress, so it must not time out. */
+  /** The snapshot transfer to the peer `to` is making progress, so its timeout restarts. */
   | { readonly kind: "snapshotProgress"; readonly to: NodeId }
-  /** A transfer from `sendSnapshot` has ended. `ok` if the peer has the whole file. */
+  /** The snapshot transfer to the peer `to` has ended. `ok` is true if the peer has the whole file. */
   | { readonly kind: "snapshotSent"; readonly to: NodeId; readonly ok: boolean }
   /**
-   * The result of `loadEntries`. `entries` starts at `from`, and is empty if that entry is no
-   * longer on disk.
+   * The result of a request in `Ready.loadEntries`. `entries` starts at index `from`, and is empty if the entry at
+   * `from` is no longer on disk.
    */
   | {
       readonly kind: "entriesLoaded";
@@ -81,12 +81,12 @@ export interface Ready {
   readonly restore: SnapshotMeta | undefined;
   /** The entries to apply, in order. They are committed, and durable on this node. */
   readonly apply: readonly Entry[];
-  /** Serve each read once the state machine has applied its `index`. */
+  /** Serve each read once the state machine has applied the log up to the read's `index`. */
   readonly reads: readonly ConfirmedRead[];
   /** Reads that got no read index because there was no leader. Retry each with a new id. */
   readonly readsFailed: readonly ReadId[];
   readonly outcomes: readonly ProposalOutcome[];
-  /** These peers need a snapshot. Report the end with `snapshotSent`. */
+  /** Send a snapshot to each of these peers. Report the end of each transfer with `snapshotSent`. */
   readonly sendSnapshot: readonly { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
   /** Read these compacted entries from the log on disk. Report each result with `entriesLoaded`. */
   readonly loadEntries: readonly EntriesToLoad[];
@@ -104,7 +104,7 @@ export interface EntriesToLoad {
 export interface LogRetention {
   /** The first entry that a follower still needs. */
   readonly from: Index;
-  /** The maximum size of the retained log. Beyond it, the oldest part is deleted. */
+  /** The maximum size in bytes of the compacted entries kept on disk. Beyond this size, the oldest are deleted. */
   readonly bytesMax: number;
 }
 
@@ -113,22 +113,19 @@ export interface LogWrite {
   /** The sequence number of the write within this process, starting at 1. */
   readonly seq: number;
   readonly hardState?: HardState;
-  /** Drop the entries from here on, before `append`. */
+  /** Drop the entries from this index on, before writing `append`. */
   readonly truncateFrom?: Index;
   readonly append: readonly Entry[];
-  /** Replace the whole log: it now begins after this snapshot from a leader. */
+  /** Discard the whole log. The new log begins after this snapshot, which came from a leader. */
   readonly install?: SnapshotMeta;
-  /** The log now begins after this position. A durable snapshot covers it. */
+  /** Discard the entries up to this position, which a durable snapshot covers. */
   readonly compact?: SnapshotMeta;
 }
 
 /** Each proposal has exactly one outcome. */
 export type ProposalOutcome =
   | { readonly id: ProposalId; readonly kind: "committed"; readonly at: EntryId }
-  /**
-   * The proposal never entered a log, or another entry was committed at its index. It will never
-   * take effect.
-   */
+  /** The proposal will never take effect: it never entered a log, or another entry was committed at its index. */
   | {
       readonly id: ProposalId;
       readonly kind: "rejected";
@@ -147,7 +144,7 @@ export type ProposalOutcome =
  * - `notOpened`: this leader has not committed an entry of its term yet (R1). Retry in a moment.
  * - `changing`: another change is in progress (R1).
  * - `behind`: a learner to promote has not caught up (R7).
- * - `invalid`: the change is not possible. `changeProblem` says why.
+ * - `invalid`: the change is not possible. `changeProblem` returns the reason.
  */
 export type ChangeRefusal = "notOpened" | "changing" | "behind" | "invalid";
 
@@ -172,7 +169,7 @@ export interface RaftOptions {
   /** Seeds the election timeouts. Use a new random seed for each node and each start. */
   readonly seed: number;
   readonly hardState: HardState;
-  /** The position before `entries`. */
+  /** The log position just before the first element of `entries`. */
   readonly base: SnapshotMeta;
   /** The latest durable snapshot, if there is one. Its index is at least `base.index`. */
   readonly snapshot: SnapshotMeta | undefined;
@@ -189,9 +186,9 @@ export interface RaftSettings {
   /** Ticks between heartbeats; at most a third of `electionTicks`. */
   readonly heartbeatTicks: number;
   /**
-   * How long a new commit index may wait to be piggybacked on the next append; 0 sends it
-   * immediately. Linearizable reads on followers are not delayed, because their heartbeat round
-   * carries the commit index.
+   * How many ticks a leader may wait to piggyback a new commit index on its next append; 0 sends the index immediately.
+   * Linearizable reads on followers are not delayed, because the heartbeats that confirm a read also carry the commit
+   * index.
    */
   readonly commitNewsTicks: number;
   /** The maximum bytes of entries in one append. A single larger entry is still sent. */
@@ -201,19 +198,22 @@ export interface RaftSettings {
   /** The maximum bytes of unacknowledged entries per peer. */
   readonly inflightBytesMax: number;
   /**
-   * The maximum bytes of uncommitted proposals. A leader refuses more, but always accepts a
-   * proposal if none is pending.
+   * The maximum bytes of uncommitted proposals. A leader refuses proposals beyond this limit, but always accepts a
+   * proposal if no other is uncommitted.
    */
   readonly uncommittedBytesMax: number;
   /**
-   * The maximum number of entries that compaction keeps before a snapshot, for followers that lag
-   * slightly.
+   * Compaction keeps up to this many entries that the snapshot already covers, so that followers that lag slightly need
+   * no snapshot.
    */
   readonly trailingEntriesMax: number;
-  /** The maximum bytes of the entries that compaction keeps before a snapshot. */
+  /** The maximum total size in bytes of the entries that `trailingEntriesMax` keeps. */
   readonly trailingBytesMax: number;
-  /** Bytes of compacted log that a leader keeps on disk for peers that lack it (P14); 0 turns this off. */
+  /** A leader keeps up to this many bytes of compacted entries on disk for lagging peers (P14); 0 keeps none. */
   readonly retainedBytesMax: number;
-  /** Ticks without progress after which a snapshot transfer is aborted, and a silent peer loses its backlog. */
+  /**
+   * A snapshot transfer is aborted after this many ticks without progress. A leader also stops keeping compacted
+   * entries for a peer that has been silent this long.
+   */
   readonly snapshotTicks: number;
 }

@@ -31,7 +31,7 @@ export function handleAppend(state: State, message: MessageOf<"append">): void {
   const { previous, entries } = message;
   assertContiguous(previous.index, entries);
   if (previous.index < log.committed) {
-    // A delayed message. By leader completeness, it agrees with the entries committed here.
+    // This is a delayed message. By Raft's leader completeness property, its entries agree with those committed here.
     return send(state, message.from, { kind: "appendResponse", ok: true, match: log.committed });
   }
   if (!log.matches(previous)) {
@@ -49,7 +49,7 @@ export function handleAppend(state: State, message: MessageOf<"append">): void {
   send(state, message.from, { kind: "appendResponse", ok: true, match: covered });
 }
 
-/** Rejects an append with a gap, which would otherwise be stored and never noticed (T25). */
+/** Asserts that the entries of an append have consecutive indexes. A gap would otherwise be stored unnoticed (T25). */
 function assertContiguous(previous: Index, entries: readonly Entry[]): void {
   for (const [at, entry] of entries.entries()) {
     assert(entry.index === previous + 1 + at, "follower: the entries of an append follow its previous one");
@@ -83,9 +83,9 @@ function followerCommitTo(state: State, to: Index): void {
 }
 
 /**
- * Installs a snapshot whose file is already durable (§7). If the log contains the snapshot's last
- * entry, it is kept and only the commit index advances. Any other log is replaced, even a longer
- * one (T45). The response goes to the current leader, whichever node sent the snapshot (T50).
+ * Installs a snapshot whose file is already durable (§7). A log that contains the snapshot's last entry is kept, and
+ * only the commit index advances. Any other log is replaced by the snapshot, even if the log is longer (T45). The
+ * response goes to the current leader, whichever node sent the snapshot (T50).
  */
 export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): void {
   const { log, durability } = state;
@@ -96,10 +96,10 @@ export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): vo
     return acknowledgeSnapshot(state);
   }
   if (snapshot.term > state.term) {
-    // A log never holds an entry of a term that the node has not entered.
+    // Enter the snapshot's term first, because a node's log must never be in a later term than the node itself.
     becomeFollower(state, { term: snapshot.term, leader: undefined, why: "a snapshot is of a higher term" });
   } else if (state.role.kind !== "follower") {
-    // This node was campaigning with a log that is about to be replaced, so it must stop.
+    // Stop campaigning, because the log that this node campaigned with is about to be replaced.
     becomeFollower(state, { term: state.term, leader: undefined, why: "a snapshot replaced its log" });
   }
   log.install(snapshot);

@@ -56,7 +56,10 @@ import {
   type ReadId,
 } from "./types.ts";
 
-/** Appends the first entry of the term. Reads and membership changes wait until it is committed (§5.4.2, §8). */
+/**
+ * Makes this node the leader, and appends a no-op as the first entry of its term. Reads and membership changes wait
+ * until the no-op is committed (§5.4.2, §8).
+ */
 export function becomeLeader(state: State): void {
   const { log, durability, self } = state;
   assert(state.role.kind === "candidate", "leader: only a candidate takes office");
@@ -89,9 +92,9 @@ export function becomeLeader(state: State): void {
 }
 
 /**
- * Sends the term's first entry. This is deferred until the first Ready, so that writes that were
- * waiting for a leader go out in the same append. Otherwise they would wait until the peer has
- * synced and acknowledged that entry.
+ * Sends the no-op that opens the leader's term. Sending is deferred until the next `Raft.ready` call, so that writes
+ * that were waiting for a leader go out in the same append. Otherwise those writes would wait until the peer had synced
+ * and acknowledged the no-op.
  */
 export function sendFirstEntry(state: State): void {
   if (leaderRole(state).opened === state.log.last.index) replicateToAll(state);
@@ -112,12 +115,12 @@ export function tickLeader(state: State): void {
 }
 
 /**
- * A leader's disk counts as stalled if a write takes this many times as long as on a voter, and at
- * least the `diskBackoff` delay.
+ * A leader's disk counts as stalled if a log write takes this many times as long on the leader as on another voter. The
+ * write must also have been pending for at least the `diskBackoff` delay.
  */
 const OUTPACED_TIMES = 3;
 
-/** Counts a tick. Returns true if a voter's disk is much faster than this leader's own. */
+/** Whether a voter's disk is much faster than the leader's. Call this once per tick: it updates `outpacedTicks`. */
 function isOutpaced(state: State): boolean {
   const { role, durability, log, diskBackoff, uptimeTicks } = state;
   if (role.kind !== "leader") return false;
@@ -131,9 +134,8 @@ function isOutpaced(state: State): boolean {
 }
 
 /**
- * Steps down because this node's disk has stalled: it could still replicate, but could neither
- * apply entries nor respond to clients. If a voter has the whole log, it is told to take over
- * immediately.
+ * Steps down because this leader's disk has stalled. The leader could still replicate, but could neither apply entries
+ * nor respond to clients. A voter that has the whole log is told to take over immediately.
  */
 function abandonStalledDisk(state: State): void {
   const successor = mostUpToDatePeer(state);
@@ -161,10 +163,10 @@ function checkQuorum(state: State): boolean {
 }
 
 /**
- * Updates a peer's progress after a quorum check. Messages in flight to a silent peer are probably
- * lost, so it is probed before more is sent. This also stops a silent learner from counting as
- * caught up (R7). The exception is a peer with a lot of data in flight: it may just have a slow
- * link, which resending would slow down further.
+ * Updates a peer's progress after a quorum check. Messages in flight to a silent peer are probably lost, so the peer
+ * returns to the `probe` state, in which one append is sent at a time. This also stops a silent learner from counting
+ * as caught up (R7). The exception is a peer with a lot of data in flight: its link may just be slow, and resending
+ * would slow the link further.
  */
 function afterCheck(progress: Progress): Progress {
   const isSilent = !progress.active && progress.state === "replicate";
@@ -172,7 +174,7 @@ function afterCheck(progress: Progress): Progress {
   return withActive(progress, false);
 }
 
-/** Aborts a transfer that takes longer than an election timeout, so that writes continue (thesis §3.10). */
+/** Aborts a leadership transfer that takes longer than an election timeout, so that writes resume (thesis §3.10). */
 function tickTransfer(state: State): void {
   const role = leaderRole(state);
   if (role.transfer === undefined) return;
@@ -201,15 +203,15 @@ function tickSnapshots(state: State): void {
 }
 
 /**
- * Sends a heartbeat to every peer. It carries the number of the current read round, which the
- * response confirms.
+ * Sends a heartbeat to every peer. Each heartbeat carries the number of the current round of linearizable reads. The
+ * peer echoes that number to confirm this node's leadership for those reads.
  */
 function broadcastHeartbeat(state: State): void {
   const role = leaderRole(state);
   role.heartbeatTicks = 0;
   for (const [id, progress] of role.progress) {
-    // Cap the commit index at what the peer is known to have, or it would commit entries that it
-    // lacks (T16, T17).
+    // Cap the commit index at the last entry that the peer is known to have. Otherwise the peer would commit entries
+    // that it lacks (T16, T17).
     const commit = minIndex(progress.match, state.log.committed);
     send(state, id, {
       kind: "heartbeat",
@@ -226,22 +228,27 @@ export function handleHeartbeatResponse(state: State, message: MessageOf<"heartb
   if (progress === undefined) return;
   role.reads.answered(message.from, message.round);
   role.progress.set(message.from, resumeProbe(withActive(progress, true)));
-  // The peer is alive. If it lacks entries, the last append or its answer was lost (T23, T27).
+  // The peer is alive. If it still lacks entries, assume that the last append or the response to that append was lost,
+  // and send again (T23, T27).
   if (progress.match < state.log.last.index || progress.state === "probe")
     replicate(state, message.from, true);
   maybeConfirmReads(state);
 }
 
-/** Allows the next probe: a lost response must not pause the peer permanently. */
+/**
+ * Allows another append to a peer in the `probe` state, so that a lost response cannot pause replication permanently.
+ */
 function resumeProbe(progress: Progress): Progress {
   if (progress.state === "probe") return { ...progress, paused: false };
   return progress;
 }
 
-/** Why a proposal is refused. */
 type ProposalRefusal = "notLeader" | "transferring" | "overloaded";
 
-/** Appends a proposal to the log, or returns why not. Uncommitted proposals are bounded (T26). */
+/**
+ * Appends a proposal to the log, or returns the reason for refusing it. `uncommittedBytesMax` limits the total size of
+ * the uncommitted proposals (T26).
+ */
 export function propose(
   state: State,
   proposal: { readonly id: ProposalId; readonly data: Uint8Array; readonly crc: number },
@@ -250,7 +257,8 @@ export function propose(
   if (role.kind !== "leader") return "notLeader";
   if (isHandingOver(state)) return "transferring";
   const body = { kind: "command", data: proposal.data, crc: proposal.crc } as const;
-  // `maybeCommit` subtracts the same size later, so the total returns to 0 (T26).
+  // Count the size with `entryBytes`, as `maybeCommit` does when it subtracts, so that `uncommittedBytes` returns to 0
+  // (T26).
   const full = state.uncommittedBytes + entryBytes(body) > settings.uncommittedBytesMax;
   if (full && state.uncommittedBytes > 0) return "overloaded";
   const entry = state.log.extend(state.term, body);
@@ -293,7 +301,10 @@ function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
   }
 }
 
-/** Where the entries after `previous` come from: the log in memory, or the peer's backlog. Undefined if they are gone. */
+/**
+ * Returns the source of the entries after `previous`: the log in memory, or the compacted entries kept for this peer.
+ * Returns undefined if neither has them.
+ */
 function sourceAfter(state: State, to: NodeId, previous: Index): RaftLog | Backlog | undefined {
   if (previous >= state.log.base.index) return state.log;
   const backlog = leaderRole(state).backlogs.get(to);
@@ -309,8 +320,8 @@ function isIdle(progress: Progress): boolean {
 }
 
 /**
- * Sends the commit index to the idle peers that have not received it yet. Under load the next
- * append carries it first, which saves half of all messages.
+ * Sends the commit index to each peer that lacks it and has no append in flight. Under load, a regular append usually
+ * delivers the commit index before this runs, which saves half of all messages.
  */
 function sendCommit(state: State): void {
   const role = leaderRole(state);
@@ -321,8 +332,8 @@ function sendCommit(state: State): void {
 }
 
 /**
- * The maximum size of a probe, the append that finds where a peer's log matches. It is small
- * because it is resent until the peer responds.
+ * The maximum size of a probe, which is an append that tests where a peer's log matches the leader's. The limit is
+ * small because a probe is resent until the peer responds.
  */
 const PROBE_BYTES_MAX = 65_536;
 
@@ -372,15 +383,15 @@ function startSnapshot(state: State, to: NodeId, progress: Progress): void {
 }
 
 /**
- * Resumes replication with entries loaded from disk. If they are gone, the peer's backlog is
- * dropped and it gets a snapshot.
+ * Resumes replication with compacted entries that were loaded from disk. If the disk no longer has the entries, the
+ * peer is sent a snapshot instead.
  */
 export function handleEntriesLoaded(state: State, event: Event & { kind: "entriesLoaded" }): void {
   const { role } = state;
   const { to, from, entries } = event;
   if (role.kind !== "leader" || !role.progress.has(to)) return;
   const backlog = role.backlogs.get(to);
-  // The request may have been made for an earlier backlog.
+  // Ignore a stale result: the load may have been requested for a backlog that has since been dropped or replaced.
   if (backlog === undefined || from !== next(backlog.last.index)) return;
   backlog.isLoading = false;
   if (entries.length === 0) role.backlogs.delete(to);
@@ -401,14 +412,14 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
   assert(match <= state.log.last.index, "replication: a peer cannot match more than there is");
   const after = accepted(before, match);
   const known = after ?? before;
-  // A late response to an earlier append must not count as the response to the current probe.
-  // Otherwise each one would resend the whole window and cause as many late responses again: a
-  // message storm.
+  // A late response to an earlier append must not count as the response to the current probe. Otherwise each late
+  // response would make the leader resend all unacknowledged appends, which would cause more late responses: a message
+  // storm.
   const answersProbe = after !== undefined || known.next > state.log.last.index;
   if (known.state === "probe") setProgress(state, from, answersProbe ? toReplicate(known) : known);
   else if (known.state === "snapshot" && sourceAfter(state, from, known.match) !== undefined) {
-    // Resume replication as soon as the peer reports a position that this log can continue from,
-    // whichever snapshot brought it there (T50).
+    // Resume replication as soon as the peer reports a position that the leader's log can continue from. It does not
+    // matter which snapshot brought the peer to that position (T50).
     setProgress(state, from, toReplicate(known));
   } else setProgress(state, from, known);
   if (after !== undefined && maybeCommit(state)) replicateToAll(state);
@@ -420,7 +431,8 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
 function handleRefused(state: State, message: MessageOf<"appendResponse"> & { ok: false }): void {
   const { log } = state;
   const progress = progressOf(state, message.from);
-  // The hint is the peer's last entry that may match. Skip our own entries of later terms as well.
+  // `hint` is the peer's last entry that may match the leader's log. Search back from there, skipping the leader's
+  // entries whose terms are later than the hint's.
   const candidate = log.findConflictByTerm(message.hint.index, message.hint.term);
   const after = refused(progress, message.rejected, candidate.index);
   if (after === undefined) return;
@@ -428,9 +440,7 @@ function handleRefused(state: State, message: MessageOf<"appendResponse"> & { ok
   replicate(state, message.from, true);
 }
 
-/**
- * Called when the leader's own entries become durable, so that they count towards the quorum (P6).
- */
+/** Called when the leader's own entries have become durable. Only then do they count towards a quorum (P6). */
 export function handleOwnProgress(state: State): void {
   leaderRole(state).outpacedTicks = 0;
   if (maybeCommit(state)) replicateToAll(state);
@@ -469,7 +479,10 @@ export function handleUnreachable(state: State, peer: NodeId): void {
   if (progress?.state === "replicate") setProgress(state, peer, toProbe(progress));
 }
 
-/** The peer is still receiving or verifying the snapshot: the transfer may take as long as it needs (T47). */
+/**
+ * Restarts the timeout of a snapshot transfer, because the peer is still receiving or verifying the file. A transfer
+ * that makes progress may take any length of time (T47).
+ */
 export function handleSnapshotProgress(state: State, to: NodeId): void {
   if (state.role.kind !== "leader") return;
   const progress = state.role.progress.get(to);
@@ -481,8 +494,8 @@ export function handleSnapshotSent(state: State, to: NodeId, ok: boolean): void 
   const progress = state.role.progress.get(to);
   if (progress?.state !== "snapshot") return;
   const probe = toProbe(progress);
-  // Even a fully transferred snapshot is not installed yet. Pause until the peer responds with its
-  // log position.
+  // Even after a successful transfer, the peer may not have installed the snapshot yet. Pause replication until the
+  // peer reports its log position.
   setProgress(
     state,
     to,
@@ -514,8 +527,8 @@ export function addRead(state: State, read: { readonly id: ReadId; readonly orig
 }
 
 /**
- * Starts a round for the waiting reads, but only once an entry of this term is committed. Until then the leader may not
- * know of every acknowledged write (T28), not even in a cluster of one (T29).
+ * Starts a heartbeat round to confirm the waiting reads, but only once an entry of this term is committed. Until then
+ * the leader may not know of every acknowledged write (T28), even in a single-node cluster (T29).
  */
 export function maybeBeginReads(state: State): void {
   const role = leaderRole(state);
@@ -534,7 +547,10 @@ function maybeConfirmReads(state: State): void {
   }
 }
 
-/** Starts a transfer to `to`, or to the most up-to-date voter. Ignored unless `to` is another voter (thesis §3.10). */
+/**
+ * Starts a leadership transfer to `to`, or by default to the most up-to-date voter (thesis §3.10). Does nothing if the
+ * target is this node or is not a voter.
+ */
 export function transfer(state: State, to: NodeId | undefined): void {
   const role = leaderRole(state);
   const target = to ?? mostUpToDatePeer(state);
@@ -545,7 +561,7 @@ export function transfer(state: State, to: NodeId | undefined): void {
   if (!maybeFinishTransfer(state)) replicate(state, target, true);
 }
 
-/** Tells the successor to campaign once it holds the whole log (T12). */
+/** Tells the target of a leadership transfer to campaign, once the target has the leader's whole log (T12). */
 function maybeFinishTransfer(state: State): boolean {
   const role = leaderRole(state);
   if (role.transfer === undefined) return false;
@@ -568,7 +584,10 @@ function mostUpToDatePeer(state: State): NodeId | undefined {
   return best?.id;
 }
 
-/** Appends the configuration that `change` leads to, or returns why not (§6). DESIGN.md lists the rules R1 to R9. */
+/**
+ * Appends the configuration that results from `change`, or returns the reason for refusing the change (§6). DESIGN.md
+ * lists the membership rules R1 to R9.
+ */
 export function proposeConfiguration(
   state: State,
   { id, change }: { readonly id: ProposalId; readonly change: ConfigurationChange },
@@ -587,15 +606,15 @@ export function proposeConfiguration(
   return undefined;
 }
 
-/** Whether a learner keeps up, so that it would not delay commits as a voter (R7, T43). */
+/** Whether a learner is close enough to the leader's log that promoting it would not delay commits (R7, T43). */
 export function hasCaughtUp({ progress, earlierCommit }: Leader, id: NodeId): boolean {
   const known = progress.get(id);
   return known?.state === "replicate" && known.match >= earlierCommit;
 }
 
 /**
- * Appends a configuration entry. It takes effect immediately: the leader replicates to its members
- * and counts them in quorums (R2).
+ * Appends a configuration entry. The new configuration takes effect immediately: the leader replicates to the new set
+ * of members, and computes quorums from the new voters (R2).
  */
 function appendConfiguration(
   state: State,
@@ -613,8 +632,9 @@ function appendConfiguration(
 }
 
 /**
- * Continues a membership change, after every event: a leader leaves a committed joint configuration (R3, T36, T37), and
- * hands over and steps down if the committed configuration does not name it as a voter (R6).
+ * Called after every event to continue a membership change. Once a joint configuration is committed, the leader appends
+ * the final configuration (R3, T36, T37). If the leader is not a voter in the committed final configuration, it
+ * transfers leadership and steps down (R6).
  */
 export function continueMembershipChange(state: State): void {
   const role = leaderRole(state);
@@ -623,7 +643,7 @@ export function continueMembershipChange(state: State): void {
   if (outgoing.length === 0 && voters.includes(self)) return;
   if (!log.isConfigurationCommitted || log.committed < role.opened) return;
   if (outgoing.length > 0) {
-    // A successor must hold the whole log, so nothing is appended during a transfer.
+    // Append nothing during a leadership transfer, because the successor must catch up with the whole log.
     if (role.transfer === undefined) appendConfiguration(state, leaveJoint(log.configuration));
     return;
   }

@@ -38,7 +38,7 @@ export class RaftLog {
   #applied: Index;
   #configurations: ConfigurationAt[];
 
-  /** @throws {InvariantViolation} if the parts recovered from disk do not fit each other. */
+  /** @throws {InvariantViolation} if the base, entries and indexes recovered from disk are inconsistent. */
   constructor(base: SnapshotMeta, entries: readonly Entry[], reached: { committed: Index; applied: Index }) {
     this.#base = base;
     this.#configurations = [{ index: base.configurationIndex, configuration: base.configuration }];
@@ -143,14 +143,16 @@ export class RaftLog {
     return this.entry(at)?.chain;
   }
 
-  /** Whether this log holds the entry `id`, and so by log matching all entries before it (§5.3). */
+  /**
+   * Whether this log has the entry `id`. If so, it also has all earlier entries, by the log matching property (§5.3).
+   */
   matches(id: EntryId): boolean {
     return this.termAt(id.index) === id.term;
   }
 
   /**
-   * Returns the latest position up to `from` whose term is at most `limit`, which is the last one
-   * where two logs may agree. This skips a whole conflicting term per round trip (§5.3, last
+   * Returns the latest position up to `from` whose term is at most `limit`. No later position can match a peer's log
+   * that has term `limit` at `from`. Searching by term skips a whole conflicting term in one round trip (§5.3, last
    * paragraph).
    */
   findConflictByTerm(from: Index, limit: Term): EntryId {
@@ -199,7 +201,7 @@ export class RaftLog {
     return entry;
   }
 
-  /** Drops the entries from `from` on, with their configurations. */
+  /** Drops the entries from index `from` on, and reverts any configuration changes among them. */
   truncateFrom(from: Index): void {
     assert(from > this.#committed, "log: a committed entry is never truncated");
     const dropped = this.#entries.splice(from - this.#base.index - 1);
@@ -218,7 +220,7 @@ export class RaftLog {
     this.#committed = to;
   }
 
-  /** Returns the entries to apply next: committed, durable here, and about `bytesMax` bytes. */
+  /** Returns the next entries to apply, up to about `bytesMax` bytes. They are committed, and durable on this node. */
   takeUnapplied(durable: Index, bytesMax: number): readonly Entry[] {
     const limit = this.#committed < durable ? this.#committed : durable;
     if (limit <= this.#applying || bytesMax <= 0) return [];
@@ -237,7 +239,7 @@ export class RaftLog {
   appliedTo(to: Index): void {
     if (to <= this.#applied) return;
     assert(to <= this.#applying, "log: only what was handed out can have been applied");
-    // `install` has already reset the bytes of the entries that a snapshot replaced.
+    // Start no earlier than the base: `install` has already removed the entries before it from `#unappliedBytes`.
     const from = this.#applied > this.#base.index ? this.#applied : this.#base.index;
     for (let at = from; at < to; at = next(at)) {
       this.#unappliedBytes -= entryBytes(
@@ -260,8 +262,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns how far to compact the log, given a durable snapshot at `snapshot`. It keeps as many entries before the
-   * snapshot as `keep` allows (P11).
+   * Returns the index up to which the log can be compacted, given a durable snapshot at index `snapshot` (P11). The
+   * last entries before the snapshot stay in the log, within the limits in `keep`.
    */
   compactionPoint(snapshot: Index, keep: { readonly entries: number; readonly bytes: number }): Index {
     let at = snapshot;

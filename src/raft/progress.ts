@@ -1,8 +1,8 @@
 /**
  * What the leader knows about one peer's log. There are three states, as in etcd:
  *
- *   probe      The match is unknown: one append at a time, until one is accepted.
- *   replicate  The match is known: appends are pipelined, up to the limits in flight.
+ *   probe      It is unknown where the peer's log matches: one append is sent at a time, until one is accepted.
+ *   replicate  The matching position is known: appends are pipelined, up to the in-flight limits.
  *   snapshot   The peer needs entries that are gone even from the disk: nothing is sent until it has the snapshot.
  */
 
@@ -17,7 +17,7 @@ export type Progress =
 interface Common {
   /** The highest index known to be durable on the peer. */
   readonly match: Index;
-  /** The first index to send next. */
+  /** The index of the next entry to send to the peer. */
   readonly next: Index;
   /** Whether the peer has answered since the last quorum check. */
   readonly active: boolean;
@@ -31,7 +31,10 @@ interface Inflight {
   readonly bytes: number;
 }
 
-/** At the beginning of a term nothing is known about a peer. The leader tries the end of its own log first. */
+/**
+ * The progress of a peer whose log is still unknown. The first append assumes that the peer's log ends at `last`, like
+ * the leader's.
+ */
 export function initialProgress(last: Index): Progress {
   return {
     state: "probe",
@@ -55,8 +58,8 @@ export function isPaused(progress: Progress, max: { messages: number; bytes: num
 }
 
 /**
- * Recomputed on each call, because a stored total could go stale when the peer's state changes
- * (T23).
+ * Sums the sizes of the unacknowledged appends. The sum is not cached, because a cached total could go stale when the
+ * peer's state changes (T23).
  */
 export function inflightBytes(inflight: readonly Inflight[]): number {
   let bytes = 0;
@@ -70,7 +73,7 @@ export function sent(progress: Progress, inflight: Inflight, commit: Index): Pro
     case "probe":
       return { ...progress, sentCommit, paused: true };
     case "replicate":
-      // Optimistic: the next append continues from here without waiting for the answer.
+      // Advance `next` optimistically, so that the following append does not wait for the response to this one.
       return {
         ...progress,
         sentCommit,
@@ -95,8 +98,8 @@ export function accepted(progress: Progress, match: Index): Progress | undefined
 }
 
 /**
- * The peer has refused an append whose `previous` was `rejected`. `candidate` is the latest position where both logs
- * may match. Returns undefined if the refusal is outdated.
+ * Records that the peer refused the append that followed index `rejected`. `candidate` is the latest index at which the
+ * peer's log may match the leader's. Returns undefined if the refusal is outdated.
  */
 export function refused(progress: Progress, rejected: Index, candidate: Index): Progress | undefined {
   switch (progress.state) {

@@ -1,5 +1,5 @@
 /**
- * Tracks the proposals that have no outcome yet. Each gets exactly one (I19):
+ * Tracks the proposals that have no outcome yet. Each proposal gets exactly one outcome (I19):
  *
  * - committed or superseded, when the commit index reaches the proposal's index
  * - superseded, when an entry of a later term is committed at a lower index, because terms never
@@ -27,7 +27,8 @@ export class Proposals {
   }
 
   /**
-   * Removes the proposals that the commit index `committed` decides, and returns their outcomes.
+   * Removes the proposals whose outcomes are certain now that the log is committed up to `committed`, and returns those
+   * outcomes.
    */
   takeSettled(log: RaftLog, committed: Index): readonly ProposalOutcome[] {
     if (this.#pending.length === 0) return [];

@@ -97,8 +97,8 @@ export class Raft {
   #configuration: Configuration;
 
   /**
-   * @throws {RangeError} if a setting cannot work.
-   * @throws {InvariantViolation} if what was recovered contradicts itself.
+   * @throws {RangeError} if a setting is invalid.
+   * @throws {InvariantViolation} if the state recovered from disk is inconsistent.
    */
   constructor(options: RaftOptions) {
     validateSettings(options.settings);
@@ -146,7 +146,7 @@ export class Raft {
 
   /**
    * Processes one event.
-   * @throws {InvariantViolation} only. The node must then stop.
+   * @throws {InvariantViolation} if an invariant is broken. The node must then stop. No other error is thrown.
    */
   step(event: Event): void {
     const state = this.#state;
@@ -208,10 +208,10 @@ export class Raft {
   }
 
   /**
-   * Returns the work to do now, each item once. The caller does all of it, in the order of the fields. Work caused by
-   * several events is combined into one write and one round of reads.
-   * @param applyBytesMax limits the entries to apply, for a state machine that is slower than the log. Unless it is 0,
-   *   at least one entry is returned. The rest follows with later calls.
+   * Returns the work that has accumulated since the last call. The caller must do all of it, in the order of the fields
+   * of `Ready`. Work caused by several events is combined into one log write and one heartbeat round for reads.
+   * @param applyBytesMax limits the size of the entries in `apply`, for a state machine that is slower than the log.
+   * Unless the limit is 0, one entry is returned even if it is larger. Later calls return the remaining entries.
    */
   ready(applyBytesMax: number = Number.POSITIVE_INFINITY): Ready {
     const state = this.#state;
@@ -303,12 +303,18 @@ export class Raft {
     return from === undefined ? undefined : { from, bytesMax: settings.retainedBytesMax };
   }
 
-  /** False on a joining node that has not received a configuration yet: a snapshot must contain one. */
+  /**
+   * False on a joining node that has not applied a configuration yet, because every snapshot must contain a
+   * configuration.
+   */
   get mayTakeSnapshot(): boolean {
     return !isNoConfiguration(this.#state.log.appliedConfiguration);
   }
 
-  /** Whether this node leads but refuses proposals, because it is handing over. */
+  /**
+   * Whether this node is the leader but refuses proposals, because it is transferring leadership or leaving the
+   * cluster.
+   */
   get transferring(): boolean {
     return isHandingOver(this.#state);
   }
@@ -376,7 +382,10 @@ export class Raft {
     this.#dispatch(message);
   }
 
-  /** Enters the higher term if the message calls for that. Returns false if the message is to be ignored. */
+  /**
+   * Handles a message from a later term, usually by becoming a follower in that term. Returns false if the message must
+   * be ignored.
+   */
   #handleHigherTerm(message: Message): boolean {
     const state = this.#state;
     switch (message.kind) {
@@ -398,17 +407,17 @@ export class Raft {
   }
 
   /**
-   * Handles a message from an earlier term. It changes no state, but some senders get a reply so
-   * that they learn of the higher term.
+   * Handles a message from an earlier term. Such a message changes no state, but some kinds get a reply so that the
+   * sender learns of the current term.
    */
   #handleStale(message: Message): void {
     const state = this.#state;
     switch (message.kind) {
       case "append":
       case "heartbeat": {
-        // A stale leader must learn of our term, or it could never be replaced (T07). The sender
-        // may have become the leader of our term since, so reject index 0, which it cannot mistake
-        // for the rejection of a current append.
+        // Reply so that a stale leader learns of the current term. Otherwise that leader might never be replaced (T07).
+        // The sender may since have become leader of the current term. The reply therefore rejects index 0, which the
+        // sender cannot mistake for the rejection of a current append.
         return send(state, message.from, {
           kind: "appendResponse",
           ok: false,
@@ -467,7 +476,7 @@ export class Raft {
   }
 }
 
-/** A snapshot of the core's state, for observers. */
+/** A copy of the Raft state at one point in time, for observers. */
 export interface RaftStatus {
   readonly self: NodeId;
   readonly role: RoleKind;
@@ -485,7 +494,9 @@ export interface RaftStatus {
   readonly configurationIndex: Index;
   /** The learners that may be promoted (R7). Empty unless this node is the leader. */
   readonly caughtUp: readonly NodeId[];
-  /** Whether this leader is handing over, for a transfer or because it leaves the cluster. */
+  /**
+   * Whether this leader is giving up leadership, because a transfer was requested or because it is leaving the cluster.
+   */
   readonly transferring: boolean;
   /** Whether this leader has committed an entry of its term, and so may answer reads. */
   readonly opened: boolean;
@@ -527,7 +538,9 @@ function isWaiting({ log, self }: State, role: State["role"]): role is Exclude<S
   return role.kind !== "leader" && isVoter(log.configuration, self);
 }
 
-/** Drops the log before a durable snapshot, except for a tail that helps slow followers (§7, P11). */
+/**
+ * Drops the entries that a durable snapshot covers, except for the last few, which slow followers may need (§7, P11).
+ */
 function compact(state: State, snapshot: SnapshotMeta): void {
   const { log, role, settings } = state;
   if (state.snapshot !== undefined && snapshot.index <= state.snapshot.index) return;
@@ -544,8 +557,8 @@ function compact(state: State, snapshot: SnapshotMeta): void {
     bytes: settings.trailingBytesMax,
   });
   if (at <= log.base.index) return;
-  // The log of a joined node starts without a configuration. Do not compact before its first one,
-  // or the node would have none after a restart.
+  // The log of a node that joined the cluster starts without a configuration. Do not compact to a position before the
+  // first configuration entry, or the node would have no configuration after a restart.
   if (isNoConfiguration(log.metaAt(at).configuration)) return;
   if (role.kind === "leader") retainForPeers(state, role, at);
   log.compactTo(at);
@@ -579,7 +592,7 @@ function checkInvariants({ log, durability, role, term, vote, self, snapshot }: 
   if (role.kind === "candidate") assert(vote === self, "invariant: a candidate voted for itself");
 }
 
-/** @throws {RangeError} naming the first setting that cannot work. */
+/** @throws {RangeError} if a setting is invalid. The message names the first such setting. */
 function validateSettings(settings: RaftSettings): void {
   for (const [name, value] of Object.entries(settings)) {
     const mayBeZero =

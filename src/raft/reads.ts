@@ -26,7 +26,7 @@ export class ReadRounds {
   #number = 0;
   #answered = new Map<NodeId, number>();
 
-  /** The latest round, which heartbeats carry; 0 before the first. */
+  /** The number of the latest round, which is sent in every heartbeat; 0 before the first round. */
   get number(): number {
     return this.#number;
   }
@@ -36,7 +36,8 @@ export class ReadRounds {
   }
 
   /**
-   * Starts a round for all waiting reads unless one is in progress. Returns true if it did: heartbeats must be sent.
+   * Starts a round for all waiting reads, unless a round is in progress. Returns true if a round was started, in which
+   * case the caller must send heartbeats.
    */
   maybeBegin(committed: Index): boolean {
     if (this.#round !== undefined || this.#waiting.length === 0) return false;
@@ -46,7 +47,7 @@ export class ReadRounds {
     return true;
   }
 
-  /** A peer answered a heartbeat. That confirms `round` and all earlier ones. */
+  /** Records a peer's response to a heartbeat. The response counts for `round` and for all earlier rounds. */
   answered(peer: NodeId, round: number): void {
     if (round > (this.#answered.get(peer) ?? 0)) this.#answered.set(peer, round);
   }

@@ -27,19 +27,19 @@ export interface State {
   term: Term;
   vote: NodeId | undefined;
   role: Role;
-  /** The first pre-vote that this node has granted for a term, and how many ticks ago. */
+  /** The candidate to which this node granted its pre-vote for `term`, and the ticks since the first such grant. */
   support: { readonly to: NodeId; readonly term: Term; ticks: number } | undefined;
   /** The latest durable snapshot of this node. */
   snapshot: SnapshotMeta | undefined;
   /** Bytes of this leader's proposals that are not committed. */
   uncommittedBytes: number;
   /**
-   * An offset added to the id of each forwarded read. It is random for each process, because ids
-   * restart with the process, and a late response to the previous process must not match a new read
+   * An offset added to the id of each read that is forwarded to the leader. The offset is random for each process,
+   * because read ids start again after a restart, and a late response to the previous process must not match a new read
    * (T30).
    */
   readonly forwardedBase: number;
-  /** The contents of the next Ready. */
+  /** This field and the following ones collect the output of the next `Raft.ready` call. */
   readonly reads: ConfirmedRead[];
   readonly readsFailed: ReadId[];
   readonly sendSnapshot: { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
@@ -64,8 +64,8 @@ interface PreCandidate {
   readonly kind: "preCandidate";
   readonly votes: Map<NodeId, boolean>;
   /**
-   * Whether this node has yielded to another pre-candidate. Grants in this round then no longer
-   * count.
+   * Whether this node has yielded to another pre-candidate. If so, the pre-votes that it receives in this round are
+   * ignored.
    */
   hasYielded: boolean;
   ticks: number;
@@ -90,24 +90,21 @@ export interface Leader {
   readonly kind: "leader";
   readonly progress: Map<NodeId, Progress>;
   /**
-   * The backlogs of the peers that lack compacted entries, or will lack them after the snapshot
-   * that they are receiving.
+   * The compacted entries kept for each peer that lacks them. This includes a peer that is receiving a snapshot, and
+   * will need the entries after that snapshot.
    */
   readonly backlogs: Map<NodeId, Backlog>;
   readonly reads: ReadRounds;
-  /** The first entry of the term. No read is answered before it is committed (§8). */
+  /** The index of the first entry of this leader's term. No read is answered until that entry is committed (§8). */
   readonly opened: Index;
   heartbeatTicks: number;
   quorumTicks: number;
   commitTicks: number;
-  /**
-   * The commit index at the latest quorum check. A learner whose log reaches it counts as caught up
-   * (R7).
-   */
+  /** The commit index at the latest quorum check. A learner whose log reaches this index counts as caught up (R7). */
   earlierCommit: Index;
   /**
-   * The number of ticks for which a voter's log has been ahead of this leader's disk, with no local
-   * write completing.
+   * For how many ticks another voter has had more entries on disk than this leader. The count restarts whenever one of
+   * the leader's own writes completes.
    */
   outpacedTicks: number;
   transfer: Transfer | undefined;
@@ -172,8 +169,8 @@ export function hasLiveLeader(state: State): boolean {
 }
 
 /**
- * Whether this leader refuses proposals: during a transfer, or because the configuration in force removes it (R6). It
- * would never learn the outcome of later proposals, since nobody replicates to a removed node.
+ * Whether this leader refuses proposals, because it is transferring leadership or because the active configuration
+ * removes it (R6). A removed leader would never learn the outcome of later proposals, since no node replicates to it.
  */
 export function isHandingOver({ role, log, self }: State): boolean {
   return role.kind === "leader" && (role.transfer !== undefined || !isVoter(log.configuration, self));
@@ -203,9 +200,9 @@ export function traceRole(state: State, why: string): void {
 }
 
 /**
- * A disk counts as stalled after a write has been pending for this many election timeouts (3 s by
- * default). Many disks occasionally take a second to sync, and a write that just misses one sync
- * also waits for the next.
+ * A disk counts as stalled after a write has been pending for this many election timeouts (3 s by default). The limit
+ * is generous because many disks occasionally take a second to sync, and a write that arrives during one sync also
+ * waits for the next.
  */
 const STALL_TIMEOUTS = 10;
 

@@ -13,7 +13,7 @@ export type Term = number & { readonly [brand]: "Term" };
 export type Index = number & { readonly [brand]: "Index" };
 /** The name of a node: 1 to 32 characters from `a-z 0-9 -`. A cluster never reuses an id. */
 export type NodeId = string & { readonly [brand]: "NodeId" };
-/** Chosen by the caller of the core, unique within a process. */
+/** Identifies a proposal. The caller of `Raft.step` chooses the id, which must be unique within the process. */
 export type ProposalId = number;
 /** One attempt at a linearizable read. Unique within a process: a retry needs a new id. */
 export type ReadId = number;
@@ -48,7 +48,10 @@ export type EntryBody =
 export interface HardState {
   readonly term: Term;
   readonly vote: NodeId | undefined;
-  /** A lower bound of the commit index. It is only written along with other changes (P8). */
+  /**
+   * A lower bound of the commit index. The stored value may lag, because it is written only along with other changes
+   * (P8).
+   */
   readonly commit: Index;
 }
 
@@ -72,7 +75,7 @@ export interface Member {
   readonly api: string;
 }
 
-/** Neither the id nor the data directory of a removed node can come back (R9). */
+/** A former member. Its id and its data directory (`incarnation`) can never rejoin the cluster (R9). */
 export type RemovedMember = Pick<Member, "id" | "incarnation">;
 
 /**
@@ -83,14 +86,13 @@ export interface Configuration {
   readonly voters: readonly NodeId[];
   readonly outgoing: readonly NodeId[];
   readonly learners: readonly NodeId[];
-  /** All nodes named above, sorted by id. */
+  /** The voters, outgoing voters and learners, sorted by id. */
   readonly members: readonly Member[];
   /** All former members, sorted by id. */
   readonly removed: readonly RemovedMember[];
   /**
-   * The cluster version, which every member supports and which determines what the log may contain
-   * (see `src/base/versions.ts`). Absent in the first version, which predates this field. It never
-   * decreases.
+   * The cluster version: a protocol version that every member supports, which determines what the log may contain (see
+   * `src/base/versions.ts`). The version never decreases. The field is absent in the first version, which predates it.
    */
   readonly version?: number;
 }
@@ -108,18 +110,18 @@ export interface ConfigurationChange {
   readonly remove: readonly NodeId[];
   /** Members with new addresses. Id and incarnation stay the same. */
   readonly move: readonly Member[];
-  /** The next version of the cluster. */
+  /** The cluster version to upgrade to. */
   readonly version?: number;
 }
 
 export interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's term. In a pre-vote request and its grant, the term of the election that would follow. */
+  /** The sender's term. A pre-vote request and a granted pre-vote carry the term of the proposed election instead. */
   readonly term: Term;
 }
 
-/** "Would you vote for me?" The receiver changes nothing (thesis §9.6). */
+/** Asks whether the receiver would vote for the sender. The request changes no term or vote (thesis §9.6). */
 type RequestPreVote = Envelope & { readonly kind: "requestPreVote"; readonly last: EntryId };
 type PreVoteResponse = Envelope & { readonly kind: "preVoteResponse"; readonly granted: boolean };
 
@@ -134,7 +136,10 @@ type RequestVote = Envelope & {
 };
 type VoteResponse = Envelope & { readonly kind: "voteResponse"; readonly granted: boolean };
 
-/** AppendEntries (§5.3). `previousChain` proves that both logs are equal up to `previous`. */
+/**
+ * AppendEntries (§5.3). `previousChain` is the chain hash at `previous`, with which the follower verifies that its log
+ * equals the leader's up to that entry.
+ */
 type Append = Envelope & {
   readonly kind: "append";
   readonly previous: EntryId;
@@ -153,7 +158,10 @@ type AppendResponse = Envelope & { readonly kind: "appendResponse" } & (
       }
   );
 
-/** Keeps followers from campaigning, and confirms reads by the number of their round (thesis §6.4). */
+/**
+ * Keeps followers from campaigning. The response echoes `round`, which confirms the sender's leadership for the
+ * linearizable reads of that round (thesis §6.4).
+ */
 type Heartbeat = Envelope & {
   readonly kind: "heartbeat";
   /**
@@ -180,8 +188,8 @@ type ReadIndexResponse = Envelope & { readonly kind: "readIndexResponse"; readon
         readonly ok: true;
         readonly index: Index;
         /**
-         * The application's time on the leader when the response was sent. The Raft core only
-         * passes it on.
+         * The cluster time on the leader when the response was sent. Raft does not use the value, and only passes it to
+         * the caller.
          */
         readonly time?: number;
       }
@@ -246,7 +254,7 @@ export function entryBytes(entry: EntryBody): number {
   return entry.kind === "command" ? 64 + entry.data.length : 64;
 }
 
-/** The chain hash of an entry, given that of the one before it. */
+/** Returns the chain hash of an entry, given the chain hash of the previous entry. */
 export function chainHash(previous: Hash52, id: EntryId, body: EntryBody): Hash52 {
   switch (body.kind) {
     case "noop":
@@ -258,7 +266,7 @@ export function chainHash(previous: Hash52, id: EntryId, body: EntryBody): Hash5
   }
 }
 
-/** Nested lists in a fixed order, so that equal configurations have equal JSON. */
+/** Converts a configuration to nested arrays in a fixed order, so that equal configurations have equal JSON. */
 function canonical(configuration: Configuration): unknown {
   const { voters, outgoing, learners, members, removed, version } = configuration;
   const all = members.map((m) => [m.id, m.incarnation, m.peer, m.api]);

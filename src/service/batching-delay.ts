@@ -1,33 +1,39 @@
 /**
- * Group commit under load: decides when the waiting writes are sent as the next bundle.
- *
- * A bundle usually becomes one log entry, and an entry with sixty increments costs a node about as much as an entry with one.
- * Without a delay, concurrent callers split into two groups: one group's entry is in flight while the other group's writes queue
- * up. So after a large bundle, the next bundle waits for the previous results, and then until about as many writes have arrived
- * again. With 64 callers on two CPUs this makes one entry instead of two, and saves 20% of the work per increment.
- *
- * There is no delay after a small bundle, or behind an entry that is slow to commit, as on a slow network.
+ * Group commit under load: decides when the waiting writes are sent as the next bundle (batch of writes).
+ * ¶ A bundle usually becomes one log entry, and an entry with sixty increments costs a node about as much as an entry
+ * with one. Without a delay, concurrent callers split into two groups: one group's entry is in flight while the other
+ * group's writes queue up. So after a large bundle, the next bundle waits for the previous results, and then until it
+ * is about as large as the previous bundle. With 64 callers on two CPUs, the delay produces one entry instead of two,
+ * and saves 20% of the work per increment.
+ * ¶ There is no delay after a small bundle, or when the previous entry is slow to commit, as on a slow network.
  */
 
-/** The next bundle is delayed only after a bundle with at least this many writes. */
+/** The next batch of writes is delayed only if the previous batch had at least this many writes. */
 const LARGE_BUNDLE = 16;
-/** The delay ends when this fraction of the previous bundle's size is waiting. Waiting for the full size would always time out. */
+/**
+ * The delay ends when the number of waiting writes reaches this fraction of the previous batch's size. Waiting for the
+ * full size would always time out.
+ */
 const ENOUGH_FRACTION = 15 / 16;
-/** Maximum wait for the previous bundle's answers, ms. */
+/** The next batch of writes waits at most this many ms for the results of the previous batch. */
 const FLIGHT_MS_MAX = 10;
-/** Maximum wait for enough writes after that, ms. */
+/** After waiting for the previous batch's results, the next batch waits at most this many ms for more writes. */
 const FILL_MS_MAX = 5;
-/** After this many ms the previous bundle no longer predicts the load. */
+/** A batch sent this many ms ago no longer indicates the current load, and causes no delay. */
 const STALE_MS = 100;
 
 export class BatchingDelay {
-  /** Writes in the latest bundle. */
+  /** The number of writes in the batch that was sent last. */
   #latestSize = 0;
   #sentMs = 0;
-  /** When the previous bundle stopped delaying the next one, which since then only waits for more writes. */
+  /** When the wait for the previous batch's results ended, and the wait for more writes began. */
   #readyMs: number | undefined;
 
-  /** @param writes the size of the bundle; 0 if it was full, because the writes that did not fit need no delay. */
+  /**
+   * Records that a batch was sent.
+   * @param writes the number of writes in the batch. Pass 0 for a full batch, so that the writes that did not fit are
+   * not delayed.
+   */
   sent(writes: number, nowMs: number): void {
     this.#latestSize = writes;
     this.#sentMs = nowMs;

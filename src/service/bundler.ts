@@ -1,4 +1,4 @@
-/** Batches writes into bundles, and gives each caller its own result. */
+/** Collects concurrent writes into batches, called bundles, and gives each caller its own result. */
 
 import {
   type Bundle,
@@ -12,7 +12,10 @@ import {
 import { BatchingDelay } from "./batching-delay.ts";
 import type { BundleResult, WriteResult } from "./types.ts";
 
-/** The maximum number of commands in a bundle. The receiving thread needs time for other work between two bundles. */
+/**
+ * The maximum number of commands in a bundle (batch of writes). The limit lets the receiving thread do other work
+ * between two bundles.
+ */
 const COMMANDS_MAX = 256;
 /** A bundle is full as soon as it reaches this many bytes. */
 const BYTES_MAX = 262_144;
@@ -35,7 +38,9 @@ export type SubmitBundle = (
   isFull: boolean,
 ) => void | Promise<void>;
 
-/** How often a delayed bundle is rechecked if no new write arrives, ms. */
+/**
+ * While a batch of writes is being delayed and no new write arrives, the delay is rechecked at this interval, in ms.
+ */
 const RECHECK_MS = 5;
 
 export class Bundler {
@@ -47,10 +52,10 @@ export class Bundler {
   readonly #delay = new BatchingDelay();
   /** The number of submitted bundles that have no result yet. */
   #inFlight = 0;
-  /** Commands in the latest bundle. */
+  /** The number of commands in the bundle that was submitted last. */
   #latestSize = 0;
   #isScheduled = false;
-  /** Whether a full bundle was submitted and has not been accepted yet. */
+  /** Whether a full bundle has been submitted, and the receiver is not yet ready for the next one. */
   #isSubmitting = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -74,12 +79,13 @@ export class Bundler {
   writeAll(bundle: Bundle): Promise<BundleResult> {
     return new Promise((resolve) => {
       const tickets = this.#combiner.join(bundle);
-      // A run of identical adds costs as much as one command, so the size is counted in items.
+      // Measure the size in items, not commands. Identical adds to one counter are merged into one item, which costs as
+      // much as a single command.
       this.#enqueue((result) => resolve(extractBundleResult(result, bundle, tickets)), this.#combiner.items);
     });
   }
 
-  /** @param size the number of commands in the open bundle. */
+  /** @param size the size of the bundle that is being filled, which is compared with `COMMANDS_MAX`. */
   #enqueue(callback: ResultCallback, size: number): void {
     this.#callbacks.push(callback);
     if (size >= COMMANDS_MAX || this.#combiner.bytes >= BYTES_MAX) this.#full.push(this.#closeBundle());
@@ -93,8 +99,8 @@ export class Bundler {
   }
 
   /**
-   * Schedules a check for the end of this turn of the event loop, when all of the turn's writes have arrived. With a single caller,
-   * the check runs at once.
+   * Schedules `#check`, which decides whether to send a bundle, for the end of this event loop turn. By then all of the
+   * turn's writes have arrived. If there seems to be only one caller, `#check` runs in a microtask instead.
    */
   #scheduleCheck(): void {
     if (this.#isScheduled) return;
@@ -134,7 +140,8 @@ export class Bundler {
     this.#latestSize = bundle.commands;
     const onResult = (result: BundleResult): void => {
       this.#inFlight -= 1;
-      // No check is scheduled here. The next write triggers one, and by then the other callers have written again too.
+      // Do not schedule `#check` here. The next write schedules it, and by the time it runs, the other callers of this
+      // bundle have sent their next writes too.
       for (const callback of callbacks) callback(result);
     };
     await this.#submit(bundle, onResult, isFull);

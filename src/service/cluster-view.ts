@@ -1,7 +1,7 @@
 /**
- * What a node knows about its cluster, readable synchronously in every thread. The main thread pushes the view to the front-end
- * threads when it changes, so values that change all the time (indexes, the age of the state, clocks) do not belong in it: they would
- * wake an idle node.
+ * The cluster view is what a node knows about its cluster. Every thread can read it synchronously, because the main
+ * thread pushes each change to the front-end threads. Values that change constantly (log indexes, the age of the state,
+ * clocks) do not belong in the view, because pushing them would keep waking an idle node.
  */
 
 import type { Configuration, NodeId } from "../raft/index.ts";
@@ -18,7 +18,7 @@ export interface ClusterView {
   readonly settingsChanged: number;
 }
 
-/** Gives access to the current view, and notifies subscribers of changes. */
+/** Gives access to the current `ClusterView`, and notifies subscribers when it changes. */
 export class ClusterWatch {
   readonly #read: () => ClusterView;
   readonly #listeners: Set<(view: ClusterView) => void> = new Set();
@@ -32,7 +32,7 @@ export class ClusterWatch {
     return this.#read();
   }
 
-  /** Notifies the subscribers, unless the view is the same as at the last call. */
+  /** Notifies the subscribers if the `ClusterView` has changed since the last call. */
   publish(): void {
     const view = this.#read();
     if (this.#published !== undefined && isSameView(view, this.#published)) return;
@@ -46,7 +46,7 @@ export class ClusterWatch {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves with the first view that satisfies `condition`, or with the current view after `timeoutMs`. */
+  /** Resolves with the first `ClusterView` that satisfies `condition`, or with the current one after `timeoutMs`. */
   async until(condition: (view: ClusterView) => boolean, timeoutMs: number): Promise<ClusterView> {
     const current = this.view;
     if (timeoutMs <= 0 || condition(current)) return current;
@@ -64,7 +64,10 @@ export class ClusterWatch {
   }
 }
 
-/** Runs for every batch of Raft events, so configurations, which are immutable, are compared by identity. */
+/**
+ * Compares configurations by identity, which works because they are immutable. A deep comparison would be too slow,
+ * since this function runs for every batch of Raft events.
+ */
 function isSameView(a: ClusterView, b: ClusterView): boolean {
   return (
     a.state === b.state &&

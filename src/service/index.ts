@@ -15,7 +15,7 @@
  * | upgrade-gate.ts | refuses commands that need a later cluster version |
  * | time-zones.ts | the current hour, day or month in a time zone |
  */
-/** Re-exported for callers, whose requests refer to members. */
+/** Re-exported because membership requests use these types and functions. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
 export { Bundler, resultOf } from "./bundler.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";

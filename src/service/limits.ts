@@ -5,9 +5,9 @@ import type { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
 import { hash52 } from "../base/index.ts";
 
 export interface RateLimit {
-  /** 1 to 1,000,000. */
+  /** The number of requests that a client may make in each window, from 1 to 1,000,000. */
   readonly requests: number;
-  /** 1 to 86,400. */
+  /** The length of the window in seconds, from 1 to 86,400. */
   readonly seconds: number;
 }
 
@@ -26,20 +26,29 @@ export type StreamKind = "watch" | "events";
 
 export interface NodeLimits {
   /**
-   * Counts one request: for its token if it has a valid one, otherwise for its address.
+   * Counts one request against the rate limit of its token or, if it has no valid token, of its client address.
    * @param token the name of a token that has been verified.
    */
   charge(address: string, token: string | undefined): Charge | Promise<Charge>;
-  /** Reserves a slot for a stream, unless `max` are open. After a success the caller must call {@link leave}. */
+  /**
+   * Reserves a slot for a stream, unless `max` streams of this kind are open. If the result is true, the caller must
+   * later call {@link leave}.
+   */
   enter(kind: StreamKind, max: number): boolean | Promise<boolean>;
   leave(kind: StreamKind): void;
 }
 
-/** The maximum number of addresses with their own account. Further addresses share accounts until older ones expire. */
+/**
+ * The maximum number of client addresses with their own rate-limit account. Further addresses share `SHARED_ACCOUNTS`
+ * accounts until older accounts expire.
+ */
 const CLIENTS_MAX = 100_000;
 const SHARED_ACCOUNTS = 1_024;
 
-/** An IPv4 address, or the /64 network of an IPv6 address, because one machine can use all of it. */
+/**
+ * Returns an IPv4 address unchanged, and reduces an IPv6 address to its /64 network, because one machine can use every
+ * address in that network.
+ */
 export function networkOf(address: string | undefined): string {
   if (address === undefined) return "unknown";
   const mapped = /^::ffff:([0-9.]+)$/i.exec(address)?.[1];
@@ -56,7 +65,7 @@ export function networkOf(address: string | undefined): string {
     .join(":")}::/64`;
 }
 
-/** Keeps the counts in the current thread. */
+/** Enforces the limits with counts that are kept in the current thread. */
 export class OwnLimits implements NodeLimits {
   readonly #accounts: Promise<RateLimiterMemory> | undefined;
   readonly #clients: Clients | undefined;
@@ -74,7 +83,8 @@ export class OwnLimits implements NodeLimits {
   async charge(address: string, token: string | undefined): Promise<Charge> {
     const [accounts, clients] = [await this.#accounts, this.#clients];
     if (accounts === undefined || clients === undefined) throw new RangeError("there is no rate limit");
-    // Only operators create tokens, so their number needs no limit, and they never share an account.
+    // Each token has its own rate-limit account. The number of these accounts needs no limit, because only operators
+    // create tokens.
     if (token !== undefined) return await consume(accounts, `token ${token}`, "token");
     return await consume(accounts, clients.accountOf(`address ${address}`), "address");
   }

@@ -21,7 +21,7 @@ export function probeAnswer(
 
 /** Passes only on the leader. It is meant for load balancers that send all requests to the leader. */
 export function leadsCheck({ id, role, leader }: NodeStatus): Check {
-  // A former leader may still know itself as the leader, but its role is up to date.
+  // Check the role too: after a leader steps down, `leader` may still name that node, but `role` is up to date.
   const ok = role === "leader" && leader?.id === id;
   return { name: "leads", ok, detail: leader === undefined ? "no leader is known" : `${leader.id} leads` };
 }

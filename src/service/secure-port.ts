@@ -15,7 +15,10 @@ export interface SecurePortOptions {
   readonly certificate: Certificate;
   /** The time that a connection has to send its first byte and finish any TLS handshake, ms. */
   readonly handshakeMs: number;
-  /** If set, `handshakeMs` starts only with the client's first byte. */
+  /**
+   * If set, a client may stay silent indefinitely after connecting: the `handshakeMs` timeout starts with its first
+   * byte.
+   */
   readonly mayStaySilent?: true;
   /** Receives each unencrypted connection. */
   readonly onPlain: (socket: Socket) => void;
@@ -23,7 +26,10 @@ export interface SecurePortOptions {
   readonly onSecure: (socket: TLSSocket) => void;
 }
 
-/** The type of a TLS record that begins a handshake (RFC 8446, section 5.1). Neither HTTP nor Redis begins with it. */
+/**
+ * The first byte of a TLS handshake: its record type (RFC 8446, section 5.1). No HTTP request or Redis command begins
+ * with this byte.
+ */
 const HANDSHAKE = 0x16;
 
 /** Dispatches the connections of one server to `onPlain` or `onSecure`. */
@@ -80,8 +86,9 @@ export class SecurePort {
       secureContext: this.#context,
       ALPNProtocols: ["http/1.1"],
     });
-    // A TLSSocket without a tls.Server reports errors after the handshake, such as a damaged record or too many
-    // renegotiations, only with this event, and stays open (https://github.com/nodejs/node/issues/8803).
+    // A TLSSocket without a tls.Server emits only `_tlsError` for errors after the handshake, such as a damaged record
+    // or too many renegotiations. The socket stays open unless it is destroyed here
+    // (https://github.com/nodejs/node/issues/8803).
     secure.on("_tlsError", () => secure.destroy());
     secure.on("error", ignore);
     const end = (): void => void socket.destroy();
@@ -101,5 +108,5 @@ export class SecurePort {
 }
 
 function ignore(): void {
-  // `close` follows.
+  // A socket error needs no handling, because the socket's `close` event follows.
 }

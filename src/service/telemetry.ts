@@ -81,7 +81,7 @@ export const COUNTS = {
     name: "proposals_failed",
     help: "Writes that this node refused or could not tell the outcome of, other than by the rules of counters.",
   },
-  /** A lost pre-vote is not counted. */
+  /** Counts real elections only. A pre-vote that fails does not start an election. */
   elections: { name: "raft_elections", help: "Elections that this node stood for." },
   messagesSent: { name: "raft_messages_sent", help: "Messages that this node sent to its peers." },
   writesDone: { ...WRITES, outcome: "done" },
@@ -109,7 +109,7 @@ export const COUNTS = {
     name: "snapshots_failed",
     help: "Snapshots of this node that a peer did not get whole or could not use.",
   },
-  /** The threshold is {@link SLOW_WRITE_MS}. */
+  /** Counts the log writes that took longer than {@link SLOW_WRITE_MS}. */
   slowWrites: { name: "slow_disk_writes", help: "Writes to the log that took longer than half a second." },
 } satisfies Record<string, CountMetric | undefined>;
 

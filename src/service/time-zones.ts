@@ -45,7 +45,7 @@ interface CachedPeriod extends Period {
   readonly from: number;
 }
 
-/** The latest period for each `per`. */
+/** The most recently computed period for each `per`, which is a unit and a time zone, such as "day UTC". */
 const latest = new Map<string, CachedPeriod>();
 
 /** The type of {@link periodAt}. */
@@ -72,10 +72,10 @@ function findPeriod(per: string, time: number): CachedPeriod {
   const local = (at: number): string => new Date(at + offset(at)).toISOString().slice(0, characters);
   const nameAt = (at: number): string => {
     const name = local(at);
-    // The suffix marks the hour that repeats when daylight saving time ends.
+    // When daylight saving time ends, one local hour occurs twice. The second occurrence gets the suffix "b".
     return unit === "hour" && local(at - HOUR_MS) === name ? `${name}b` : name;
   };
-  // Time zones change their offset at whole minutes.
+  // Round down to the minute. This is exact, because time zones change their offset only at whole minutes.
   const from = Math.floor(time / MINUTE_MS) * MINUTE_MS;
   const name = nameAt(from);
   let [inside, outside] = [0, minutes];

@@ -3,10 +3,10 @@
 import tls from "node:tls";
 
 /**
- * Trusts the authorities in `certificates` and no others, for all connections of this thread from now on.
- * Needs Node.js 22.19 or 24.5.
- * @param certificates in PEM form.
- * @throws if one of them cannot be read.
+ * Trusts the authorities in `certificates` and no others, for all connections of this thread from now on. Needs Node.js
+ * 22.19 or 24.5.
+ * @param certificates one or more certificates in PEM format.
+ * @throws if a certificate cannot be parsed.
  */
 export function trustOnly(certificates: string): void {
   const each = certificates.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);

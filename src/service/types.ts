@@ -22,14 +22,15 @@ export interface NodeService {
    */
   write(command: Command): Promise<WriteResult>;
   /**
-   * Writes a bundle, for callers that batch and retry commands themselves. It fails at once with NO_LEADER while no leader is
-   * known. The caller must check the cluster version. `resultOf` extracts the result of each command.
+   * Submits a batch of commands, for callers that batch and retry commands themselves. The call fails at once with
+   * NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
+   * `resultOf` extracts the result of each command.
    */
   writeNow(bundle: Bundle): Promise<BundleResult>;
   /**
    * Resolves at the latest after the read timeout (3 s by default).
-   * @param minIndex waits until the state has applied this entry. With the `index` of a write's answer, a client reads
-   *   its own write from any node.
+   * @param minIndex the read waits until this log index has been applied. A client that passes the `index` from a
+   * write's result can read its own write from any node.
    */
   read(query: Query, consistency: Consistency, minIndex?: number): Promise<ReadResult>;
   /** Resolves when the change has taken effect, or at the latest after the write timeout. */
@@ -52,8 +53,8 @@ export interface NodeService {
 }
 
 /**
- * The methods of {@link NodeService} that a front-end thread passes to the main thread unchanged. To add a query, declare it above,
- * list it here, and implement it in `LocalService`.
+ * The methods of {@link NodeService} whose calls a front-end thread forwards to the main thread unchanged. To add such
+ * a method, declare it in `NodeService`, list it here, and implement it in `LocalService`.
  */
 export const FORWARDED_METHODS = [
   "changeMembership",
@@ -66,7 +67,10 @@ export const FORWARDED_METHODS = [
 
 export type ForwardedMethods = Pick<NodeService, (typeof FORWARDED_METHODS)[number]>;
 
-/** A refusal by the node, as opposed to one by the state machine. */
+/**
+ * A request failed in the node itself, for example for lack of a leader. Refusals by the state machine are reported in
+ * an `Outcome` instead.
+ */
 export interface NodeRefusal {
   readonly kind: "failed";
   readonly code: Extract<
@@ -96,7 +100,7 @@ export type WriteResult =
   | Redirect
   | NodeRefusal;
 
-/** The result of a bundle: an outcome for each item, or one redirect or refusal for the whole bundle. */
+/** The result of a batch of writes: an outcome for each item, or one redirect or refusal for the whole batch. */
 export type BundleResult =
   | {
       readonly kind: "applied";
@@ -117,8 +121,8 @@ export type ReadResult =
       readonly index: number;
       readonly term: number;
       /**
-       * 0 for a linearizable read. For a stale one, ms since this node last heard from a leader or, as leader, from a
-       * majority; undefined if it has not since it started.
+       * 0 for a linearizable read. For a stale read, the maximum age of the state in ms: the state includes everything
+       * that was committed that long ago. Undefined if the node has not caught up with a leader since it started.
        */
       readonly ageMs: number | undefined;
     }
@@ -129,7 +133,7 @@ export type MembershipRequest =
   | { readonly kind: "add"; readonly member: Member }
   | { readonly kind: "promote"; readonly id: NodeId }
   | { readonly kind: "remove"; readonly id: NodeId }
-  /** One change: the learner `by` is promoted and `id` leaves. */
+  /** Promotes the learner `by` and removes the voter `id`, in a single membership change. */
   | { readonly kind: "replace"; readonly id: NodeId; readonly by: NodeId }
   /** A member has new addresses. */
   | { readonly kind: "move"; readonly member: Member };
@@ -187,7 +191,10 @@ export interface Backup {
   release(): void;
 }
 
-/** A node's status, before the API hides the digest from callers who may not see it and adds `accessRequired`. */
+/**
+ * A node's status as the node reports it. Before responding, the API adds `accessRequired`, and hides `digest` from
+ * callers without permission to see it.
+ */
 export interface NodeStatus
   extends Omit<
       Complete<ResponseBody<"NodeStatus">>,
@@ -218,7 +225,10 @@ export interface TelemetrySource {
 }
 
 export interface FollowOptions {
-  /** The ID of the last event that the subscriber has received; undefined to get all retained events. */
+  /**
+   * The ID of the last event that the subscriber has received; undefined to get all past events that the node still
+   * has.
+   */
   readonly lastId: string | undefined;
   /** The interval at which to send status snapshots, ms; undefined for no snapshots. */
   readonly snapshotsMs: number | undefined;
@@ -226,7 +236,7 @@ export interface FollowOptions {
 
 export type TelemetryUpdate =
   | { readonly kind: "event"; readonly id: string; readonly event: ClusterEvent }
-  /** Some events after `lastId` are no longer available. The stream continues after `id`. */
+  /** Some events after the subscriber's `lastId` are no longer available. The stream continues after the event `id`. */
   | { readonly kind: "resync"; readonly id: string; readonly reason: string }
   | { readonly kind: "picture"; readonly picture: StatusSnapshot };
 

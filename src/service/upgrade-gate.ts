@@ -6,15 +6,16 @@ import type { ClusterView, ClusterWatch } from "./cluster-view.ts";
 import type { NodeService, WriteResult } from "./types.ts";
 
 const RETRY_MS = 250;
-/** The same as `holdMs` of a node (src/node/decide/events.ts), ms. */
+/** How long a command waits for a leader, in ms. The value equals the default `holdMs` in src/node/decide/events.ts. */
 const ELECTION_MS = 3_000;
 /** How long a command waits for an upgrade that is under way, ms. */
 const UPGRADE_MS = 1_000;
 
 /**
- * Wraps `write` so that a command is refused until the cluster has the version that the command needs, because an older node would
- * stop at its log entry. The check comes before bundling, so a refusal never affects other commands.
- * @param electionMs how long a command waits for a leader, as others do in the node; 0 for callers that wait themselves.
+ * Wraps `write` so that a command is refused until the cluster has the version that the command needs. An older node
+ * could not decode the command's log entry, and would stop. The version is checked before commands are batched, so a
+ * refusal never affects other commands.
+ * @param electionMs how long a command waits for a leader; 0 for callers that do their own waiting.
  */
 export function withUpgradeGate(
   cluster: ClusterWatch,
@@ -28,12 +29,12 @@ export function withUpgradeGate(
     if (isLeaderless(view)) view = await cluster.until((next) => !isLeaderless(next), electionMs);
     if (isUpgrading(view, required))
       view = await cluster.until((next) => !isUpgrading(next, required), UPGRADE_MS);
-    // Only the leader decides, because a follower may not have the latest configuration.
+    // Only the leader checks the cluster version, because a follower may not have the latest configuration.
     if (!view.isLeader) return redirectOrRefuse(view);
     version = Math.max(version, view.clusterVersion);
     return required <= version ? write(command) : upgradePending(view);
   };
-  // Not async: another promise for each increment is measurable.
+  // This function is not `async`, because an extra promise for each increment measurably slows writes.
   return (command) => {
     const required = requiredVersion(command.operation);
     return required <= version ? write(command) : checkAndWrite(command, required);
@@ -56,7 +57,7 @@ function isLeaderless({ state, leader }: ClusterView): boolean {
   return state === "running" && leader === undefined;
 }
 
-/** Whether the leader has proposed the required version, or is about to because no member is missing. */
+/** Whether the leader has proposed the required cluster version, or is about to because all members support it. */
 function isUpgrading(view: ClusterView, required: number): boolean {
   const { isLeader, clusterVersion, configuration, upgradeAwaits } = view;
   if (!isLeader || clusterVersion >= required) return false;

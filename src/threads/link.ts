@@ -1,6 +1,6 @@
 /**
- * Remote calls between two threads, in both directions. Calls and replies can be batched into one message, because a message costs
- * more than a call.
+ * Remote calls between two threads, in both directions. Several calls and replies can share one message, because
+ * posting a message costs more than adding a call to it.
  */
 
 import { inspect } from "node:util";
@@ -50,7 +50,10 @@ export class Link<Peer extends Calls<keyof Peer>> {
   #transfer: ArrayBuffer[] = [];
   #hasFailed = false;
 
-  /** @param defer schedules the sending of a message. Everything that is queued until then shares that message. */
+  /**
+   * @param defer schedules the sending of a message. All calls and replies that are queued before the message is sent
+   * become part of it.
+   */
   constructor(port: MessagePort | Worker, defer: (send: () => void) => void) {
     this.#port = port;
     this.#defer = defer;
@@ -64,8 +67,8 @@ export class Link<Peer extends Calls<keyof Peer>> {
 
   /**
    * Passes the calls of the other thread to `dispatch`, and starts to receive replies.
-   * @param onError receives whatever a call throws or rejects with, and that call gets no reply. Without it, a rejection is sent to
-   *   the caller and an exception is uncaught.
+   * @param onError receives whatever a call throws or rejects with, and that call gets no reply. Without `onError`, a
+   * rejected promise is reported to the caller, and a synchronous exception is left uncaught.
    */
   listen(dispatch: Dispatch, onError?: OnError): void {
     this.#port.on("message", (message: Message) => {
@@ -107,7 +110,10 @@ export class Link<Peer extends Calls<keyof Peer>> {
     });
   }
 
-  /** An object with one method for each of `names`, which makes that call. */
+  /**
+   * Returns an object with one method for each of `names`. Each method calls the function of that name in the other
+   * thread.
+   */
   proxy<Name extends keyof Peer & string>(names: readonly Name[]): Remote<Peer, Name> {
     const methods = names.map((name) => [
       name,
@@ -127,7 +133,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
     this.#scheduleFlush();
   }
 
-  /** Rejects all pending calls. Replies to them that still arrive are ignored. */
+  /** Rejects all pending calls. Replies to those calls that arrive later are ignored. */
   fail(error: Error): void {
     this.#hasFailed = true;
     for (const { reject } of this.#pending.values()) reject(error);
@@ -187,7 +193,10 @@ export class Link<Peer extends Calls<keyof Peer>> {
   }
 }
 
-/** Converts a thrown value to an error that can be sent to another thread. An error's `cause` may be impossible to clone. */
+/**
+ * Converts a thrown value to an error that can be sent to another thread. If the error cannot be cloned, for example
+ * because of its `cause`, only its name, message and stack are kept.
+ */
 export function toCloneableError(thrown: unknown): Error {
   if (!(thrown instanceof Error)) return new Error(inspect(thrown));
   try {

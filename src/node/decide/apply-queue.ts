@@ -1,10 +1,10 @@
 /**
- * Tracks the batches of entries that the state machine has been given and has not applied yet. It limits their number
- * and measures how long they wait, so that a stall can be detected.
- *
- * If no request is waiting for the state, as on most followers, all entries committed within one tick are applied as
- * one batch. Applying each entry separately would cost about as much as writing the log. A leader batches in the same
- * way for entries whose outcomes it has predicted.
+ * Tracks the batches of entries that the state machine has been given and has not applied yet. The queue limits the
+ * number of such batches, and measures how long they wait so that a stall can be detected.
+ * ¶ If no request is waiting for the state, as on most followers, all entries committed within one tick are applied as
+ * one batch. Applying each entry separately would cost about as much as writing the log.
+ * ¶ A leader predicts the outcomes of plain adds: it computes them from cached counter values, and responds before the
+ * state machine has applied the entry (foretelling.ts). Such entries are also applied once per tick.
  */
 
 import type { Bundle, Foresight } from "../../counter/index.ts";
@@ -14,15 +14,19 @@ import type { Effects } from "./events.ts";
 import { Foretelling, type WaitingWrites } from "./foretelling.ts";
 
 /**
- * The maximum number of batches in flight: one running, and one queued so that the worker never waits for this thread.
+ * The maximum number of batches in flight: one running, and one queued so that the state machine's worker thread never
+ * waits for the main thread.
  */
 const IN_FLIGHT_MAX = 2;
 
 interface HandOut {
   readonly nowMs: number;
-  /** False if this node's state is known to have diverged. */
+  /** False if this node's state is known to differ from the majority's. */
   readonly isStateValid: boolean;
-  /** Whether entries with predicted outcomes may be deferred to a later batch, because no request needs the state. */
+  /**
+   * Whether applying an entry may be postponed if its writes have already been answered from cached counter values.
+   * True when no request needs the state.
+   */
   readonly mayDefer: boolean;
 }
 
@@ -30,9 +34,9 @@ export class ApplyQueue {
   /** The batches in flight, oldest first, each with the indexes of its command entries. */
   readonly #inFlight: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
   #handedOut: number;
-  /** Whether a tick has passed since the last batch was handed out. */
+  /** Whether a tick has passed since the last batch was handed to the state machine. */
   #due = true;
-  /** Entries with predicted outcomes that will be applied with the next batch. */
+  /** Entries whose writes were already answered from cached counter values. They are applied with the next batch. */
   #deferred: readonly Entry[] = [];
   #isBackupPending = false;
   readonly #writes: WaitingWrites;
@@ -40,7 +44,7 @@ export class ApplyQueue {
 
   /**
    * @param applied the state machine's applied index at startup.
-   * @param foresight lets tests pass a prediction cache with less memory.
+   * @param foresight the cache of counter values from which write results are predicted. Tests pass a smaller cache.
    */
   constructor(applied: number, writes: WaitingWrites, foresight?: Foresight) {
     this.#handedOut = applied;
@@ -57,22 +61,31 @@ export class ApplyQueue {
     this.#due = true;
   }
 
-  /** Flushes deferred entries with the next batch, because a backup must contain every acknowledged write. */
+  /** Makes the next batch include all postponed entries, because a backup must contain every acknowledged write. */
   prepareBackup(): void {
     this.#isBackupPending = true;
   }
 
-  /** Starts to look up the counters of a proposed entry, so that its outcomes can be predicted at commit. */
+  /**
+   * Starts to look up the counters that a proposed entry changes, so that its writes can be answered as soon as the
+   * entry commits, before it is applied.
+   */
   proposed(items: Bundle["items"]): void {
     this.#foretelling.proposed(items);
   }
 
-  /** Responds to committed writes whose outcomes can be predicted, even while the state machine is busy. */
+  /**
+   * Responds to the committed writes whose results can be computed from cached counter values, without waiting for the
+   * state machine.
+   */
   committed(): void {
     this.#foretelling.committed(this.#handedOut);
   }
 
-  /** The last index whose writes were acknowledged before it was handed to the state machine; 0 if there is none. */
+  /**
+   * The index of the last entry that has been acknowledged to clients but not yet handed to the state machine; 0 if
+   * there is no such entry.
+   */
   get answeredAhead(): number {
     const { upTo } = this.#foretelling;
     return upTo > this.#handedOut ? upTo : 0;
@@ -83,7 +96,10 @@ export class ApplyQueue {
     return this.#foretelling.predicting;
   }
 
-  /** Returns the queries for counter values that the next predictions need. Pass the results to {@link lookupDone}. */
+  /**
+   * Returns the queries for the counter values that are needed to answer writes before they are applied. Pass the
+   * results to {@link lookupDone}.
+   */
   takeLookups(): Effects["queries"] {
     return this.#foretelling.takeLooks();
   }
@@ -93,7 +109,7 @@ export class ApplyQueue {
   }
 
   /**
-   * Whether another batch may be handed out now.
+   * Whether another batch may be handed to the state machine now.
    * @param awaited whether any request is waiting for the state.
    */
   hasRoom(awaited: boolean): boolean {
@@ -101,7 +117,8 @@ export class ApplyQueue {
   }
 
   /**
-   * Takes committed entries, and responds to the writes whose outcomes can be predicted.
+   * Takes committed entries, and responds at once to the writes whose results can be computed from cached counter
+   * values.
    * @returns the batch that the state machine has to apply now, if any.
    */
   handOut(entries: readonly Entry[], { nowMs, isStateValid, mayDefer }: HandOut): Effects["apply"] {
@@ -122,7 +139,10 @@ export class ApplyQueue {
     return { entries: all, wantOutcomes };
   }
 
-  /** Records that the state machine is to restore a snapshot at index `last`, which covers all deferred entries. */
+  /**
+   * Records that the state machine will restore a snapshot at index `last`. The snapshot covers all postponed entries,
+   * so they are dropped.
+   */
   beginRestore(last: number, nowMs: number): void {
     this.#deferred = [];
     this.#push(last, [], nowMs);

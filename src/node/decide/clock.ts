@@ -1,12 +1,11 @@
 /**
- * The cluster time, against which counters expire. It is in Unix ms, and the leader writes it into each entry.
- *
- * The time advances from the previous entry by this node's monotonic clock. It is corrected only when the wall clocks
- * of a majority of all voters agree: it jumps forward if it is behind them, and runs at half speed if it is ahead. With
- * three or more voters, no single wrong clock, not even the leader's, can expire a counter early or keep it alive.
- *
- * The clocks of unreachable voters count as unknown. If only a bare majority is reachable, the time follows its slowest
- * clock, so counters may expire late but never early.
+ * The cluster time, against which counters expire. The leader writes this time, in Unix ms, into each entry.
+ * ¶ The time advances from the previous entry by this node's monotonic clock. It is corrected only when the wall clocks
+ * of a majority of all voters agree: the cluster time jumps forward if it is behind those clocks, and runs at half
+ * speed if it is ahead. With three or more voters, no single wrong clock, not even the leader's, can expire a counter
+ * early or keep a counter alive.
+ * ¶ The clocks of unreachable voters count as unknown. If only a bare majority is reachable, the cluster time follows
+ * the slowest clock in that majority, so counters may expire late but never early.
  */
 
 import { majority, type NodeId } from "../../raft/index.ts";
@@ -57,9 +56,9 @@ export class ClusterClock {
 
   /**
    * Returns how far a node's wall clock is ahead of the cluster time, in ms; undefined if either is unknown.
-   *
-   * A node that was down applies entries long after they were written, so their times may be too old. The cluster time
-   * is therefore taken to be at least what a majority of `voters` has reached.
+   * ¶ A node that was down applies entries long after they were written, so the cluster time derived from those entries
+   * may be too early. The comparison therefore uses at least the time that a majority of the voters' clocks has
+   * reached.
    */
   aheadOf(id: NodeId, voters: readonly NodeId[], nowMs: number): number | undefined {
     const record = this.#fresh(id, nowMs);

@@ -115,7 +115,10 @@ export class ClusterChanges {
   /** Whether a message from the member arrived within the last election timeout. Always true for this node. */
   readonly isReachable = (id: NodeId): boolean => id === this.#self || this.#lastContact.isReachable(id);
 
-  /** Like `isReachable`, but false once the link has broken: a process that just died still has a recent message. */
+  /**
+   * Like `isReachable`, but false as soon as the link breaks. A peer that has just crashed would otherwise count as
+   * reachable, because its last message is recent.
+   */
   readonly #isConnected = (id: NodeId): boolean => this.isReachable(id) && !this.#unlinked.has(id);
 
   recordContact(peer: NodeId): void {
@@ -147,8 +150,8 @@ export class ClusterChanges {
   }
 
   /**
-   * Handles a member's announcement of its addresses or its request for a vote. The member repeats the announcement
-   * until the configuration matches, so it is safe to ignore one.
+   * Handles a member's announcement of its addresses, or a learner's request to be promoted (`wantsVote`). Ignoring an
+   * announcement is safe, because the member repeats it until the configuration has been updated.
    */
   announced(member: Member, wantsVote: boolean, nowMs: number): void {
     const status = this.#freeToChange();
@@ -162,7 +165,7 @@ export class ClusterChanges {
 
   /**
    * Refuses, redirects or proposes the waiting requests, and transfers leadership if this node is unfit to lead. Call
-   * it before `Raft.ready`.
+   * this method before `Raft.ready`.
    */
   advance(fitness: Fitness, nowMs: number): void {
     this.#transfers.advance();
@@ -198,7 +201,7 @@ export class ClusterChanges {
     }
   }
 
-  /** Whether the request should wait, because it will soon be clear whether the member concerned is running. */
+  /** Whether the request should wait, because it is not yet clear whether the member that it names is running. */
   #isUncertain(request: Change): boolean {
     switch (request.kind) {
       case "move":
@@ -223,13 +226,17 @@ export class ClusterChanges {
 
   #redirect(leader: NodeId): void {
     const url = memberOf(this.#raft.configuration, leader)?.api;
-    // The leader is not in this node's configuration yet. Wait until its entries bring one that includes it.
+    // The leader's address is not in this node's configuration yet. Wait until replication delivers a configuration
+    // that includes the leader.
     if (url === undefined) return;
     for (const change of this.#changes.waiting)
       this.#changes.refuse(change, { kind: "redirect", leader, url });
   }
 
-  /** Shows the outgoing Raft messages to the transfer queue, which watches for `timeoutNow`. */
+  /**
+   * Passes the outgoing Raft messages to the queue of leadership transfers, which needs to know if a `timeoutNow` was
+   * sent.
+   */
   sent(messages: readonly Message[]): void {
     this.#transfers.sent(messages);
   }
@@ -270,7 +277,8 @@ export class ClusterChanges {
     const status = this.#raft.status();
     const { leader, configuration } = status;
     if (leader === undefined) return NO_LEADER_NOW;
-    // A real request would wait until it is certain that the member is running. The plan assumes that it is.
+    // A real request would wait until the member that it names has responded very recently. A dry run does not wait,
+    // and treats every reachable member as responsive.
     const view = { ...this.#view(status), responsive: this.isReachable };
     if (leader === this.#self) return { kind: "planned", plan: planChange(view, request) };
     const url = memberOf(configuration, leader)?.api;
@@ -359,7 +367,10 @@ interface CommittedConfiguration {
 class MembershipQueue {
   #waiting: PendingChange[] = [];
   readonly #proposed: Map<ProposalId, PendingChange> = new Map();
-  /** `isOwn` is true if the entry at index `at` was proposed for this request, and false if for an earlier one. */
+  /**
+   * Committed changes that await their response. `isOwn` is false if the entry at index `at` was proposed by an earlier
+   * request for the same change.
+   */
   #completing: { readonly change: PendingChange; readonly at: number; readonly isOwn: boolean }[] = [];
   /** Proposed changes whose requests have timed out. Raft will still report their outcomes. */
   readonly #timedOut: Set<PendingChange> = new Set();
@@ -382,7 +393,10 @@ class MembershipQueue {
     return this.#proposed.size > 0;
   }
 
-  /** Whether a raise of the cluster version is in flight. Requests wait for it instead of being refused. */
+  /**
+   * Whether an upgrade of the cluster version has been proposed and is still pending. Membership requests wait for the
+   * upgrade instead of being refused.
+   */
   get isRaising(): boolean {
     return [...this.#proposed.values()].some(({ request }) => request.kind === "raise");
   }
@@ -412,7 +426,8 @@ class MembershipQueue {
   }
 
   /**
-   * Handles a request whose change is already in the log at index `at`. It gets its response once that is committed.
+   * Handles a request whose change is already in the log at index `at`. The request gets its response once that entry
+   * is committed.
    */
   awaitCommit(change: PendingChange, at: number): void {
     this.#stopWaiting(change);
@@ -475,14 +490,17 @@ class MembershipQueue {
       } else if (isOwn) {
         this.#respond(change, unknown("it was committed, but a later change has undone it"));
       } else if (change.id !== undefined) {
-        // The earlier request's entry was overwritten by another leader, or undone since. Validate this request again.
+        // This request was waiting for an earlier request's entry, which another leader has overwritten or a later
+        // change has undone. Validate the request again.
         this.#waiting.push(change);
       }
     }
     this.#completing = open;
   }
 
-  /** Times out old requests. A request that is in no log is refused, and any other gets an unknown outcome. */
+  /**
+   * Times out old requests. A request that has not been proposed is refused. A proposed request gets `OUTCOME_UNKNOWN`.
+   */
   expire(nowMs: number, limits: { readonly holdMs: number; readonly writeMs: number }, leads: boolean): void {
     for (const change of [...this.#waiting]) {
       if (nowMs - change.arrivedMs < limits.holdMs) continue;
@@ -537,11 +555,10 @@ function notYet(heldMs: number): MembershipRefusal {
 }
 
 /**
- * Selects the silent members that a leader removes automatically. It does so only if configured, one member at a time,
- * and never below the wanted number of voters. `judge` ensures that the quorum is not lost.
- *
- * Silence is measured from this node's election at the earliest, because the member was talking to another leader
- * before. For a new member it is measured from when it was added, because it needs time to start.
+ * Selects the silent members that a leader removes automatically, if `autoremoveMs` is set. Members are removed one at
+ * a time, and at least `wantedVoters` voters remain. `judge` in membership-plan.ts ensures that the quorum is not lost.
+ * ¶ Silence is measured from this node's election at the earliest, because until then the member was talking to another
+ * leader. A new member's silence is measured from when it was added, because the member needs time to start.
  */
 class Autoremove {
   readonly #limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">;

@@ -1,6 +1,7 @@
 /**
- * Compares the state digests of the replicas. A node whose digest differs from that of a majority of voters stops
- * serving. If no majority agrees, it is unknown which state is correct, and all nodes raise an alarm.
+ * Compares the replicas' state digests, which are hashes of the state at a log index. A node whose digest differs from
+ * that of a majority of voters stops serving. If no majority agrees, it is unknown which state is correct, and all
+ * nodes raise an alarm.
  */
 
 import { type Configuration, isQuorum, type NodeId } from "../../raft/index.ts";
@@ -80,8 +81,8 @@ type DigestVerdict =
       readonly others: readonly NodeId[];
       readonly text: string;
       /**
-       * This node's digest, if it has to be sent again. A peer that was down when it was first sent would otherwise
-       * never learn that its state differs.
+       * This node's digest, if it has to be sent again. A peer that was down during the first broadcast of the digest
+       * would otherwise never learn that the two states differ.
        */
       readonly reply: StateDigest | undefined;
     };

@@ -74,7 +74,9 @@ export type NodeEvent =
       readonly kind: "transfer";
       readonly id?: RequestId;
       readonly to?: NodeId | undefined;
-      /** Transfer only if the node `from` is still the leader. If undefined, any leader transfers. */
+      /**
+       * Transfer only if the node `from` is still the leader. If undefined, the transfer happens whichever node leads.
+       */
       readonly from?: NodeId | undefined;
     }
   /** The node is about to stop, so it should transfer leadership and accept no more writes. */
@@ -85,7 +87,7 @@ export type Response =
   | {
       readonly kind: "write";
       readonly id: RequestId;
-      /** The number of commands in the bundle. */
+      /** The number of commands in the bundle (batch of writes) that this response answers. */
       readonly commands: number;
       readonly result: BundleResult;
     }
@@ -114,7 +116,7 @@ export interface Effects {
   readonly responses: readonly Response[];
   /** Send these digests to every peer. */
   readonly digests: readonly StateDigest[];
-  /** Take a snapshot, then report `snapshotTaken`. This is never set while another snapshot is in progress. */
+  /** Take a snapshot, then report `snapshotTaken`. This flag is never set while another snapshot is in progress. */
   readonly takeSnapshot: boolean;
   /** Offer the latest snapshot to these peers; report `snapshotSent`. */
   readonly sendSnapshot: readonly { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
@@ -135,7 +137,7 @@ export type NodeTrace =
 export interface NodeSettings {
   /** A write waits this many ms for a leader before it is refused. */
   readonly holdMs: number;
-  /** A proposed write gets an unknown outcome if it has no result this many ms after its arrival. */
+  /** A proposed write fails with `OUTCOME_UNKNOWN` if it still has no result this many ms after it arrived. */
   readonly writeMs: number;
   /** A read is refused if it has no result after this many ms. */
   readonly readMs: number;
@@ -150,7 +152,8 @@ export interface NodeSettings {
   /** A leader transfers leadership if its state machine has not responded for this many ms. */
   readonly applyStallMs: number;
   /**
-   * If counters are due to expire and no client writes, the leader appends a time-only entry at this interval, in ms.
+   * While counters are due to expire and no client is writing, the leader appends an entry every this many ms. The
+   * entry contains only the cluster time, and triggers the expiry.
    */
   readonly timeEveryMs: number;
   /** The maximum size in bytes of the commands in one entry. A single larger command is still accepted. */
@@ -159,9 +162,15 @@ export interface NodeSettings {
   readonly autoremoveMs: number | undefined;
   /** Automatic removal never reduces the number of voters below this. */
   readonly wantedVoters: number;
-  /** A snapshot is due when the log has grown by this many bytes, or by the last snapshot's size if that is larger. */
+  /**
+   * A snapshot is due when the log has grown by this many bytes, or by the size of the last snapshot, whichever is
+   * larger.
+   */
   readonly snapshotBytes: number;
-  /** The upper limit in bytes for the log growth that the size of the last snapshot allows. */
+  /**
+   * Caps the size of the last snapshot in the rule for `snapshotBytes`, so that a large snapshot cannot delay the next
+   * one beyond this many bytes of log.
+   */
   readonly snapshotBytesMax: number;
   /** A snapshot is also due when the log has grown by this many entries. */
   readonly snapshotEntries: number;

@@ -1,16 +1,15 @@
 /**
- * Decides when a leader transfers leadership on its own, which voter it chooses, and when a voter declines.
- *
- * The successor checks its own health: it ignores `timeoutNow` unless it would be a better leader. The leader therefore
- * needs no health reports from its peers, and members on older releases, which always accept, can still replace a stuck
- * leader.
+ * Decides when a leader transfers leadership without being asked, which voter it chooses, and when a voter declines.
+ * ¶ The successor checks its own health, and ignores the leader's `timeoutNow` message if it is unfit to lead. The
+ * leader therefore needs no health reports from its peers. Members on older releases always accept, so they can still
+ * replace a stuck leader.
  */
 
 import { Backoff, type NodeId, type Raft } from "../../raft/index.ts";
 
 /** The conditions that can prevent a node from responding to the writes that it commits. */
 export interface Fitness {
-  /** Whether the node is stopping or its state has diverged. Both last until the process exits. */
+  /** Whether the node is stopping or its state has diverged. Either condition lasts until the process exits. */
   readonly mustLeave: boolean;
   /** How long the oldest pending apply has been waiting, in ms. */
   readonly applyWaitMs: number;
@@ -41,16 +40,17 @@ export class Handover {
   }
 
   /**
-   * Whether this node accepts a leadership transfer. A follower starts to apply an entry slightly later than its
-   * leader, so it declines after only half of the stall time that makes a leader hand over.
+   * Whether this node accepts a leadership transfer. It declines once its state machine has stalled for half of
+   * `applyStallMs`, the time after which a leader hands over. The threshold is lower because a follower starts to apply
+   * an entry slightly later than its leader.
    */
   accepts({ mustLeave, applyWaitMs }: Fitness): boolean {
     return !mustLeave && applyWaitMs < this.#applyStallMs / 2;
   }
 
   /**
-   * Starts a transfer if this node is the leader but unfit. An unfit node can still be elected, and then transfers
-   * again.
+   * Starts a leadership transfer if this node is the leader but is stopping, diverged or stalled. Such a node can still
+   * win a later election, and then transfers leadership again.
    */
   advance({ mustLeave, applyWaitMs }: Fitness, nowMs: number): void {
     if (this.#raft.transferring) return;
@@ -60,8 +60,8 @@ export class Handover {
       this.#backoff.record(nowMs);
     }
     if (!this.#raft.isLeader) return;
-    // A transfer blocks writes, so a stalled leader backs off between attempts. A leader that must leave accepts no
-    // writes anyway, and retries immediately.
+    // A transfer blocks writes, so a stalled leader backs off between attempts. A leader that is stopping or has
+    // diverged accepts no writes anyway, and retries immediately.
     if (mustLeave) this.begin(undefined);
     else if (applyWaitMs >= this.#applyStallMs && nowMs >= this.#nextAttemptMs)
       this.#isAttempting = this.begin(undefined);
@@ -81,7 +81,10 @@ export class Handover {
     return this.#raft.transferring;
   }
 
-  /** Prefers a reachable voter, then the one that was tried least recently, then the one with the longest log. */
+  /**
+   * Chooses among the reachable voters, if there are any. The voter tried least recently wins, and the longer log
+   * breaks a tie.
+   */
   #chooseSuccessor(tried: readonly NodeId[]): NodeId | undefined {
     const { progress, configuration } = this.#raft.status();
     const voters = [...progress].filter(([id]) => configuration.voters.includes(id));

@@ -49,7 +49,10 @@ type Judgement =
   | { readonly kind: "change"; readonly change: ConfigurationChange }
   | { readonly kind: "refused"; readonly refusal: MembershipRefusal };
 
-/** Like {@link judge}, but refuses to move a running node, because its next announcement would undo the move. */
+/**
+ * Like {@link judge}, but refuses to change the addresses of a running node. The node would announce its real addresses
+ * again, and so undo the change.
+ */
 export function judgeOperatorRequest(view: LeaderView, request: Change): Judgement {
   const judgement = judge(view, request);
   if (judgement.kind !== "change" || request.kind !== "move") return judgement;
@@ -114,7 +117,7 @@ export function isSatisfied(configuration: Configuration, request: Change): bool
   }
 }
 
-/** Whether both have the same ID, incarnation and addresses. */
+/** Whether two member records have the same ID, incarnation and addresses. */
 export function isSameMember(a: Member, b: Member): boolean {
   return a.id === b.id && a.incarnation === b.incarnation && a.peer === b.peer && a.api === b.api;
 }
@@ -129,7 +132,7 @@ function toConfigurationChange(configuration: Configuration, request: Change): C
     case "remove":
       return { ...none, remove: [request.id] };
     case "replace": {
-      // If the successor is already a voter, only the removal remains to be done.
+      // If the replacement node `by` is already a voter, only the removal remains to be done.
       const promote = configuration.voters.includes(request.by) ? [] : [request.by];
       return { ...none, promote, remove: [request.id] };
     }
@@ -238,7 +241,8 @@ function notCaughtUp(
 }
 
 /**
- * Refuses to promote a learner that may have just stopped, because committing the joint configuration could need it.
+ * Refuses to promote a learner that has not responded very recently. The learner may have just stopped, and the joint
+ * configuration might not commit without it.
  */
 function notResponsive(
   { responsive }: LeaderView,

@@ -1,7 +1,8 @@
 /**
- * Tracks reads from request to response. A linearizable read first gets a read index from the leader. It is then served
- * from this node's state, once both the read index and the read's own `minIndex` have been applied. Each attempt to get
- * a read index has its own ID, so that a late response cannot confirm reads that arrived after the request.
+ * Tracks reads from request to response. A linearizable read first gets a read index from the leader. The read is then
+ * served from this node's state, once both the read index and the read's own `minIndex` have been applied. Each attempt
+ * to get a read index has its own ID, so that a late response cannot confirm reads that arrived after that attempt
+ * began.
  */
 
 import { assert } from "../../base/index.ts";
@@ -23,7 +24,7 @@ interface WaitingRead {
   query: Query;
   /** The cluster time that the leader sent with the read index. */
   time?: number | undefined;
-  /** For a read of the current period, the key of that period's counter. */
+  /** For a read of a per-period counter (hourly, daily or monthly), the key of the counter for the current period. */
   counter?: string;
   readonly arrivedMs: number;
   /** The read waits until this log index has been applied. */
@@ -42,7 +43,7 @@ interface NewRead {
   readonly minIndex: number;
 }
 
-/** Queries that may run now. Their results come back with the same ticket. */
+/** Queries that may run now. `ticket` is a number that the state machine returns with their results. */
 interface QueryTicket {
   readonly ticket: number;
   readonly queries: readonly Query[];
@@ -71,11 +72,11 @@ export class ReadQueue {
   #waiting: WaitingRead[] = [];
   /** Reads whose read index has been requested, by the ID of the attempt. */
   readonly #awaitingIndex: Map<ReadId, readonly WaitingRead[]> = new Map();
-  /** Reads that wait until `index` is applied, which is the later of the read index and their own `minIndex`. */
+  /** Reads that wait until `index` is applied. `index` is the later of the read index and the reads' own `minIndex`. */
   #confirmed: { readonly index: number; readonly reads: readonly WaitingRead[] }[] = [];
   /** Reads that can be served from the current state. */
   #ready: WaitingRead[] = [];
-  /** Reads that have been handed to the state machine, by ticket. */
+  /** Reads that have been handed to the state machine, by the ticket number of their batch. */
   readonly #querying: Map<number, readonly WaitingRead[]> = new Map();
   #responses: Response[] = [];
   #attempts = 0;
@@ -121,7 +122,10 @@ export class ReadQueue {
     });
   }
 
-  /** Adds a stale read, which needs no read index. Its age is measured when its query goes to the state machine. */
+  /**
+   * Adds a stale read, which needs no read index. The age of the state is measured later, when the query is handed to
+   * the state machine.
+   */
   addStale({ id, query, nowMs, minIndex }: NewRead): void {
     this.#size += requestCount(query);
     const ageMs = undefined;
@@ -145,7 +149,10 @@ export class ReadQueue {
     return id;
   }
 
-  /** Records the read index of an attempt. `time` is the leader's cluster time, and undefined if this node leads. */
+  /**
+   * Records the read index that an attempt obtained. `time` is the leader's cluster time; undefined if this node is the
+   * leader.
+   */
   confirm({ id, index, time }: Ready["reads"][number]): void {
     const reads = this.#awaitingIndex.get(id);
     assert(reads !== undefined, "reads: each attempt ends exactly once");
@@ -166,8 +173,8 @@ export class ReadQueue {
   }
 
   /**
-   * Returns the queries that may run once the log is applied up to `handedOut`. They share one ticket, except that each
-   * scan gets its own, because scans are slow.
+   * Returns the queries that may run once the log is applied up to `handedOut`. The queries form one batch with one
+   * ticket number, except that each scan is a separate batch, because scans are slow.
    */
   takeQueries(handedOut: number, node: NodeState): readonly QueryTicket[] {
     if (this.#confirmed.length > 0) {
@@ -185,7 +192,10 @@ export class ReadQueue {
     return [this.#ticket(quick), ...scans];
   }
 
-  /** Resolves a read of the current period to that period's key. Refuses the read if the cluster time is unknown. */
+  /**
+   * Rewrites a read of a per-period counter to use the key of the current hour, day or month. Refuses the read if the
+   * cluster time is unknown.
+   */
   #findPeriod(read: WaitingRead, node: NodeState): void {
     const { query } = read;
     if (query.kind !== "get" || query.per === undefined) return;
@@ -201,7 +211,7 @@ export class ReadQueue {
     return { ticket, queries: reads.map((read) => read.query) };
   }
 
-  /** Responds to the reads of a ticket with the state machine's results. */
+  /** Responds to the batch of reads numbered `ticket` with the state machine's results. */
   queried(ticket: number, { answers, index, term }: QueryAnswers): void {
     const reads = this.#querying.get(ticket);
     assert(reads !== undefined, "reads: each ticket gets its results once");
@@ -303,10 +313,15 @@ function timedOut(readMs: number): NodeRefusal {
   };
 }
 
-/** The maximum number of unapplied leader commit indexes to remember. More would only make the age more precise. */
+/**
+ * The maximum length of `Contact.#awaited`. A longer list would only make the reported age of the state more precise.
+ */
 const AWAITED_MAX = 64;
 
-/** Tracks contact with other nodes to bound the age of this node's state, which stale reads report. */
+/**
+ * Tracks contact with other nodes, to compute an upper limit for the age of this node's state. Stale reads report that
+ * age.
+ */
 export class Contact {
   readonly #contactMs: Map<NodeId, number> = new Map();
   /** The commit indexes that the leader has reported and this node has not applied yet, oldest first. */

@@ -37,12 +37,12 @@ import { Versions } from "./versions.ts";
 import { WriteQueue } from "./write-queue.ts";
 
 /**
- * The most ticks that an idle leader sleeps, even if heartbeats are rarer. It must still expire counters and notice
- * silent members.
+ * An idle leader sleeps for at most this many ticks, even if the heartbeat interval is longer. The leader must wake up
+ * to expire counters and to notice silent members.
  */
 const LEADER_IDLE_TICKS = 5;
 
-/** A node counts as behind if it has more unapplied committed entries than this, however recent they are. */
+/** A node counts as behind if more than this many committed entries are unapplied, however recent those entries are. */
 const LAG_ENTRIES_MAX = 1_000;
 
 export interface Lag {
@@ -57,7 +57,7 @@ export interface Lag {
 export interface ReducerOptions {
   readonly raft: RaftOptions;
   readonly settings: NodeSettings;
-  /** Names the period that contains a timestamp, using this machine's time zone data. */
+  /** Returns the hour, day or month that contains a timestamp, using this machine's time zone data. */
   readonly periodAt: PeriodAt;
 }
 
@@ -72,7 +72,10 @@ export class NodeReducer {
   readonly #divergence: DivergenceCheck;
   readonly #versions: Versions;
   readonly #clusterChanges: ClusterChanges;
-  /** The sequence number of the log write with the latest command entry. The next entry waits until it is durable. */
+  /**
+   * The sequence number of the log write that contains the latest command entry. The next entry is not proposed until
+   * that write is durable.
+   */
   #entrySeq = 0;
   readonly #applies: ApplyQueue;
   readonly #snapshots: SnapshotTrigger;
@@ -219,7 +222,10 @@ export class NodeReducer {
     return this.#self;
   }
 
-  /** The most ticks that may be fed in one go. They are too few to start an election or to cost a leader its quorum. */
+  /**
+   * The maximum number of ticks that the driver may feed at once after a delay. This many ticks are too few to start an
+   * election or to make a leader step down.
+   */
   get catchUpTicks(): number {
     return Math.ceil(this.electionTicks / 2);
   }
@@ -239,7 +245,7 @@ export class NodeReducer {
     return this.#raft.entry(index(at));
   }
 
-  /** After `drain` has thrown: the entry whose result prediction caused the exception, if any. */
+  /** If `drain` threw while computing an entry's results ahead of the state machine, this is that entry. */
   get failedPrediction(): Entry | undefined {
     const at = this.#applies.predicting;
     return at === undefined ? undefined : this.entry(at);
@@ -257,7 +263,10 @@ export class NodeReducer {
     return this.#raft.configuration;
   }
 
-  /** The compacted entries that the store has to keep. The driver passes this on before each write. */
+  /**
+   * The compacted entries that the store must keep on disk for lagging peers. The driver passes this value to the store
+   * before each log write.
+   */
   get retention(): LogRetention | undefined {
     return this.#raft.retention;
   }
@@ -386,7 +395,8 @@ export class NodeReducer {
   }
 
   /**
-   * Cancels snapshot transfers if this node's state has diverged, or if the peer's version is too old for the snapshot.
+   * Returns the snapshot transfers that may start. A transfer is reported to Raft as failed if this node's state has
+   * diverged, or if the peer's version is too old to read the snapshot.
    */
   #sendableSnapshots(wanted: Ready["sendSnapshot"]): Ready["sendSnapshot"] {
     return wanted.filter(({ to }) => {
@@ -442,7 +452,8 @@ export class NodeReducer {
 
   #redirect(leader: NodeId): void {
     const member = this.configuration.members.find(({ id }) => id === leader);
-    // The leader is not in this node's configuration yet. Wait until its entries bring one that includes it.
+    // The leader's address is not in this node's configuration yet. Wait until replication delivers a configuration
+    // that includes the leader.
     if (member === undefined) return;
     this.#writes.respondToWaiting({ kind: "redirect", leader, url: member.api });
   }
@@ -460,10 +471,11 @@ export class NodeReducer {
     if (!this.#writes.hasWaiting && !this.#isTimeDue(nowMs)) return false;
     if (this.#entrySeq > this.#raft.persistedSeq || this.#raft.transferring) return false;
     const time = this.#isUpgraded ? this.#timeNow(nowMs) : undefined;
-    // The cluster time is unknown until a majority of voters has reported its clocks, shortly after the first election.
+    // A time of 0 means that the cluster time is unknown. A majority of voters must report their clocks first, which
+    // happens shortly after the first election.
     if (time === 0) return false;
-    // A write that needs the time is admitted only after the cluster was upgraded. A new leader learns of the upgrade
-    // with its first commit, so the write waits until then.
+    // A write that needs the cluster time is accepted only after an upgrade to a cluster version that has it. A new
+    // leader may not know that the upgrade is committed until its own first commit, so the write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
     const entry = this.#writes.propose({
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
@@ -527,7 +539,8 @@ export class NodeReducer {
     this.#nextExpiry = ends === 0 ? undefined : nextEnd;
     const indexes = this.#applies.applyDone(applied);
     if (this.#divergence.diverged) {
-      // A diverged state gives unreliable outcomes, so report them as unknown. The other nodes still apply the writes.
+      // The results from a diverged state are unreliable, so report `OUTCOME_UNKNOWN`. The other nodes still apply the
+      // writes.
       for (const index of indexes) this.#writes.diverged(index);
     } else if (applied.outcomes.length > 0) {
       for (const [at, index] of indexes.entries()) this.#writes.gave(index, applied.outcomes[at] ?? []);
@@ -563,17 +576,23 @@ export class NodeReducer {
   }
 }
 
-/** Returns the voters of both halves of a configuration that may be joint. */
+/** Returns the voters, including the outgoing voters of a joint configuration. */
 function allVoters({ voters, outgoing }: Configuration): readonly NodeId[] {
   return [...new Set([...voters, ...outgoing])];
 }
 
-/** Measures log time: each entry records how many ms have passed on the leader's clock since its previous entry. */
+/**
+ * Measures log time, the sum of the intervals recorded in the entries. Each entry records how many ms have passed on
+ * the leader's clock since that leader's previous entry.
+ */
 class LogTime {
   /** The timestamp, in ms, up to which the entries of `term` have accounted for elapsed time. */
   #stamped: { readonly term: Term; readonly atMs: number } | undefined;
 
-  /** Returns the whole ms since this leader's previous entry, or 0 for its first. The fraction carries over. */
+  /**
+   * Returns the whole ms since this leader's previous entry, or 0 for the first entry of a term. The remaining fraction
+   * of a ms is added to the next result.
+   */
   elapsed(term: Term, nowMs: number): number {
     const since = this.#stamped?.term === term ? this.#stamped.atMs : nowMs;
     const elapsed = Math.floor(nowMs - since);
@@ -585,8 +604,8 @@ class LogTime {
 type SnapshotSettings = Pick<NodeSettings, "snapshotEntries" | "snapshotBytes" | "snapshotBytesMax">;
 
 /**
- * Decides when a snapshot is due, by the number of entries and bytes that the log has grown by. After a large snapshot
- * the log may grow further (Ongaro's thesis, §5.1.2), because each snapshot reads and writes the whole state.
+ * Decides when a snapshot is due, from the growth of the log in entries and in bytes. A large snapshot raises the
+ * threshold in bytes (Ongaro's thesis, §5.1.2), because each snapshot reads and writes the whole state.
  */
 class SnapshotTrigger {
   readonly #settings: SnapshotSettings;
@@ -636,8 +655,8 @@ class SnapshotTrigger {
   }
 
   /**
-   * Returns a new snapshot, only once, when the log may be compacted up to it. The snapshot can be ahead of the applied
-   * index that the reducer knows, and is then held back until that index catches up.
+   * Returns a newly taken snapshot once the log may be compacted up to its index. Each snapshot is returned only once.
+   * A snapshot whose index is above `applied` is held back until `applied` catches up.
    */
   takeUsable(applied: number): SnapshotMeta | undefined {
     const snapshot = this.#taken;

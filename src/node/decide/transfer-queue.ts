@@ -1,8 +1,8 @@
 /**
  * Tracks leadership transfers from request to response.
- *
- * Raft aborts a transfer after an election timeout, but it cannot take back a `timeoutNow`: the successor may campaign
- * whenever that message arrives. A transfer is therefore reported as failed only if no `timeoutNow` was sent.
+ * ¶ Raft aborts a transfer after an election timeout, but cannot take back a `timeoutNow` message, which tells the
+ * successor to campaign. The successor may act on that message however late it arrives. A transfer is therefore
+ * reported as failed only if no `timeoutNow` was sent.
  */
 
 import { type Configuration, type Message, memberOf, type NodeId, type Term } from "../../raft/index.ts";
@@ -10,7 +10,7 @@ import type { MembershipRefusal, NodeRefusal, TransferResult } from "../../servi
 import type { RequestId, Response } from "./events.ts";
 import { noLeader, stopping } from "./refusals.ts";
 
-/** Restricts a transfer. By default, whichever node is the leader hands over to any other voter. */
+/** Optional conditions for a leadership transfer. By default, the current leader hands over to any other voter. */
 export interface TransferTarget {
   readonly to?: NodeId | undefined;
   /** The leader that should step down. If another node already leads, the transfer counts as done. */
@@ -152,7 +152,10 @@ export class TransferQueue {
     return unknown(`${successor} was told to take over, but ${leader} won a later election`);
   }
 
-  /** Builds a result that names the leader. Returns undefined until the log has brought the leader's address. */
+  /**
+   * Builds a result that names the leader. Returns undefined if the leader's address is not in this node's
+   * configuration yet.
+   */
   #ledBy(leader: NodeId, kind: "transferred" | "redirect"): TransferResult | undefined {
     const url = memberOf(this.#options.raft.configuration, leader)?.api;
     return url === undefined ? undefined : { kind, leader, url };

@@ -1,11 +1,10 @@
 /**
- * Manages the cluster version, which determines what the log may contain. The leader raises it with a configuration
- * entry once every member is linked to it and supports the next version. A member that is down blocks the upgrade until
- * it returns or is removed.
- *
- * After that, the log is sent only to members that support the new version. If a member is downgraded at just that
- * time, it gets no messages from any leader or candidate that has the new version in its log. If this affects a
- * majority, the old members elect their own leader, whose log overwrites the uncommitted version change.
+ * Manages the cluster version, which determines what the log may contain. The leader raises the version with a
+ * configuration entry, once every member is connected and supports the next version. A member that is down blocks the
+ * upgrade until it returns or is removed.
+ * ¶ From then on, the log is sent only to members that support the new version. A member that is downgraded during the
+ * upgrade gets no messages from any leader or candidate whose log has the new version. If a majority is downgraded,
+ * those members elect their own leader, whose log overwrites the uncommitted version change.
  */
 
 import { NEWEST_VERSION } from "../../base/index.ts";
@@ -17,7 +16,10 @@ import {
   versionOf,
 } from "../../raft/index.ts";
 
-/** The messages that a node sends on the basis of its log. Responses are not listed, and go to peers of any version. */
+/**
+ * The messages that are withheld from a peer too old for the cluster version in this node's log. Responses are not
+ * listed, because they go to peers of any version.
+ */
 const LOG_DEPENDENT_MESSAGES: ReadonlySet<MessageKind> = new Set([
   "append",
   "heartbeat",
@@ -62,7 +64,10 @@ export class Versions {
       .filter((id) => (this.#versionOfMember(id) ?? 0) < NEWEST_VERSION);
   }
 
-  /** Whether the peer `to` can read a log or snapshot with this configuration's version. True if there is no link. */
+  /**
+   * Whether the peer `to` can read a log or snapshot of this configuration's cluster version. Also true if the peer is
+   * not connected.
+   */
   understands(to: NodeId, configuration: Configuration): boolean {
     const spoken = this.#links.get(to);
     return spoken === undefined || spoken >= versionOf(configuration);

@@ -1,5 +1,5 @@
 /**
- * Tracks bundles of writes from request to response. A bundle is in one of three states:
+ * Tracks batches of writes, called bundles, from request to response. A bundle is in one of three states:
  *
  * - waiting: it is in no log, so it has had no effect and can still be refused or redirected.
  * - proposed: it is in an entry of this node's log that is not committed yet.
@@ -32,7 +32,7 @@ interface PendingWrite {
 }
 
 interface EntryParameters {
-  /** The log time since the previous entry, in ms. */
+  /** The ms that have passed on the leader's clock since its previous entry. */
   readonly elapsedMs: number;
   readonly bytesMax: number;
   /** The cluster time; undefined while the cluster version is too old for entries to carry it. */
@@ -40,7 +40,9 @@ interface EntryParameters {
   readonly clusterVersion: number;
 }
 
-/** The bundles that share one entry. The tickets of a bundle give the positions of its items in that entry. */
+/**
+ * The batches of writes (bundles) that share one log entry. `tickets` locates each item of a bundle within the entry.
+ */
 interface Group {
   readonly proposal: ProposalId;
   readonly items: Bundle["items"];
@@ -66,7 +68,7 @@ interface ProposedEntry {
 export class WriteQueue {
   #waiting: PendingWrite[] = [];
   readonly #proposed: Map<ProposalId, Group> = new Map();
-  /** The committed groups that are waiting for their outcomes, by log index. */
+  /** The committed entries whose writes are waiting for results, by log index. */
   readonly #committed: Map<number, { readonly group: Group; readonly at: EntryId }> = new Map();
   /** Proposals dropped by {@link abandon}. Raft keeps running briefly and may still report their outcomes. */
   readonly #abandoned: Set<ProposalId> = new Set();
@@ -88,7 +90,10 @@ export class WriteQueue {
     return this.#waiting.length > 0;
   }
 
-  /** Whether a waiting write targets the counter of the current period, so that its entry needs the cluster time. */
+  /**
+   * Whether a waiting write changes a per-period counter. Its entry then needs the cluster time, which determines the
+   * current hour, day or month.
+   */
   get needsTime(): boolean {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
   }
@@ -119,14 +124,14 @@ export class WriteQueue {
     this.#waiting.push({ id, bundle, arrivedMs: nowMs, hasResponse: false });
   }
 
-  /** Responds to a bundle without adding it to the queue. */
+  /** Responds to a batch of writes without adding it to the queue. */
   refuse(id: RequestId, { commands }: Bundle, result: BundleResult): void {
     this.#responses.push({ kind: "write", id, commands, result });
   }
 
   /**
-   * Builds the next entry from the waiting bundles, in order: as many as fit, but at least one. If no bundle is
-   * waiting, the entry carries only the time.
+   * Builds the next log entry from the waiting batches of writes, in order. The entry takes as many batches as fit in
+   * `bytesMax`, but at least one. If no batch is waiting, the entry carries only the time.
    */
   propose({ elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
     const combiner = new Combiner();
@@ -171,7 +176,10 @@ export class WriteQueue {
     }
   }
 
-  /** Responds to the writes of the committed entry at `index`. The outcomes are applied or predicted ones. */
+  /**
+   * Responds to the writes of the committed entry at `index`. `outcomes` either comes from the state machine, or was
+   * computed ahead of it from cached counter values.
+   */
   gave(index: number, outcomes: readonly ItemOutcome[]): void {
     const found = this.#committed.get(index);
     if (found === undefined) return;
@@ -186,7 +194,10 @@ export class WriteQueue {
     }
   }
 
-  /** Reports an unknown outcome for the writes of the entry at `index`, because it was applied to a diverged state. */
+  /**
+   * Reports `OUTCOME_UNKNOWN` for the writes of the entry at `index`, because that entry was applied to a diverged
+   * state.
+   */
   diverged(index: number): void {
     const found = this.#committed.get(index);
     this.#committed.delete(index);
@@ -208,7 +219,7 @@ export class WriteQueue {
     }
   }
 
-  /** Responds to the waiting fail-fast writes, which do not want to wait for a leader. */
+  /** Responds to the waiting writes that have `failFast` set, which means that they must not wait for a leader. */
   refuseFailFast(result: BundleResult): void {
     if (!this.#waiting.some(({ bundle }) => bundle.failFast === true)) return;
     const waiting = this.#waiting;
@@ -223,7 +234,7 @@ export class WriteQueue {
     for (const write of waiting) this.#respond(write, result);
   }
 
-  /** Times out old writes. A write that is in no log is refused, and any other gets an unknown outcome. */
+  /** Times out old writes. A write that has not been proposed is refused. A proposed write gets `OUTCOME_UNKNOWN`. */
   expire(nowMs: number, limits: { readonly holdMs: number; readonly writeMs: number }): void {
     const late = (write: PendingWrite, ms: number): boolean => nowMs - write.arrivedMs >= ms;
     if (this.#waiting.some((write) => late(write, limits.holdMs))) {
@@ -270,7 +281,9 @@ function isOpen(write: PendingWrite): boolean {
   return !write.hasResponse;
 }
 
-/** Estimates the memory of a bundle in bytes, including what its waiting callers use. */
+/**
+ * Estimates the memory that a batch of writes uses, in bytes. The 200 bytes per command account for the waiting caller.
+ */
 function estimateMemory({ commands, bytes }: Bundle): number {
   return 200 * commands + bytes;
 }

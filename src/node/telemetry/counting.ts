@@ -43,7 +43,11 @@ function countWrite(
   counts.writesRefused += commands - done;
 }
 
-/** Counts the changes and replays of one item of a bundle. @returns how many of its commands succeeded. */
+/**
+ * Adds one item's counter changes and idempotent replays to `counts`. An item is one command, or several identical adds
+ * that were merged.
+ * @returns how many of the item's commands succeeded.
+ */
 function countItem(counts: MutableCounts, item: ItemOutcome): number {
   if (item.kind === "command") {
     const { outcome } = item;
@@ -65,8 +69,9 @@ function countChanges(counts: MutableCounts, outcome: Outcome): void {
 }
 
 /**
- * Returns how many revisions one command created, given the revision of each of its changes. A new revision is higher
- * than all before it, and a counter that the command changes again keeps the revision of its first change.
+ * Returns how many revisions one command created, given the revision of each of its changes. Each new revision is
+ * higher than all earlier ones, so only increases are counted. A counter that the command changes twice has the same
+ * revision both times.
  */
 function distinctRevisions(revisions: readonly number[] | Float64Array): number {
   let [count, highest] = [0, 0];

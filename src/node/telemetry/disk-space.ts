@@ -27,7 +27,7 @@ export class DiskSpaceWatch {
   }
 
   async #poll(directory: string): Promise<void> {
-    // A stalled disk may never respond, and further calls would only pile up.
+    // Skip this poll if the last one is still running. A stalled disk may never respond, and the calls would pile up.
     if (this.#isPolling) return;
     this.#isPolling = true;
     try {

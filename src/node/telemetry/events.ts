@@ -1,4 +1,7 @@
-/** The table of what can happen to a node: each event with its log line, its text in the event stream, and its count. */
+/**
+ * The events that can happen to a node. The table `EVENTS` gives each kind its log line, its text in the event stream,
+ * and the count that it increments.
+ */
 
 import type { Configuration, NodeId } from "../../raft/index.ts";
 import type { ClusterEvent, CountName } from "../../service/index.ts";
@@ -35,7 +38,7 @@ export interface EventContext {
 /** A `ClusterEvent` before it gets its sequence number and timestamp. */
 export type StreamEvent = Pick<ClusterEvent, "kind" | "peer" | "text">;
 
-/** How one kind of event is reported. A function returns undefined to leave an event out. */
+/** How one kind of event is reported. `log` and `stream` can return undefined to skip an event. */
 export interface Reporting<E = TelemetryEvent> {
   readonly log?: (event: E) => NodeNotice | undefined;
   readonly stream?: (event: E, context: EventContext) => StreamEvent | undefined;
@@ -53,7 +56,7 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
   leader: {
     log: ({ leader, term }) =>
       leader === undefined ? undefined : { level: "info", event: "leader", detail: `${leader} leads`, term },
-    // The winner of an election has already reported its new role.
+    // Skip the event on the new leader itself, which has already reported the election in its `role` event.
     stream: ({ leader, term }, { self }) =>
       leader === undefined || leader === self
         ? undefined
@@ -172,7 +175,10 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
   },
 };
 
-/** Returns the table row for this event, or undefined if it has none. Call the row's functions with the same event. */
+/**
+ * Returns the row of `EVENTS` for this event, or undefined if there is no row. Pass the same event to the row's
+ * functions.
+ */
 export function findReporting(event: TelemetryEvent): Reporting | undefined {
   return EVENTS[event.kind] as Reporting | undefined;
 }

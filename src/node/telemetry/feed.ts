@@ -3,10 +3,10 @@
 import type { ClusterEvent, FollowOptions, StatusSnapshot, TelemetryUpdate } from "../../service/index.ts";
 import type { Viewer } from "./viewer.ts";
 
-/** A snapshot triggered by a new role or leader follows the previous snapshot by at least this many ms. */
+/** A status snapshot triggered by a new role or leader is sent at least this many ms after the previous one. */
 const SNAPSHOT_MS_MIN = 50;
 
-/** Both methods are called synchronously and must return quickly. */
+/** A subscriber to a node's telemetry. Both methods are called synchronously and must return quickly. */
 export interface TelemetryObserver {
   event(event: ClusterEvent): void;
   /** The node's role or its leader has changed, so a new status snapshot should be sent now. */
@@ -86,7 +86,10 @@ export class TelemetryFeed {
     this.#listener({ kind: "picture", picture: this.#telemetry.statusSnapshot(this.#viewer) });
   }
 
-  /** Schedules an early snapshot after a change of role or leader. Changes in quick succession share one snapshot. */
+  /**
+   * Schedules an early status snapshot after a change of role or leader. Changes in quick succession share one
+   * snapshot.
+   */
   #scheduleSnapshot(): void {
     if (this.#viewer === undefined) return;
     const waitMs = Math.max(0, this.#snapshotSentMs + SNAPSHOT_MS_MIN - performance.now());

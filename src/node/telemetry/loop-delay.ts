@@ -10,7 +10,7 @@ import { Buckets, type Histogram } from "../../base/index.ts";
 /** How often the delay is measured for the histogram, in ms. Timers have a resolution of 1 ms. */
 const PROBE_MS = 2;
 
-/** The histogram stops being filled when it has not been read for this many ms. */
+/** Measuring for the histogram stops when the histogram has not been read for this many ms. */
 export const LOOP_WATCHED_MS = 600_000;
 
 /** A delay counts as at most this many ms. A longer one probably means that the machine was suspended. */
@@ -30,7 +30,7 @@ export class LoopDelay {
   #timer: NodeJS.Timeout | undefined;
   /** The interval of the running timer, in ms. */
   #intervalMs: number | undefined;
-  /** When the histogram was last read; undefined while it is not being filled. */
+  /** When the histogram was last read; undefined while no measurements are being added to it. */
   #readMs: number | undefined;
   #onSample: ((lateMs: number) => void) | undefined;
 
@@ -39,14 +39,17 @@ export class LoopDelay {
     return this.#timer !== undefined;
   }
 
-  /** Returns the histogram, and keeps filling it for the next {@link LOOP_WATCHED_MS}. */
+  /** Returns the histogram, and keeps adding measurements to it for the next {@link LOOP_WATCHED_MS}. */
   read(): Histogram {
     this.#readMs = performance.now();
     this.#adjustTimer();
     return this.#buckets.read();
   }
 
-  /** Calls `onSample` with the delay every {@link SAMPLE_MS}, whether or not the histogram is read. Undefined stops it. */
+  /**
+   * Calls `onSample` with the event loop delay every {@link SAMPLE_MS}, whether or not the histogram is read. Pass
+   * undefined to stop the calls.
+   */
   sample(onSample: ((lateMs: number) => void) | undefined): void {
     this.#onSample = onSample;
     this.#adjustTimer();
@@ -57,7 +60,10 @@ export class LoopDelay {
     this.sample(undefined);
   }
 
-  /** Runs the timer as rarely as its current users allow, and not at all if there are none. */
+  /**
+   * Sets the timer's interval: `PROBE_MS` while the histogram is in use, and otherwise `SAMPLE_MS` while samples are
+   * wanted. If neither is needed, the timer stops.
+   */
   #adjustTimer(): void {
     const sampleMs = this.#onSample === undefined ? undefined : SAMPLE_MS;
     const intervalMs = this.#readMs === undefined ? sampleMs : PROBE_MS;
@@ -73,13 +79,15 @@ export class LoopDelay {
     return setInterval(() => {
       const nowMs = performance.now();
       if (intervalMs === SAMPLE_MS || nowMs >= sampleDueMs) {
-        // The fast timer reaches a sample's time up to one interval late, which is not a delay of the event loop.
+        // Measure from the later of the two due times. A timer that runs every `PROBE_MS` can pass `sampleDueMs` by up
+        // to one interval, which is not a delay of the event loop.
         this.#onSample?.(Math.max(0, nowMs - Math.max(dueMs, sampleDueMs)));
         sampleDueMs = nowMs + SAMPLE_MS;
       }
       if (this.#readMs !== undefined) {
         this.observe(nowMs - dueMs);
-        // A single scrape must not permanently cost hundreds of wake-ups a second.
+        // Stop measuring if the histogram is no longer read. Otherwise a single scrape would permanently cost hundreds
+        // of wake-ups a second.
         if (nowMs - this.#readMs > LOOP_WATCHED_MS) this.#readMs = undefined;
       }
       dueMs = nowMs + intervalMs;
@@ -89,8 +97,8 @@ export class LoopDelay {
 
   /**
    * Records a timer that fired late. The timers that should have fired during a long delay are recorded too, each with
-   * the delay that remained. This corrects for coordinated omission: the histogram shows what requests arriving at a
-   * steady rate would see.
+   * the time from when it was due to the end of the delay. This corrects for coordinated omission: the histogram shows
+   * what requests arriving at a steady rate would see.
    * @param lateMs a negative value counts as 0, since a timer can fire slightly early.
    */
   observe(lateMs: number): void {
