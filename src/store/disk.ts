@@ -8,8 +8,8 @@ import { dirname, resolve } from "node:path";
 /** One open file. Offsets and lengths are bytes. */
 export interface DiskFile {
   /**
-   * Writes all of `bytes` at `offset`. A failure may leave any part of them written. Durable when it resolves if
-   * the file was opened by {@link Disk.openDurable}, otherwise only after a {@link sync}.
+   * Writes all of `bytes` at `offset`. A failure may leave any part of them written. If the file was opened with {@link
+   * Disk.openDurable}, the bytes are durable when the promise resolves. Otherwise they need a {@link sync}.
    */
   write(bytes: Uint8Array, offset: number): Promise<void>;
   /** Makes all previous writes durable, including the file's length (fdatasync). */
@@ -24,9 +24,9 @@ export interface Disk {
   list(directory: string): Promise<readonly string[] | undefined>;
   /** Reads the whole file. Returns undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>;
-  /** Creates a file, or empties it. */
+  /** Creates a file, or truncates an existing one. */
   create(path: string): Promise<DiskFile>;
-  /** Opens a file that exists, for writing. */
+  /** Opens an existing file for writing. */
   open(path: string): Promise<DiskFile>;
   /**
    * Like {@link open}, but each write is durable when it resolves, as if followed by
@@ -36,14 +36,14 @@ export interface Disk {
   /** Like any change to a directory, a rename is durable only after {@link syncDirectory}. */
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
-  /** Creates a directory and its parents where missing, durably. */
+  /** Durably creates a directory and any missing parents. */
   makeDirectory(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
 }
 
 /**
- * Wraps a callback-style call in a promise. This is cheaper than FileHandle, and every write uses
- * it.
+ * Wraps a callback-style `fs` call in a promise. This is cheaper than the FileHandle API, which matters because every
+ * log write goes through here.
  */
 function call<T>(start: (done: (error: Error | null, value: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -52,9 +52,9 @@ function call<T>(start: (done: (error: Error | null, value: T) => void) => void)
 }
 
 /**
- * Whether a write with O_DSYNC is equivalent to a write followed by fdatasync (open(2)). On Linux
- * it is, which saves each append a second trip through the thread pool. On macOS the flag does not
- * flush the drive's cache, but libuv's fdatasync does.
+ * Whether a write with O_DSYNC is equivalent to a write followed by fdatasync (open(2)). This holds on Linux, where the
+ * flag saves each log write a second trip through the thread pool. On macOS the flag does not flush the drive's cache,
+ * but libuv's fdatasync does.
  */
 const HAS_DSYNC = process.platform === "linux";
 
@@ -73,8 +73,8 @@ class RealFile implements DiskFile {
     while (done < bytes.length) {
       const left = bytes.length - done;
       const wrote = await call<number>((end) => fs.write(this.#fd, bytes, done, left, offset + done, end));
-      // After a short write (full disk, file size limit), writing the remainder raises the real
-      // error.
+      // A short write (full disk, file size limit) is not an error by itself: the next iteration writes the remainder
+      // and gets the real error. Only a write of zero bytes would loop forever.
       if (wrote === 0) throw new Error("the system wrote nothing and gave no reason");
       done += wrote;
     }

@@ -9,11 +9,17 @@ export interface EntryName {
 }
 
 export interface EntryFailureDetails extends EntryName {
-  /** Lower than `index` if the exception came from work on several entries, from `first` to `index`. */
+  /**
+   * The first entry that may have caused the exception. It is lower than `index` if the entries from `first` to `index`
+   * were processed together.
+   */
   readonly first: number;
   /** The message of the exception. */
   readonly reason: string;
-  /** Whether the decoder rejected the payload, as it does with a format or an operation of a newer version. */
+  /**
+   * Whether the payload could not be decoded, for example because it uses a format or an operation from a newer
+   * version.
+   */
   readonly isUnreadable: boolean;
 }
 
@@ -43,8 +49,8 @@ export function describeFailure({ first, index, chain, reason, isUnreadable }: E
 }
 
 /**
- * Wraps an exception from work on the entries from `first` to `last`. Returns errors of the disk unchanged, because
- * skipping an entry does not fix them.
+ * Wraps an exception in an {@link EntryFailure} that blames the entries from `first` to `last`. Storage errors are
+ * returned unchanged, because skipping an entry does not fix them.
  */
 export function blameEntry(error: unknown, last: EntryName, first: number = last.index): Error {
   if (error instanceof EntryFailure || isStorageError(error)) return error;

@@ -11,17 +11,16 @@ interface CorruptionDetails {
   readonly file: string;
   /** Byte offset in the file. Undefined if the whole file is damaged or missing. */
   readonly offset?: number;
-  /** Describes the damage. It becomes part of the message, so it has no full stop. */
+  /** Describes the damage. The text is embedded in the error message, so it has no full stop. */
   readonly found: string;
-  /** Replaces the default advice, for files that can be rebuilt. It has no full stop. */
+  /** Replaces the default advice in the error message, for files that can be rebuilt. The text has no full stop. */
   readonly advice?: string;
   readonly cause?: unknown;
 }
 
 /**
- * Advice for a node whose data is lost, for use inside a longer message. The node must not return
- * with an older copy of its directory, which would lack votes and entries that it has acknowledged
- * since.
+ * Advice for a node whose data is lost, for use inside a longer message. Restarting the node from an older copy of its
+ * directory is unsafe, because the copy lacks votes and entries that the node has since acknowledged.
  */
 export const LOST_ADVICE: string =
   "start a fresh node under a new id on an empty directory with `raftally serve --join`, and then put it in the " +
@@ -56,10 +55,7 @@ export class NewerFormatError extends Error {
   override readonly name: string = "NewerFormatError";
   readonly file: string;
 
-  /**
-   * @param found describes the newer format. It becomes part of the message, so it has no full
-   *   stop.
-   */
+  /** @param found describes the newer format. The text is embedded in the error message, so it has no full stop. */
   constructor(file: string, found: string) {
     super(
       `${file}: ${found}; it was written by a newer version of Raftally, so start that version ` +
@@ -89,9 +85,8 @@ export interface Room {
 }
 
 /**
- * The disk has failed, or its contents are unknown. This error is fatal and nothing is retried
- * (P12), because after a failed fsync the kernel may drop the data and report success the next
- * time.
+ * The disk has failed, or its contents are unknown. This error is fatal and nothing is retried (rule P12 in
+ * raft/DESIGN.md). After a failed fsync, the kernel may drop the data and report success for the next fsync.
  */
 export class StorageFailure extends Error {
   override readonly name: string = "StorageFailure";

@@ -7,9 +7,9 @@ import { join } from "node:path";
 const OTHERS = 0o007;
 
 /**
- * Removes the permissions of other users from a directory and everything in it. New files get none because of the
- * process's umask, but older releases left state.db and snapshots world-readable, and so can a copy made by hand.
- * Links inside the directory are not followed.
+ * Removes all permissions of "other" users from a directory and everything in it. The process's umask already protects
+ * new files, but state.db and snapshots may be world-readable if an older release wrote them or someone copied them by
+ * hand. Symbolic links inside the directory are not followed.
  */
 export function closeToOthers(directory: string): void {
   restrict(realpathSync(directory));
@@ -24,8 +24,8 @@ function restrict(path: string): void {
 }
 
 /**
- * A node must still start where it cannot change a mode: the root of a mounted volume and its lost+found often belong
- * to root, and some file systems have no modes.
+ * Runs `call`, and returns undefined if a system call fails. A node must start even if it cannot change a file's mode:
+ * the top directory of a mounted volume and its lost+found often belong to root, and some file systems have no modes.
  */
 function ignoreSystemError<T>(call: () => T): T | undefined {
   try {

@@ -15,7 +15,7 @@
  * The caller must write before sending (`write` resolves once the data is durable), apply entries
  * in order, and compact only up to a snapshot that `takeSnapshot` returned. Any rejection other
  * than `NoRoom` means that the disk has failed: the caller must report the outcome of pending
- * requests as unknown and exit. Nothing is retried (P12).
+ * requests as unknown and exit. Nothing is retried.
  *
  * The formats are implemented without I/O (`LogReader`, `encodeAppend`, `planRepair`, …), so that
  * the simulator can use them with its own disk.

@@ -18,7 +18,10 @@ export interface KnownMember {
   readonly id: NodeId;
   readonly peer: string;
   readonly api: string;
-  /** Recorded at the first contact with the member and never changed. Undefined until then. */
+  /**
+   * The random id of the member's data directory. It is undefined until the first contact, and never changes
+   * afterwards.
+   */
   readonly incarnation: string | undefined;
 }
 
@@ -28,8 +31,8 @@ export interface KnownMember {
  */
 export interface Identity {
   /**
-   * Rises with the cluster version (format 1 for version 2, and so on), so that a release that is
-   * too old refuses the directory.
+   * The format of identity.json. It rises with the cluster version (format 1 for version 2, format 2 for version 3, and
+   * so on), so that a release that is too old refuses the directory.
    */
   readonly format: 1 | 2 | 3;
   readonly clusterId: string;
@@ -37,8 +40,8 @@ export interface Identity {
   /** 32 random hex digits, generated when the directory was initialised. */
   readonly incarnation: string;
   /**
-   * Whether the log has been created. That happens once all initial members have made contact, or
-   * once this node has joined a cluster.
+   * Whether the log has been created. The log is created once all initial members have made contact, or once this node
+   * has joined a cluster.
    */
   readonly formed: boolean;
   /** Set if the node joined an existing cluster. Its log then started without a configuration. */
@@ -68,7 +71,7 @@ export interface Recovered {
   readonly snapshot: SnapshotMeta | undefined;
   readonly entries: readonly Entry[];
   readonly applied: Index;
-  /** Bytes truncated from a torn tail of the log; usually 0. */
+  /** The number of bytes of an incomplete write that were truncated from the end of the log; usually 0. */
   readonly tornBytes: number;
 }
 
@@ -78,8 +81,8 @@ export type Query =
       readonly kind: "get";
       readonly key: string;
       /**
-       * Selects the counter of the current period (`perOf`). The node resolves this to a key, so
-       * the state machine never sees it.
+       * A period and time zone, such as "day europe/berlin", which selects the counter for the current period. The node
+       * converts `key` and `per` to that counter's key, so the state machine never sees `per`.
        */
       readonly per?: string;
     }
@@ -96,17 +99,16 @@ export type Query =
     }
   | ScanQuery
   /**
-   * The latest change of every counter that was changed after revision `after`, deletions included, in order of
-   * revision: at most `limit`.
+   * Returns the latest change of each counter that was changed or deleted after revision `after`. The result is in
+   * revision order, and has at most `limit` changes.
    */
   | { readonly kind: "changes"; readonly after: number; readonly limit: number }
-  /** Reads all cluster settings. `NodeStatus.settingsChanged` shows whether they have changed. */
+  /** Reads all cluster settings. To detect changes without this query, watch `NodeStatus.settingsChanged`. */
   | { readonly kind: "settings" };
 
 /**
- * A query that may have to read every counter. It runs in a separate thread, so that it blocks
- * neither applies nor other reads. It sees one consistent state, which includes at least every
- * apply requested before it.
+ * A query that may have to read every counter. It runs in a separate thread, so that it blocks neither applies nor
+ * other reads. The query sees one consistent state, which includes every apply requested earlier.
  */
 export type ScanQuery =
   | {
@@ -118,7 +120,7 @@ export type ScanQuery =
        */
       readonly match: string | undefined;
       readonly order: ScanOrder;
-      /** Pagination cursor: only counters that sort after it in `order` are returned. */
+      /** The pagination cursor. Only counters that sort after the cursor in `order` are returned. */
       readonly after: { readonly key: string; readonly value: bigint } | undefined;
       readonly limit: number;
       /**
@@ -191,23 +193,22 @@ export type QueryAnswer =
       readonly kind: "changes";
       readonly changes: readonly CounterChange[];
       /**
-       * `changes` is complete up to this revision. It is lower than `revision` if `limit` was
-       * reached.
+       * `changes` is complete up to this revision. If the query's `limit` was reached, `upTo` is lower than `revision`.
        */
       readonly upTo: number;
       /** The revision of the state at the time of the query. */
       readonly revision: number;
       /**
-       * The history goes back to this revision. If `after` is lower, some changes may be lost, so
-       * none are returned.
+       * The change history goes back to this revision. If the query's `after` is lower, the result would be incomplete,
+       * so `changes` is empty.
        */
       readonly since: number;
     }
   /** The settings are sorted by name. */
   | { readonly kind: "settings"; readonly settings: ReadonlyMap<string, string> }
   /**
-   * The query timed out. If `busy` is set, it never ran because too many others were queued, and
-   * can be retried shortly.
+   * The query timed out. If `busy` is set, the query never ran because too many others were queued, and the client can
+   * retry it shortly.
    */
   | { readonly kind: "tooMuch"; readonly detail: string; readonly busy?: true };
 
@@ -215,7 +216,7 @@ export type QueryAnswer =
 export interface GroupSum {
   /** The expiry time in ms since 1970. Set only if the group is a single counter, not a prefix. */
   readonly ends?: number;
-  /** Ends with `:` unless it is the key of one counter. */
+  /** The key prefix of the group, which ends with `:`. For a group that is a single counter, the counter's key. */
   readonly prefix: string;
   readonly sum: bigint;
   readonly counters: number;
@@ -248,11 +249,11 @@ export interface StateDigest {
 export interface Applied {
   readonly index: Index;
   /**
-   * The outcomes of the items of each `command` entry, in order. Empty unless `wantOutcomes` was
-   * set.
+   * One list for each `command` entry, with the outcomes of that entry's operations in order. Empty unless
+   * `wantOutcomes` was set.
    */
   readonly outcomes: readonly (readonly ItemOutcome[])[];
-  /** The state digests at every multiple of 1,024 among the applied indexes. */
+  /** The state's digest at each newly applied index that is a multiple of 1,024. */
   readonly digests: readonly StateDigest[];
   readonly totals: Totals;
 }
@@ -273,8 +274,9 @@ export interface SnapshotManifest {
 export interface LocalSnapshot {
   readonly manifest: SnapshotManifest;
   /**
-   * Whether this node took it from its own state or received it. A snapshot ahead of the log is harmless if it was
-   * received (its installation was not recorded yet), and proves that the log was shortened if it was taken.
+   * Whether this node took the snapshot from its own state, or received it from a leader. A received snapshot may be
+   * ahead of the log, if its installation was not recorded yet. A taken snapshot that is ahead of the log proves that
+   * the log has lost entries.
    */
   readonly origin: "taken" | "received";
 }
@@ -285,8 +287,8 @@ export interface IncomingSnapshot {
   readonly offset: number;
   write(chunk: Uint8Array): Promise<void>;
   /**
-   * Verifies the file and makes the snapshot durable. Returns false if the file does not match its
-   * manifest; the file is then removed, and the next attempt starts over.
+   * Verifies the received file and makes the snapshot durable. Returns false if the file does not match its manifest.
+   * The file is then removed, and the next transfer starts from the beginning.
    */
   finish(): Promise<boolean>;
   /** Closes the file without finishing the transfer. The bytes received so far are kept. */
@@ -295,7 +297,7 @@ export interface IncomingSnapshot {
 
 /** Statistics on the writes to the log since it was opened. */
 export interface LogWritten {
-  /** Synced writes to the disk. Several calls of `write` may share one. */
+  /** The number of synced disk writes. Several calls of `NodeStore.write` may share one disk write. */
   readonly appends: number;
   /** Entries written, including entries that were overwritten later. */
   readonly entries: number;
@@ -303,8 +305,8 @@ export interface LogWritten {
 }
 
 /**
- * A node's log, state machine and snapshots. Methods that write reject only if the disk has failed.
- * All later calls then reject too, and the process must exit (P12).
+ * A node's log, state machine and snapshots. Methods that write reject only if the disk has failed. All later calls
+ * then reject too, and the process must exit (rule P12 in raft/DESIGN.md).
  */
 export interface NodeStore {
   readonly recovered: Recovered;
@@ -313,11 +315,14 @@ export interface NodeStore {
    * durable.
    */
   write(write: LogWrite): Promise<void>;
-  /** Sets which compacted entries stay on disk from now on; undefined for none. A restart deletes them. */
+  /**
+   * Sets which compacted entries stay on disk for followers that are behind. Pass undefined to keep none. A restart
+   * deletes these entries.
+   */
   retainLog(retention: LogRetention | undefined): void;
   /**
-   * Reads committed, durable entries from `from` on: at most up to `through`, and at most one segment. Resolves with
-   * an empty list if they are no longer on disk.
+   * Reads committed, durable entries, starting at index `from`. Stops at `through` or at the end of the log segment,
+   * whichever comes first. Resolves to an empty list if the entries are no longer on disk.
    */
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]>;
   /** Applies entries that follow the last applied one, in one transaction. */
@@ -326,7 +331,7 @@ export interface NodeStore {
   query(queries: readonly Query[]): Promise<QueryAnswers>;
   totals(): Promise<Totals>;
   /**
-   * The stored state digests, oldest first. One is kept for every 1,024th index, up to the last 64.
+   * The stored state digests, oldest first. A digest is stored at every 1,024th log index, and the latest 64 are kept.
    */
   digests(): Promise<readonly StateDigest[]>;
   /**
@@ -337,7 +342,10 @@ export interface NodeStore {
    *   survives.
    */
   takeSnapshot(): Promise<SnapshotManifest>;
-  /** Replaces the state by the local snapshot at this position, which `IncomingSnapshot.finish` made durable. */
+  /**
+   * Replaces the state with the snapshot at position `meta`. `IncomingSnapshot.finish` must have stored that snapshot
+   * first.
+   */
   restore(meta: SnapshotMeta): Promise<Applied>;
   /** The latest durable snapshot, for sending to followers. */
   latestSnapshot(): SnapshotManifest | undefined;
@@ -348,9 +356,9 @@ export interface NodeStore {
   holdSnapshot(meta: SnapshotMeta): string | undefined;
   releaseSnapshot(meta: SnapshotMeta): void;
   /**
-   * Checks a snapshot's file against its manifest, in a separate thread. Returns true if it matches
-   * or the snapshot no longer exists. A damaged snapshot is removed immediately, even if it is
-   * held, so that the next `takeSnapshot` creates a new one even if nothing was applied since.
+   * Checks a snapshot's file against its manifest, in a separate thread. Returns true if the two match or the snapshot
+   * no longer exists. A damaged snapshot is removed immediately, despite `holdSnapshot`. The next `takeSnapshot` then
+   * creates a new one, even if nothing was applied in between.
    */
   verifySnapshot(meta: SnapshotMeta): Promise<boolean>;
   receiveSnapshot(manifest: SnapshotManifest): Promise<IncomingSnapshot>;
@@ -360,7 +368,7 @@ export interface NodeStore {
   close(): Promise<void>;
 }
 
-/** The header of a backup: the manifest of its snapshot, plus the size of the state. */
+/** The header of a backup: the manifest of its snapshot, plus a summary of the contents. */
 export interface BackupManifest extends SnapshotManifest {
   /** The version of Raftally that wrote the file. */
   readonly createdBy: string;
@@ -382,8 +390,8 @@ export interface Restored {
   /** The header of the backup, with the ids and addresses of the old cluster. */
   readonly backup: BackupManifest;
   /**
-   * The position at which the new cluster's log starts. This node is the only voter in its
-   * configuration.
+   * The position at which the new cluster's log starts. The configuration at that position has this node as the only
+   * voter.
    */
   readonly base: SnapshotMeta;
   /**
@@ -405,13 +413,13 @@ export interface Recovery {
   /** The last entry that was kept; the log of the new cluster begins after it. */
   readonly base: SnapshotMeta;
   /**
-   * The highest index that the node knew to be committed. Entries after `base` that the other nodes
-   * acknowledged without this node are lost.
+   * The highest index that this node knew to be committed. The old cluster may have committed entries after `base`
+   * without this node. Those entries are lost.
    */
   readonly knownCommitted: Index;
   /**
-   * The number of entries kept after {@link knownCommitted}. Their clients may have received an
-   * error or no response.
+   * The number of entries after {@link knownCommitted} that the recovery kept. The clients that wrote them may have
+   * received an error or no response.
    */
   readonly unconfirmed: number;
   /** Whether this node had a vote in the old cluster; a learner may be further behind. */
@@ -421,6 +429,6 @@ export interface Recovery {
   readonly digest: number;
   /** Nodes of the old cluster, which can never join the new one. */
   readonly removed: readonly RemovedMember[];
-  /** Whether this only finished a recovery that was interrupted before. */
+  /** True if this call only finished an earlier, interrupted recovery. */
   readonly resumed: boolean;
 }

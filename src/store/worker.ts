@@ -19,17 +19,20 @@ import { EntryFailure, type EntryFailureDetails } from "./entry-failure.ts";
 import { CorruptionError, IdentityError, NewerFormatError, StorageFailure } from "./errors.ts";
 
 interface Closable {
-  /** The last call: closes all files. */
+  /** Closes all of the worker's files. This is the last call that a worker serves. */
   readonly close: () => void;
 }
 
 /** What a worker reports to the thread that started it. */
 interface OwnerCalls {
-  /** The worker has failed and ends. The error is the result of every pending call. */
+  /** Reports that the worker has failed and is exiting. Every pending call is rejected with `error`. */
   readonly failed: (error: SerializedError) => void;
 }
 
-/** Calls and replies are not batched, so that the other thread can start on each one while this thread is still busy. */
+/**
+ * Sends each call or reply immediately instead of batching, so that the other thread can start on it while this thread
+ * is still busy.
+ */
 function sendAtOnce(send: () => void): void {
   send();
 }
@@ -47,7 +50,7 @@ interface WorkerClientOptions {
 
 /** @param module a path relative to this folder, without the extension. */
 export function startThread(module: string, options: WorkerOptions): Worker {
-  // TypeScript in the repository, JavaScript in an installed package.
+  // The module is a `.ts` file in the repository, and a `.js` file in an installed package.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   return new Worker(new URL(`./${module}.${extension}`, import.meta.url), options);
 }
@@ -58,8 +61,8 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
   readonly #onFailure: ((failure: Error) => void) | undefined;
   readonly #link: Link<WorkerCalls>;
   /**
-   * The worker exits by itself, after `close` or its first error. It is never terminated, because Node could stop it in the middle
-   * of a SQLite call, which can crash the process.
+   * Resolves when the worker has exited, which it does by itself after `close` or its first error. `Worker.terminate`
+   * is never used, because stopping a thread in the middle of a SQLite call can crash the process.
    */
   readonly #exited: Promise<void>;
   #failure: Error | undefined;
@@ -115,7 +118,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
     this.#link.fail(failure);
     if (this.#failure !== undefined) return;
     this.#failure = failure;
-    // This is harmless if the worker has already exited.
+    // Ask the worker to close its files and exit. This is harmless if it has already exited.
     this.#link.notify("close", ...([] as never));
     this.#onFailure?.(failure);
   }
@@ -134,7 +137,8 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
 
 /**
  * Serves the calls of the parent thread.
- * @param begin creates the handlers when the first call arrives. It gets a function for reporting errors that occur outside a call.
+ * @param begin creates the handlers when the first call arrives. Its argument `fail` reports errors that occur outside
+ * a call.
  * @param explain converts a thrown value to a store error, and cancels any scheduled work.
  */
 export function serveCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closable>(
@@ -176,7 +180,7 @@ function serializeError(error: Error): SerializedError {
   const code = error instanceof IdentityError ? error.code : "";
   const plain = { name: error.name, message: error.message, stack: error.stack, file, code };
   if (!(error instanceof EntryFailure)) return plain;
-  // The stack of the cause locates the bug.
+  // Append the stack of the original exception, because that stack shows where the bug is.
   const cause = error.cause instanceof Error ? `\ncaused by: ${error.cause.stack}` : "";
   return { ...plain, stack: `${error.stack}${cause}`, entry: error.details };
 }

@@ -1,4 +1,4 @@
-/** The acceptor's side of the handshake. */
+/** The handshake as seen by the acceptor, the node that receives the connection. */
 
 import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
@@ -113,8 +113,8 @@ function advertisedAddress({ address }: Hello, { secret }: Context): HostPort | 
 }
 
 /**
- * Returns the reason to refuse a hello, if any. The incarnation is checked last, so that a hello
- * refused for another reason never pins one.
+ * Returns the reason to refuse a peer's hello message, if any. The peer's incarnation is checked last, because that
+ * check records it permanently at the first contact, which must not happen for a refused peer.
  */
 async function findRefusal(hello: Hello, context: Context): Promise<RefusedHandshake | undefined> {
   const { clusterId, self, versions, roster, handlers } = context;

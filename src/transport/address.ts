@@ -8,7 +8,9 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** A host name has at most 253 characters, so this leaves room for brackets and a port. */
+/**
+ * The maximum length of an address. A host name has at most 253 characters, which leaves room for brackets and a port.
+ */
 const ADDRESS_LENGTH_MAX = 300;
 const HOST_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:/?#@[\]]+)):(\d{1,5})$/;
 
@@ -22,9 +24,8 @@ export function parseAddress(address: string): HostPort | undefined {
 }
 
 /**
- * Maps a peer's address to the address to dial instead, both as host:port, for peers behind NAT, a
- * tunnel or a proxy. It affects only this node's dialling, not the addresses that it stores or
- * advertises.
+ * Maps a peer's address to another address to dial instead, for peers behind NAT, a tunnel or a proxy. Both addresses
+ * are host:port. A detour changes only where this node dials, not the addresses that the node stores or advertises.
  */
 export type Detours = ReadonlyMap<string, string>;
 
@@ -37,15 +38,14 @@ export function resolveDetour(address: HostPort, detours: Detours | undefined): 
   return (detour === undefined ? undefined : parseAddress(detour)) ?? address;
 }
 
-/** `host:port`, as {@link parseAddress} reads it. */
+/** Formats an address as `host:port`. The inverse of {@link parseAddress}. */
 export function formatAddress({ host, port }: HostPort): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /**
- * Whether `host` is reachable only from this machine. Names other than `localhost` never count,
- * because they can resolve differently later. Nor do the empty host and 0.0.0.0, which listen on
- * every interface.
+ * Whether `host` is reachable only from this machine. Host names other than `localhost` return false, because they can
+ * resolve differently later. So do the empty host and 0.0.0.0, which listen on every interface.
  */
 export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host);

@@ -15,8 +15,8 @@ export class HandshakeFailure extends Error {
 }
 
 /**
- * Describes a connection error in words that are the same for every attempt, so it omits the
- * address and whether a read or a write failed.
+ * Describes a connection error. The text omits the address and whether a read or a write failed, so that repeated
+ * failures produce the same text and are logged only once.
  */
 export function describeError(error: Error): string {
   const code = "code" in error ? String(error.code) : undefined;
@@ -44,7 +44,7 @@ export class HandshakeChannel {
     if (head.length > 0) this.#onData(head);
   }
 
-  /** Resets the deadline to this many ms from now. */
+  /** Moves the handshake's deadline to `millisecondsMax` from now. */
   extend(millisecondsMax: number): void {
     clearTimeout(this.#deadline);
     if (this.#failure === undefined) this.#deadline = this.#startDeadline(millisecondsMax);
@@ -99,15 +99,16 @@ export class HandshakeChannel {
   }
 
   /**
-   * Like {@link release}, but first encrypts the connection with `key`. The returned socket buffers
-   * incoming data until a listener is attached.
-   * @throws {HandshakeFailure} (rejects) also if the other side has a different key.
+   * Like {@link release}, but first encrypts the connection with `key`. The returned socket buffers incoming data until
+   * a listener is attached.
+   * @throws {HandshakeFailure} (rejects) like `release`, or if the other side has a different key.
    */
   async encrypt(side: Side, key: Buffer): Promise<Socket> {
     this.#expectNoData();
-    // TLS reads from here on.
+    // Stop reading from the raw socket, because the TLS layer takes it over.
     this.#socket.off("data", this.#onData);
-    // TLS does not report a half-closed connection, so make the socket close fully in that case.
+    // TLS does not report that the peer has ended its side of the connection, so make the socket close fully when that
+    // happens.
     this.#socket.allowHalfOpen = false;
     return await new Promise((resolve, reject) => {
       this.#waiting = { resolve: () => undefined, reject };
@@ -133,8 +134,8 @@ export class HandshakeChannel {
   }
 
   /**
-   * Fails if the peer has sent data early. A correct peer never does, and such bytes must not be
-   * taken for its first packet.
+   * Fails if the peer has sent data before the handshake is complete. A correct peer never does that, and such bytes
+   * must not be mistaken for the peer's first packet.
    */
   #expectNoData(): void {
     if (this.#unread !== undefined || this.#reader.heldBytes > 0) this.fail("the peer spoke before its turn");
@@ -150,7 +151,7 @@ export class HandshakeChannel {
 
   readonly #onError = (error: Error): void => this.fail(describeError(error));
 
-  /** Accepts one frame. A second frame before the first has been read is a protocol violation. */
+  /** Accepts one frame. It is a protocol violation if a second frame arrives before the first has been read. */
   #take(payload: Buffer): boolean {
     const waiting = this.#waiting;
     this.#waiting = undefined;

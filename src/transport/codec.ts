@@ -88,8 +88,8 @@ const ANNOUNCE = 7;
 const CLOCK = 8;
 
 const packr = new Packr({ useRecords: false });
-// copyBuffers: an entry stays in the log for a long time, and must not keep the whole network chunk
-// alive.
+// `copyBuffers` is set because a decoded entry stays in memory for a long time, and must not keep the whole network
+// chunk alive.
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true });
 
 /** Encodes `content` as a complete frame, ready to be written. */
@@ -109,7 +109,7 @@ export function decodePacket(payload: Uint8Array): FrameContent | Undecodable {
     const plain = new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength);
     return decodeContent(unpackr.unpack(plain));
   } catch (error) {
-    // Any other error comes from msgpackr, for example for invalid UTF-8.
+    // Errors other than `MalformedPacket` come from msgpackr, for example for invalid UTF-8.
     const why = error instanceof MalformedPacket ? error.message : `msgpackr: ${String(error)}`;
     return { kind: "undecodable", why, ...(error instanceof UnknownKind ? { unknownKind: true } : {}) };
   }
@@ -181,7 +181,7 @@ function decodeContent(value: unknown): FrameContent {
  * Raft messages, encoded as `[kind, from, to, term, …]`. The remaining fields depend on the kind.
  */
 
-/** The number of each kind on the wire. Never reused, never changed. */
+/** The number that identifies each kind of Raft message on the wire. These numbers must never be changed or reused. */
 export const MESSAGE_CODES: Readonly<Record<MessageKind, number>> = {
   requestPreVote: 1,
   preVoteResponse: 2,
@@ -296,7 +296,7 @@ function decodeAppend(envelope: Envelope, fields: WireFields): Message {
   };
 }
 
-/* Entries, configurations and snapshot positions as lists. */
+/* Encoding entries, configurations and snapshot positions as arrays. */
 
 const NOOP = 0;
 const COMMAND = 1;
@@ -306,7 +306,7 @@ function encodeId(id: EntryId): unknown[] {
   return [id.index, id.term];
 }
 
-/** @throws {MalformedPacket} like every decoder here. */
+/** @throws {MalformedPacket} if a field is invalid, as do the other `decode` functions below. */
 function decodeId(value: unknown): EntryId {
   const fields = new WireFields(value, "entry id");
   return { index: fields.index("index"), term: fields.term("term") };
@@ -327,7 +327,7 @@ function encodeEntry(entry: Entry): unknown[] {
 }
 
 /**
- * Also checks a command's data against its checksum, so that corrupt data never reaches the log.
+ * Decodes a log entry. A command's data is checked against its checksum, so that corrupt data never reaches the log.
  */
 function decodeEntry(value: unknown): Entry {
   const fields = new WireFields(value, "entry");
@@ -429,7 +429,7 @@ const SHA256 = /^[0-9a-f]{64}$/;
 const TOKEN = /^[A-Za-z0-9_-]{16,64}$/;
 const TEXT_MAX = 2048;
 
-/** Whether `value` may be an incarnation: 32 hex digits. */
+/** Whether `value` has the form of an incarnation (the random id of a node's data directory): 32 hex digits. */
 export function isIncarnation(value: unknown): value is string {
   return typeof value === "string" && INCARNATION.test(value);
 }
@@ -449,8 +449,7 @@ class WireFields {
 
   /**
    * @param what names the array in error messages.
-   * @throws {MalformedPacket} unless `value` is an array. Every method throws it for an invalid
-   *   field.
+   * @throws {MalformedPacket} unless `value` is an array. The methods throw the same error for an invalid field.
    */
   constructor(value: unknown, what: string) {
     demand(Array.isArray(value), `${what}: not a list`);
@@ -471,7 +470,7 @@ class WireFields {
   /** A whole number in [0, limit). */
   integer(name: string, limit: number = Number.MAX_SAFE_INTEGER + 1): number {
     const value = this.raw();
-    // Reject -0, the only number that would not survive a round trip.
+    // Reject -0, the only number in this range that would change if it were encoded and decoded again.
     demand(
       typeof value === "number" &&
         Number.isSafeInteger(value) &&

@@ -1,4 +1,4 @@
-/** The dialler's side of the handshake. */
+/** The handshake as seen by the dialler, the node that opens the connection. */
 
 import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";

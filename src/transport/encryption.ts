@@ -14,18 +14,18 @@ export type Side = "dialler" | "acceptor";
 
 const OPTIONS: SecureContextOptions = {
   minVersion: "TLSv1.3",
-  // The only cipher that OpenSSL uses with a pre-shared key from a callback
+  // This is the only cipher that OpenSSL supports when a callback supplies the pre-shared key
   // (SSL_CTX_set_psk_client_callback(3)).
   ciphers: "TLS_AES_128_GCM_SHA256",
-  // Trust no certificate. By default Node.js trusts all well-known certificate authorities, so a
-  // dialler would accept a server that has such a certificate but not the key.
+  // Trust no certificate. By default Node.js trusts all well-known certificate authorities, so a dialler would accept a
+  // server that has a certificate from one of them but does not know the pre-shared key.
   ca: [],
   // Links are never resumed, so disable session tickets.
   secureOptions: constants.SSL_OP_NO_TICKET,
 };
 
 interface Listeners {
-  /** The encrypted socket buffers incoming data until it is read. */
+  /** Called when the connection is encrypted. `socket` buffers incoming data until the caller reads it. */
   onSecure(socket: TLSSocket): void;
   onFailure(why: string): void;
 }

@@ -51,7 +51,7 @@ export class FrameReader {
     this.#limit = limit;
   }
 
-  /** Bytes that are allocated for the frame in progress. */
+  /** The number of bytes allocated to buffer an incomplete frame. */
   get heldBytes(): number {
     return this.#partial.length;
   }
@@ -89,8 +89,8 @@ export class FrameReader {
   }
 
   /**
-   * Returns the total size of the frame at the start of `bytes`, undefined if the length field is
-   * incomplete, or an error message.
+   * Returns the total size of the frame at the start of `bytes`. Returns undefined if the length field is incomplete,
+   * and an error message if the length is invalid.
    */
   #frameSize(bytes: Buffer): number | string | undefined {
     if (bytes.length < 4) return undefined;
@@ -110,8 +110,8 @@ export class FrameReader {
   /** Buffers the bytes that belong to the current frame, and returns how many it consumed. */
   #hold(bytes: Buffer): number {
     const known = this.#frameSize(this.#partial.subarray(0, this.#held));
-    // Until the length is known, take only its four bytes, so that no part of the next frame is
-    // buffered.
+    // Until the frame's length is known, take only the four bytes of the length field, so that no part of the next
+    // frame is buffered.
     const goal = typeof known === "number" ? known : 4;
     const taken = Math.min(bytes.length, goal - this.#held);
     const needed = this.#held + taken;

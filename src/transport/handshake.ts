@@ -56,7 +56,10 @@ export interface Hello extends Versions {
   readonly from: NodeId;
   readonly fromIncarnation: string;
   readonly to: NodeId;
-  /** The acceptor's incarnation as the dialler knows it. Null before the first contact. */
+  /**
+   * The acceptor's incarnation (the random id of its data directory), as known to the dialler. Null before the first
+   * contact.
+   */
   readonly toIncarnation: string | null;
   readonly nonce: string;
   /** How often the dialler will ping, in ms. */
@@ -80,7 +83,10 @@ export interface RefusedHandshake {
   readonly detail: string;
 }
 
-/** The purpose is part of the MAC, so a message sealed for one purpose is invalid for any other. */
+/**
+ * The kind of message that a MAC is for. The purpose is part of the MAC's input, so one kind of message cannot be
+ * replayed as another.
+ */
 export type SealPurpose = "hello" | "answer" | "join" | "joinAnswer";
 
 export function encodeJson(value: object): Buffer {
@@ -88,8 +94,9 @@ export function encodeJson(value: object): Buffer {
 }
 
 /**
- * Returns the last of `parts` (the JSON), prefixed with a MAC over all of them. The MAC proves that
- * the sender knows `secret` and saw the earlier parts.
+ * Builds an authenticated message. The last element of `parts` is the message's JSON, and the others are the earlier
+ * messages of the handshake. Returns the JSON, prefixed with a MAC over all of `parts`. The MAC proves that the sender
+ * knows `secret` and saw the earlier messages.
  */
 export function seal(secret: string, purpose: SealPurpose, parts: readonly Uint8Array[]): Buffer {
   const json = parts.at(-1) ?? NO_MAC;
@@ -101,7 +108,10 @@ export function unsealed(json: Uint8Array): Buffer {
   return Buffer.concat([NO_MAC, json]);
 }
 
-/** Returns the JSON of a sealed payload, and whether its MAC is valid for the transcript. */
+/**
+ * Splits a payload built by {@link seal}. Returns its JSON, and whether its MAC is valid after the earlier messages in
+ * `transcript`.
+ */
 export function unseal(
   secret: string,
   purpose: SealPurpose,
@@ -129,16 +139,16 @@ export function unsealAny(
 }
 
 /**
- * Derives the connection's encryption key from the whole handshake transcript. If any of it was
- * modified in transit, such as the versions, the two sides get different keys.
+ * Derives the connection's encryption key from all handshake messages. If any field was modified in transit, such as
+ * the announced versions, the two sides get different keys.
  */
 export function deriveKey(secret: string, transcript: readonly Uint8Array[]): Buffer {
   return computeMac(secret, "encryption", transcript);
 }
 
 /**
- * Each part is prefixed with its length, so that different lists of parts never produce the same
- * input.
+ * Computes the HMAC-SHA256 of `parts`. Each part is prefixed with its length, so that different lists never produce the
+ * same input.
  */
 function computeMac(
   secret: string,
@@ -207,20 +217,20 @@ export function isEncrypted(version: number): boolean {
   return version > FIRST_VERSION;
 }
 
-/** The acceptor's own identity and roster, against which a hello is checked. */
+/** The accepting node's identity and list of peers, against which a dialler's hello message is checked. */
 export interface Acceptor {
   readonly clusterId: string;
   readonly id: NodeId;
   readonly incarnation: string;
   readonly versions: Versions;
-  /** Looks up the dialler in the roster. */
+  /** Returns whether the dialler is a peer, was removed, or is unknown to this node. */
   rosterStatus(id: NodeId, incarnation: string): RosterStatus;
 }
 
 /**
- * Returns the reason to refuse an authenticated hello, or undefined to accept it. The dialler's own
- * incarnation is checked later, against the pins. `wrongNode` means that the dialler expected
- * another node, or this node with another data directory.
+ * Returns the reason to refuse an authenticated hello message, or undefined to accept it. The dialler's own incarnation
+ * is checked later, by `Roster.verify`. The refusal `wrongNode` means that the dialler expected another node, or this
+ * node with another data directory.
  */
 export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | undefined {
   if (commonVersion(hello, self.versions) === undefined) {
@@ -251,8 +261,8 @@ export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | und
 }
 
 /**
- * If an authenticated dialler of this cluster knows this node's id under a different incarnation,
- * returns that incarnation.
+ * Returns the incarnation (data directory id) that an authenticated dialler of this cluster expects this node to have,
+ * if it differs from the real one.
  */
 export function conflictingIncarnation(
   { clusterId, to, toIncarnation }: Hello,
@@ -263,9 +273,9 @@ export function conflictingIncarnation(
 }
 
 /**
- * An unknown peer must advertise its address, because no configuration here has it. It must also
- * know this node's incarnation: a node that does not is about to bootstrap a cluster, and must not
- * count a member of another cluster.
+ * Whether a dialler that is not in this node's configuration may be admitted. The dialler must advertise its address,
+ * because this node has no other way to learn it. The dialler must also know this node's incarnation. Otherwise it is
+ * still bootstrapping a cluster, and must not count this node, which already belongs to another one.
  */
 function mayBeUnknownPeer({ address, toIncarnation }: Hello): boolean {
   return address !== undefined && toIncarnation !== null;

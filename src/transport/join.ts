@@ -54,8 +54,8 @@ import type {
 import { JOIN_PATH, STOPPED, upgrade } from "./upgrade.ts";
 
 /**
- * The maximum number of redirects followed per address. The leader may change in the meantime, so
- * one is not enough.
+ * The maximum number of redirects followed per address. One is not enough, because the leader may change between two
+ * requests.
  */
 const REDIRECTS_MAX = 4;
 const OTHER_SECRET = "it has another secret";
@@ -67,11 +67,10 @@ const OVERHEAD_BYTES = 512;
 type JoinAttempt = JoinReply | { readonly kind: "failed"; readonly detail: string };
 
 /**
- * Asks members, in the given order, to let a node join. Returns the first `member` or `refused`
- * reply, or any reply from a leader that a member redirected to. Failing that, returns the first
- * `later` reply. Each address takes at most 2 × `handshakeMsMax` + `joinMsMax`. Unauthenticated
- * replies are ignored.
- *
+ * Asks members, in the given order, to let a node join. Returns as soon as a member replies `member` or `refused`, or a
+ * leader reached through a redirect replies `later`. If neither happens, returns the first `later` reply. Each address
+ * takes at most 2 × `handshakeMsMax` + `joinMsMax`. Unauthenticated replies are ignored.
+ * ¶
  * @throws {TransportError} if the options are invalid, or a required secret is missing.
  */
 export async function askToJoin(options: AskToJoinOptions): Promise<JoinOutcome> {
@@ -120,7 +119,7 @@ function check({ addresses, secret, request, detours, settings }: AskToJoinOptio
   return checkSettings(settings);
 }
 
-/** Asks one address, trying each secret until the member accepts one. */
+/** Sends the join request to one address, trying each secret until the member accepts one. */
 async function ask(
   address: string,
   options: AskToJoinOptions,
@@ -135,7 +134,7 @@ async function ask(
   return answer;
 }
 
-/** Asks one address with one secret, on a new connection. */
+/** Sends the join request to one address with one secret, on a new connection. */
 async function askWith(
   secret: string,
   address: string,
@@ -228,8 +227,8 @@ const REPLY_MS = 1000;
 const RETRY_MS = 1000;
 
 /**
- * The member's side of the join protocol. It authenticates and validates the request, gets the
- * reply from `onJoin`, sends it, and closes the connection.
+ * The member's side of the join protocol. It authenticates and validates a request, sends the reply that the `onJoin`
+ * handler returns, and closes the connection.
  */
 export class JoinAcceptor {
   readonly #context: Context;
@@ -240,8 +239,7 @@ export class JoinAcceptor {
   }
 
   /**
-   * Handles a join request on a connection that has just been upgraded, then closes it. Never
-   * rejects.
+   * Handles a join request on a connection that has just been upgraded, and then closes the connection. Never rejects.
    */
   async accept(socket: Socket, head: Buffer): Promise<void> {
     const { settings, versions } = this.#context;
@@ -324,7 +322,9 @@ export class JoinAcceptor {
     }
   }
 
-  /** Replaces a reply that exceeds the size limit with a `later` reply. */
+  /**
+   * Returns `answer`, or a reply that asks the node to retry later if `answer` exceeds {@link JOIN_REPLY_BYTES_MAX}.
+   */
   #limitSize(answer: JoinReply, remote: string): JoinReply {
     // The frame also holds a 32-byte MAC.
     if (encodeJson(answer).length + 32 <= JOIN_REPLY_BYTES_MAX) return answer;
@@ -414,7 +414,7 @@ export function decodeJoinReply(json: Uint8Array): JoinReply | undefined {
       return { kind, peer };
     case "refused":
       if (typeof code !== "string" || typeof detail !== "string") return undefined;
-      // A reason that only a newer node knows is still a refusal, and `detail` explains it.
+      // Treat an unknown refusal code from a newer node as `malformed`. `detail` still gives the real reason.
       return { kind, code: isRefusal(code) ? code : "malformed", detail };
     default:
       return undefined;

@@ -27,8 +27,8 @@ export class OutboundLink {
   /** The peer's address from the configuration. Undefined if there is no usable one. */
   #address: HostPort | undefined;
   /**
-   * The address that the peer advertises, if it differs. A peer may move before the log records its
-   * new address.
+   * The address that the peer advertised in its handshake, if that differs from `#address`. A peer may move before the
+   * log records its new address.
    */
   #advertised: HostPort | undefined;
   /** Whether {@link #advertised} is more recent than {@link #address}. */
@@ -37,7 +37,10 @@ export class OutboundLink {
   #connection: OpenConnection | undefined;
   #attempt: AbortController | undefined;
   #retry: NodeJS.Timeout | undefined;
-  /** Failed attempts since the link was last up for a keepalive interval. */
+  /**
+   * The number of failed dials, which sets the backoff. It is reset when a connection lasts at least one keepalive
+   * interval.
+   */
   #attempts = 0;
   #unreachableReported = false;
   /**
@@ -67,7 +70,7 @@ export class OutboundLink {
     return this.#version;
   }
 
-  /** Packets dropped since the start. */
+  /** The number of packets dropped since this link was created. */
   get dropped(): number {
     return this.#dropped;
   }
@@ -85,7 +88,7 @@ export class OutboundLink {
   /** Dials at once, unless the link is up or being dialled. */
   dial(): void {
     if (this.#connection !== undefined || this.#attempt !== undefined || this.#closed) return;
-    // Alternate between the two addresses, starting with the more recent one.
+    // Alternate between the configured and the advertised address, starting with the more recent one.
     const advertisedFirst = (this.#attempts % 2 === 0) === this.#isAdvertisedNewer;
     const address = advertisedFirst
       ? (this.#advertised ?? this.#address)
@@ -98,8 +101,8 @@ export class OutboundLink {
   }
 
   /**
-   * Called when the peer has dialled this node, which shows that it is alive. `address` is the
-   * address that it advertised, if any.
+   * Called when the peer has dialled this node, which shows that the peer is alive. `address` is the address that the
+   * peer advertised, if any.
    */
   onPeerDialled(address: HostPort | undefined): void {
     const isNew =
@@ -112,7 +115,7 @@ export class OutboundLink {
     this.dial();
   }
 
-  /** Updates the address from the configuration, and closes a connection to any other address. */
+  /** Sets the peer's configured address. If the link is connected to a different address, it reconnects. */
   pointTo(address: HostPort | undefined): void {
     if (address === undefined || areEqual(address, this.#address)) return;
     this.#address = address;
@@ -125,8 +128,8 @@ export class OutboundLink {
   }
 
   /**
-   * Reconnects if the peer's pinned incarnation has changed, or if the connection's version or
-   * secret is no longer accepted.
+   * Reconnects if the incarnation recorded for the peer has changed, or if the connection's protocol version or secret
+   * is no longer accepted.
    */
   review(): void {
     const link = this.#connection;
@@ -182,8 +185,8 @@ export class OutboundLink {
       this.#establish(outcome, address);
       return;
     }
-    // The cluster version rose during the handshake. Drop this connection; the next handshake
-    // announces the new minimum.
+    // If the dial succeeded, the cluster version rose during the handshake and the connection's version is now too old.
+    // Close the connection; the next handshake announces the new minimum.
     if (outcome.kind === "up") outcome.socket.destroy();
     else this.#reportDialError(outcome, address);
     this.#scheduleRedial();
@@ -261,9 +264,9 @@ export class OutboundLink {
   }
 
   /**
-   * Sends a ping, or closes a silent link. It counts intervals rather than time, so that a pause of
-   * this process does not look like a silent peer. A pong may be delayed by a long send queue, so
-   * the peer also counts as alive while that queue is draining.
+   * Runs once per keepalive interval. Sends a ping, or closes the link if the peer is silent. Silence is counted in
+   * intervals rather than elapsed time, so that a pause of this process does not look like a silent peer. A long send
+   * queue can delay a pong, so the peer also counts as alive while the queue is draining.
    */
   #keepAlive(link: OpenConnection): void {
     this.review();
@@ -296,8 +299,8 @@ export class OutboundLink {
   #onClosed(link: OpenConnection): void {
     if (this.#connection !== link) return;
     this.#takeDown(link);
-    // A link that breaks right away must not reset the backoff. That happens when two nodes with
-    // the same identity keep replacing each other's link.
+    // Reset the backoff only if the connection lasted a keepalive interval. Connections break right away when two nodes
+    // with the same identity keep replacing each other's link.
     if (performance.now() - link.since >= this.#context.settings.keepaliveMs) this.#attempts = 0;
     this.#scheduleRedial();
   }
@@ -309,7 +312,7 @@ export class OutboundLink {
     this.#roundTripMs = undefined;
   }
 
-  /** Closes the connection from this side. The handlers are notified in a microtask. */
+  /** Closes the connection from this side, and calls `onUnreachable` in a microtask. */
   #drop(link: OpenConnection): void {
     this.#takeDown(link);
     if (this.#unreachableReported) return;
@@ -354,7 +357,7 @@ export class OutboundLink {
     }
   }
 
-  /** Reports that the peer sent something from a newer version, once per connection. */
+  /** Logs that the peer sent a packet that only a newer version understands. Does so at most once per connection. */
   #reportNewerVersion(link: OpenConnection, detail: string): void {
     if (link.unknownReported) return;
     link.unknownReported = true;
@@ -390,7 +393,7 @@ interface OpenConnection {
   silentIntervals: number;
   /** The total bytes that the kernel had accepted at the last keepalive check. */
   takenBytes: number;
-  /** Whether packets of an unknown kind have been reported. */
+  /** Whether a packet of an unknown kind has already been logged for this connection. */
   unknownReported: boolean;
 }
 
@@ -489,9 +492,12 @@ export class InboundLink {
     return !this.#closed;
   }
 
-  /** Closes a silent link. Like {@link OutboundLink}, it counts intervals rather than time. */
+  /**
+   * Closes the link if the peer is silent. Silence is counted in keepalive intervals rather than elapsed time, so that
+   * a pause of this process does not look like a silent peer.
+   */
   #checkLiveness(): void {
-    // The link's secret has been rotated out. The peer will redial with a current one.
+    // Close the link if its secret is no longer valid after a rotation. The peer will redial with a current secret.
     if (!secretsIn(this.#context.secret).includes(this.#secret)) {
       this.close();
       return;
@@ -513,7 +519,7 @@ export class InboundLink {
       this.#socket.write(encodeFrame({ kind: "pong", sequence }));
   }
 
-  /** Ignores a packet of an unknown kind from a newer node, and reports that once. */
+  /** Ignores a packet of an unknown kind from a newer node. Only the first such packet is logged. */
   #ignoreUnknown(why: string): void {
     if (this.#unknownReported) return;
     this.#unknownReported = true;

@@ -18,7 +18,7 @@ export const DEFAULT_SETTINGS: TransportSettings = {
   snapshotIdleMsMax: 10_000,
 };
 
-/** The cluster id must fit in a handshake frame. */
+/** The cluster id is limited to this length, so that it fits in a handshake frame. */
 const CLUSTER_ID_LENGTH_MAX = 200;
 
 /** The validated options, with defaults filled in. */
@@ -112,7 +112,7 @@ export function checkAddress(whose: string, address: string): HostPort {
 }
 
 /**
- * Returns the target hosts of the detours.
+ * Validates the detours (addresses to dial in place of a peer's own), and returns the hosts that they lead to.
  * @throws {TransportError} unless both addresses of every detour are valid.
  */
 export function checkDetours(detours: Detours = new Map()): readonly string[] {
@@ -123,8 +123,8 @@ export function checkDetours(detours: Detours = new Map()): readonly string[] {
 }
 
 /**
- * Requires a secret unless all hosts are loopback addresses, because without one, anyone who can
- * reach the port can act as a peer.
+ * Requires a secret unless all hosts are loopback addresses. Without a secret, anyone who can reach the port can act as
+ * a peer.
  * @throws {TransportError} if a secret is required but missing.
  */
 export function checkSecret(secret: Secret, hosts: readonly string[]): void {

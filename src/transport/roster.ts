@@ -1,13 +1,16 @@
 /**
- * Decides which nodes may connect to this node: its peers and a limited number of unknown peers,
- * each with one incarnation. An unknown peer is an authenticated node that this node's
- * configuration does not list, perhaps because that configuration is out of date.
+ * Decides which nodes may connect to this node: its peers, and a limited number of unknown peers. An unknown peer is an
+ * authenticated node that this node's configuration does not list, perhaps because that configuration is out of date.
+ * Each node is accepted with only one incarnation (the random id of its data directory).
  */
 
 import type { NodeId, RemovedMember } from "../raft/index.ts";
 import type { Peer } from "./types.ts";
 
-/** The maximum number of unknown peers at a time. A lagging node needs only one: the leader. */
+/**
+ * The maximum number of nodes admitted at a time without being in this node's configuration. A node with an outdated
+ * configuration needs to admit only one, the leader.
+ */
 const UNKNOWN_PEERS_MAX = 16;
 
 export type RosterStatus = "peer" | "removed" | "admissible" | "unknown";
@@ -19,13 +22,14 @@ export class Roster {
   readonly #unknownPeers = new Set<NodeId>();
   readonly #refused = new Set<NodeId>();
   /**
-   * Whether the peers come from the log, which may be out of date, rather than from the operator.
+   * Whether the list of peers may be out of date. That is the case if it comes from the log rather than from the
+   * operator.
    */
   #mayLag: boolean;
 
   /**
-   * @param learn persists a pin; see {@link Pins}.
-   * @param mayLag whether unknown peers are admitted from the start.
+   * @param learn persists a peer's incarnation at the first contact; see {@link Pins}.
+   * @param mayLag whether nodes that are not in `peers` are admitted from the start.
    */
   constructor(
     peers: readonly Peer[],
@@ -50,8 +54,8 @@ export class Roster {
   }
 
   /**
-   * Replaces the peers and the removed nodes. Returns an error message for each incarnation that
-   * contradicts a pinned one.
+   * Replaces the peers and the removed nodes. Returns an error message for each peer whose incarnation contradicts the
+   * one already recorded for it.
    */
   replace(peers: readonly Peer[], removed: readonly RemovedMember[]): string[] {
     this.#mayLag = true;
@@ -81,8 +85,8 @@ export class Roster {
   }
 
   /**
-   * Records that `node` was refused, and returns true the first time. A removed node may keep
-   * dialling.
+   * Records that `node` was refused. Returns true only the first time, so that a removed node that keeps dialling is
+   * logged only once.
    */
   recordRefusal(node: NodeId): boolean {
     const isFirst = !this.#refused.has(node);
@@ -90,15 +94,15 @@ export class Roster {
     return isFirst;
   }
 
-  /** Like {@link Pins.verify}, but does not persist the incarnation of an unknown peer. */
+  /** Like {@link Pins.verify}, but does not persist the incarnation of a node that is not in the configuration. */
   async verify(node: NodeId, incarnation: string): Promise<string | undefined> {
     const isKnown = this.#peers.has(node) || this.pins.of(node) !== undefined;
     return isKnown ? await this.pins.verify(node, incarnation) : undefined;
   }
 
   /**
-   * Whether an authenticated dialler may link. A node that is not a peer is admitted as an unknown
-   * peer, until {@link leave}.
+   * Returns whether an authenticated dialler may open a link. A dialler that is not in the configuration may be
+   * admitted as an unknown peer, until {@link leave} is called.
    */
   admit(node: NodeId, incarnation: string): boolean {
     if (
@@ -110,7 +114,7 @@ export class Roster {
     return this.allows(node, incarnation);
   }
 
-  /** Forgets an unknown peer. Returns false if the node was not one. */
+  /** Forgets a node that was admitted as an unknown peer. Returns false if `node` is not an unknown peer. */
   leave(node: NodeId): boolean {
     if (!this.#unknownPeers.delete(node)) return false;
     this.pins.forgetAdopted((other) => other !== node);
@@ -126,22 +130,22 @@ export class Roster {
 interface Pin {
   readonly incarnation: string;
   /**
-   * Whether the incarnation is certain, because the node was contacted or a committed configuration
-   * names it. Otherwise a later configuration may replace the pin.
+   * True if the incarnation is certain, because the node was contacted or a committed configuration names that
+   * incarnation. If false, a later configuration may replace the incarnation.
    */
   readonly met: boolean;
 }
 
 /**
- * Pins each node to one incarnation. A pin is learnt at the first contact, is persisted before it
- * is relied on, and never changes afterwards.
+ * Records one incarnation (data directory id) for each node. Such a record is called a pin. A pin that is learnt at the
+ * first contact is persisted before it is relied on, and never changes afterwards.
  */
 class Pins {
   readonly #pins = new Map<NodeId, Pin>();
   readonly #learning = new Map<NodeId, Promise<void>>();
   readonly #learn: (peer: NodeId, incarnation: string) => Promise<void>;
 
-  /** @param learn persists a pin, or rejects. This is `TransportHandlers.onFirstContact`. */
+  /** @param learn persists a peer's incarnation, or rejects. This is `TransportHandlers.onFirstContact`. */
   constructor(peers: readonly Peer[], learn: (peer: NodeId, incarnation: string) => Promise<void>) {
     this.#learn = learn;
     for (const { id, incarnation, met = true } of peers) {
@@ -155,9 +159,9 @@ class Pins {
   }
 
   /**
-   * Provisionally pins an incarnation from a configuration or an unknown peer. A later call may
-   * replace a provisional pin, but never a certain one (see `Pin.met`).
-   * @returns an error message if `node` has a different, certain incarnation, which is kept.
+   * Provisionally records an incarnation that a configuration names or an unknown peer presents. A later call may
+   * replace a provisional incarnation, but never a certain one (see `Pin.met`).
+   * @returns an error message if `node` already has a different, certain incarnation. That incarnation is kept.
    */
   adopt(node: NodeId, incarnation: string): string | undefined {
     const pin = this.#pins.get(node);
@@ -173,9 +177,9 @@ class Pins {
   }
 
   /**
-   * Checks `incarnation` against the peer's pin, and pins it on first contact. Resolves to an error
-   * message, or to undefined on success. Concurrent first contacts (both sides dial) share one call
-   * to `learn`.
+   * Checks `incarnation` against the one recorded for the peer, or records it at the first contact. Resolves to an
+   * error message, or to undefined on success. If both sides dial at once, the two first contacts share one call to
+   * `learn`.
    */
   async verify(peer: NodeId, incarnation: string): Promise<string | undefined> {
     for (;;) {
@@ -184,7 +188,8 @@ class Pins {
       if (pinned !== undefined) return this.#mismatch(peer, incarnation);
       const waiting = this.#learning.get(peer);
       if (waiting !== undefined) {
-        // Ignore the error here, because the concurrent call reports it.
+        // Wait for the concurrent first contact, then check again. Ignore its error, because the call that started it
+        // reports that error.
         await waiting.catch(() => undefined);
         continue;
       }
@@ -202,7 +207,7 @@ class Pins {
 
   async #learnOnce(peer: NodeId, incarnation: string): Promise<void> {
     await this.#learn(peer, incarnation);
-    // A configuration may have pinned another incarnation in the meantime.
+    // A new configuration may have set another incarnation for the peer while `learn` was running.
     const adopted = this.of(peer) ?? incarnation;
     if (adopted !== incarnation) throw new Error(this.#mismatch(peer, incarnation));
     this.#pins.set(peer, { incarnation, met: true });

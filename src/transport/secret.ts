@@ -1,9 +1,8 @@
 /** The shared secret with which the nodes of a cluster authenticate each other. */
 
 /**
- * The cluster secret, or "" if there is none. To rotate secrets while nodes run, pass a function
- * that returns the currently valid ones (at least one). All of them are accepted, and they are
- * tried in order when dialling.
+ * The cluster secret, or "" if there is none. To rotate secrets while nodes run, pass a function that returns the
+ * currently valid secrets (at least one). A node accepts any of them, and tries them in order when it dials.
  */
 export type Secret = string | (() => readonly string[]);
 

@@ -15,11 +15,11 @@ import { TransportError } from "./types.ts";
 import { FETCH_PATH, JOIN_PATH, LINK_PATH, LINK_PROTOCOL } from "./upgrade.ts";
 
 /**
- * Connections allowed beyond those that the peers need. Further ones are closed unread, so that
- * unauthenticated clients cannot exhaust the memory.
+ * The number of connections allowed in addition to those that the peers need. Further connections are closed unread, so
+ * that unauthenticated clients cannot exhaust the memory.
  */
 const SPARE_CONNECTIONS = 64;
-/** Enough for a link, its replacement, and a few snapshot transfers. */
+/** The number of connections allowed per peer: enough for a link, its replacement, and a few snapshot transfers. */
 const CONNECTIONS_PER_PEER = 8;
 const HEADER_BYTES_MAX = 4096;
 
@@ -27,11 +27,11 @@ interface ServerOptions {
   readonly context: Context;
   readonly offers: SnapshotOffers;
   /**
-   * Called when a peer or unknown peer has opened a link, which shows that it is alive. `address`
-   * is the address that it advertised, if any.
+   * Called when a node has opened a link to this one, which shows that the node is alive. `address` is the address that
+   * the node advertised, if any.
    */
   onAccepted(peer: NodeId, address: HostPort | undefined): void;
-  /** Called when the last link from an unknown peer has closed. */
+  /** Called when a node that is not in the configuration (an unknown peer) has lost its last link to this node. */
   onUnknownPeerGone(peer: NodeId): void;
 }
 
@@ -129,7 +129,7 @@ export class PeerServer {
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
     const { remoteAddress, remotePort } = request.socket;
     const remote = `${remoteAddress}:${remotePort}`;
-    // Unencrypted fetches are allowed only while the cluster accepts version 2, which has no
+    // Unencrypted snapshot downloads are allowed only while the cluster accepts protocol version 2, which has no
     // encryption.
     const isAllowed = request.socket instanceof TLSSocket || !isEncrypted(this.#context.versions.min);
     if (isAllowed && request.url?.startsWith(SNAPSHOT_PATH) === true) {
@@ -173,8 +173,8 @@ export class PeerServer {
       socket.destroy();
       return;
     }
-    // A peer has only one link to this node. If it opens another, it has abandoned the first, even
-    // if that one still looks alive here (a half-open connection after a power cut).
+    // A peer has only one link to this node, so a new link replaces the old one. The old link may still look alive
+    // here, for example as a half-open connection after a power cut.
     this.#links.get(peer)?.close();
     const link = new InboundLink(accepted, this.#context, (closed) => {
       if (this.#links.get(peer) !== closed) return;

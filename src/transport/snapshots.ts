@@ -1,6 +1,6 @@
 /**
- * Snapshot files between peers: `GET /raft/snapshots/{token}`, with `Range: bytes=N-` to resume at N. The connection is encrypted,
- * except with a peer of version 2.
+ * Transfers snapshot files between peers with `GET /raft/snapshots/{token}`. `Range: bytes=N-` resumes a transfer at
+ * byte N. The connection is encrypted, unless the peer uses protocol version 2.
  */
 
 import { randomBytes } from "node:crypto";
@@ -29,7 +29,7 @@ export class SnapshotOffers {
   readonly #serving = new Set<Promise<void>>();
   readonly #chunkBytes: number;
 
-  /** @param chunkBytes how much of a file is read at once. */
+  /** @param chunkBytes the number of bytes read from a snapshot file at a time. */
   constructor(chunkBytes: number) {
     this.#chunkBytes = chunkBytes;
   }
@@ -58,7 +58,7 @@ export class SnapshotOffers {
     return this.#offered.get(token)?.sent() ?? 0;
   }
 
-  /** Ends every transfer; resolves when no file is open any more. */
+  /** Aborts every transfer. Resolves when all snapshot files are closed. */
   async close(): Promise<void> {
     for (const token of [...this.#offered.keys()]) this.withdraw(token);
     await Promise.allSettled(this.#serving);
@@ -159,14 +159,14 @@ export async function fetchSnapshot(
       await agent.destroy();
     }
   } catch (error) {
-    // undici could not be loaded, for example because the installation is being upgraded.
+    // This is reached if undici cannot be imported, for example because the installation is being upgraded.
     return error instanceof Error ? error.message : String(error);
   }
 }
 
 /**
- * Downloads the offered file into the sink. Resolves to undefined on success, or else to an error
- * message; the bytes received so far stay in the sink. The caller must verify the checksum.
+ * Downloads an offered snapshot into `sink`. Resolves to undefined on success, and to an error message on failure.
+ * After a failure, the bytes received so far stay in `sink`. The caller must verify the checksum.
  */
 export async function fetchInto(
   { address, offer, sink, signal }: Fetch,

@@ -93,13 +93,16 @@ class PeerTransport implements ObservableTransport {
   readonly #context: Context;
   readonly #open: { is: boolean };
   readonly #server: PeerServer;
-  /** The links that this node dials: one to each peer, and one back to each unknown peer. */
+  /**
+   * The links that this node dials: one to each peer, and one back to each connected node that is not in the
+   * configuration.
+   */
   readonly #links = new Map<NodeId, OutboundLink>();
   readonly #offers: SnapshotOffers;
   readonly #closing = new AbortController();
   #closed: Promise<void> | undefined;
   /**
-   * The problems with the current peers that were already reported, so that each is reported once.
+   * The error messages already logged about the current peers, such as invalid addresses. They are not logged again.
    */
   #faults: readonly string[] = [];
 
@@ -214,8 +217,8 @@ class PeerTransport implements ObservableTransport {
   }
 
   /**
-   * Keeps links to exactly these peers and the current unknown peers. A peer without an address is
-   * dialled once it advertises one.
+   * Dials each of `peers`, and closes the links to all other nodes except admitted unknown peers (see roster.ts). A
+   * peer without an address is dialled once it advertises one.
    */
   #dialAll(peers: ReadonlyMap<NodeId, HostPort | undefined>): void {
     for (const [peer, link] of this.#links) {

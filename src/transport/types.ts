@@ -16,19 +16,16 @@ export type Packet =
    * `token`.
    */
   | { readonly kind: "snapshotOffer"; readonly offer: SnapshotOffer }
-  /**
-   * The receiver of an offer is still making progress: it is downloading or verifying the snapshot.
-   */
+  /** Tells the sender of a snapshot offer that the follower is still downloading or verifying the snapshot. */
   | { readonly kind: "snapshotProgress" }
   /**
-   * The result of an offer. `ok` is true if the receiver got the whole file and passed it to its
-   * Raft core, and false if it gave up.
+   * The result of a snapshot offer. `ok` is true if the follower received the whole file and passed the snapshot to its
+   * Raft core, and false if the follower gave up.
    */
   | { readonly kind: "snapshotResult"; readonly meta: SnapshotMeta; readonly ok: boolean }
   /**
-   * Asks for the configuration to record the sender's addresses, and says whether the sender wants
-   * to vote. The link guarantees that `member.id` and `member.incarnation` are those of the
-   * authenticated sender.
+   * Asks the cluster to record the sender's addresses in the configuration, and says whether the sender wants to vote.
+   * The link guarantees that `member.id` and `member.incarnation` are those of the authenticated sender.
    */
   | { readonly kind: "announce"; readonly member: Member; readonly wantsVote: boolean };
 
@@ -45,12 +42,12 @@ export interface Peer {
   readonly id: NodeId;
   /** host:port. */
   readonly address: string;
-  /** 32 hex digits; undefined before the first contact. */
+  /** The random id of the peer's data directory, as 32 hex digits. Undefined before the first contact. */
   readonly incarnation: string | undefined;
   /**
-   * Whether the incarnation is certain, because the peer was contacted or a committed configuration
-   * names it. Otherwise a later configuration may replace it. Defaults to true, and applies only to
-   * the peers passed to `openTransport`.
+   * True if `incarnation` is certain, because the peer was contacted or a committed configuration names that
+   * incarnation. If false, a later configuration may replace the incarnation. Defaults to true, and applies only to the
+   * peers passed to `openTransport`.
    */
   readonly met?: boolean;
 }
@@ -62,7 +59,7 @@ export interface Peer {
  * - `cluster`: the secret matches, but the cluster id does not.
  * - `incarnation`: the dialler has a different data directory than the node known under its id.
  * - `unknownNode`: the dialler is not a member.
- * - `removed`: the dialler was permanently removed from the cluster (R9).
+ * - `removed`: the dialler was permanently removed from the cluster.
  * - `wrongNode`: the acceptor has a different id or data directory than the dialler expected.
  * - `secret`: the dialler does not know the secret. It is told nothing else.
  * - `malformed`: the handshake could not be parsed.
@@ -80,7 +77,7 @@ export type HandshakeRefusal =
 /** The request that a node sends to a member of the cluster that it wants to join. */
 export interface JoinRequest {
   readonly id: NodeId;
-  /** 32 hex digits. */
+  /** The random id of the node's data directory, as 32 hex digits. */
   readonly incarnation: string;
   /** The host:port at which peers reach the node. */
   readonly peer: string;
@@ -94,8 +91,7 @@ export interface JoinRequest {
   /** The id of the cluster to join. If undefined, any cluster that knows the secret is accepted. */
   readonly clusterId: string | undefined;
   /**
-   * The protocol versions that the node supports. `onJoin` is called only if there is a common
-   * version.
+   * The protocol versions that the joining node supports. `onJoin` is called only if the cluster supports one of them.
    */
   readonly versions: { readonly min: number; readonly max: number };
 }
@@ -123,7 +119,7 @@ export type JoinReply =
    * been added yet.
    */
   | { readonly kind: "later"; readonly detail: string; readonly retryMs: number }
-  /** Ask the leader instead. `peer` is the host:port of its peer port. */
+  /** Tells the joining node to ask the leader instead. `peer` is the leader's peer address (host:port). */
   | { readonly kind: "redirect"; readonly peer: string }
   | { readonly kind: "refused"; readonly code: JoinRefusal; readonly detail: string };
 
@@ -135,14 +131,14 @@ export type JoinOutcome =
 
 export interface AskToJoinOptions {
   /**
-   * The peer addresses (host:port) of some members. They are tried in order until one gives a final
-   * reply.
+   * The peer addresses (host:port) of some members. They are tried in order until a member admits or refuses the node,
+   * or the leader replies.
    */
   readonly addresses: readonly string[];
   /** The cluster secret. It may be empty only if every address is a loopback address. */
   readonly secret: Secret;
   readonly request: Omit<JoinRequest, "versions">;
-  /** Addresses to dial in place of the given ones. */
+  /** Maps a member's address to another address to dial instead, such as a tunnel or a proxy. */
   readonly detours?: Detours | undefined;
   readonly settings?: Partial<TransportSettings>;
   /** Cancels the attempt. The outcome is then `unreachable`. */
@@ -151,7 +147,7 @@ export interface AskToJoinOptions {
 
 export interface TransportHandlers {
   onPacket(from: NodeId, packet: Packet): void;
-  /** This node's link to a peer is down. Called once for each loss, not for each attempt. */
+  /** Called when this node's link to a peer goes down. It is not called again for each failed attempt to reconnect. */
   onUnreachable(peer: NodeId): void;
   /**
    * This node's link to a peer is up, so packets can be sent. Links that the peer dials are not
@@ -160,24 +156,23 @@ export interface TransportHandlers {
    */
   onReachable(peer: NodeId, version: number): void;
   /**
-   * Called at the first contact with a peer, to persist its incarnation. The handshake waits for
-   * the returned promise. It must reject if another incarnation was recorded in the meantime.
+   * Called at the first contact with a peer, to persist the peer's incarnation. The handshake waits for the returned
+   * promise. The promise must reject if another incarnation was recorded in the meantime.
    */
   onFirstContact(peer: NodeId, incarnation: string): Promise<void>;
   /**
-   * An authenticated peer refuses to link with this node. Not called again until the reason changes
-   * or the link comes up. Unauthenticated refusals (`secret`, and an early `malformed`) go to
-   * `onNotice` instead.
+   * Called when an authenticated peer refuses a link from this node. It is not called again until the reason changes or
+   * the link comes up. Refusals that are not authenticated, such as `secret`, go to `onNotice` instead.
    */
   onRefused(peer: NodeId, refusal: HandshakeRefusal, detail: string): void;
   /**
-   * An authenticated peer of this cluster knows this node's id under another incarnation, so its
-   * link was refused. Called on every attempt.
+   * Called when a peer's link is refused because the peer expects this node to have another incarnation, that is,
+   * another data directory. The peer is authenticated and belongs to this cluster. Called on every attempt.
    */
   onDisowned?(peer: NodeId, incarnation: string): void;
   /**
-   * An authenticated node asks to join. If it repeats the request, it must get the same reply. The
-   * reply is `later` if the handler is missing, rejects, or takes longer than `joinMsMax`.
+   * Called when an authenticated node asks to join. A repeated request must get the same reply. If the handler is
+   * missing, rejects, or takes longer than `joinMsMax`, the node is told to retry later.
    */
   onJoin?(request: JoinRequest): Promise<JoinReply>;
   /** An event for the log, such as malformed input or a failed authentication. */
@@ -190,22 +185,23 @@ export interface TransportOptions {
     readonly id: NodeId;
     readonly incarnation: string;
     /**
-     * The host:port at which peers reach this node. It is advertised in each handshake, for peers
-     * that know no address or an old one. Without it, only peers with an up-to-date configuration
-     * can dial back.
+     * The host:port at which peers reach this node. Each handshake advertises this address, for peers that know no
+     * address or an old one. If it is omitted, only peers with an up-to-date configuration can dial this node.
      */
     readonly address?: string | undefined;
   };
   readonly listen: { readonly host: string; readonly port: number };
   readonly peers: readonly Peer[];
   /**
-   * Whether `peers` may be out of date, because the cluster already exists and may have changed
-   * without this node. Unknown peers are then admitted from the start, not only after the first
-   * {@link Transport.setPeers}. Defaults to false, for a cluster that is bootstrapping from a
-   * complete member list.
+   * Set this if `peers` may be out of date, because the cluster already exists and may have changed without this node.
+   * Authenticated nodes that are not in `peers` are then admitted from the start, not only after the first {@link
+   * Transport.setPeers}. Defaults to false, which suits a cluster that is bootstrapping from a complete member list.
    */
   readonly unknownPeers?: boolean;
-  /** Authenticates both sides of each link; empty only if every address is loopback. */
+  /**
+   * The cluster secret, which authenticates both sides of each link. It may be empty only if every address is a
+   * loopback address.
+   */
   readonly secret: Secret;
   readonly handlers: TransportHandlers;
   /** Addresses to dial in place of the peers' own, for both links and snapshots. */
@@ -235,7 +231,10 @@ export interface TransportSettings {
   readonly snapshotIdleMsMax: number;
 }
 
-/** Where the bytes of an offered snapshot go: the part of the store's IncomingSnapshot that a fetch needs. */
+/**
+ * The destination of a snapshot download. This is the subset of the store's `IncomingSnapshot` that the transport
+ * needs.
+ */
 export interface SnapshotSink {
   readonly offset: number;
   write(chunk: Uint8Array): Promise<void>;
@@ -251,12 +250,12 @@ export interface Transport {
    *
    * An incarnation from a configuration may change with the next call, because an uncommitted
    * configuration can be rolled back. If the peer was already contacted under another incarnation,
-   * that violates R9: a notice is emitted and the known incarnation is kept.
+   * its id has been reused: a notice is emitted and the known incarnation is kept.
    *
    * After the first call, the peers come from the log, which may be out of date. A node that is
    * neither listed nor removed is then admitted as an unknown peer, if it knows the secret and the
    * cluster id and advertises its address. It is linked in both directions while its own link is
-   * up, so that a leader that this node does not know can send it the newer configuration (R5).
+   * up, so that a leader that this node does not know can send it the newer configuration.
    * Handlers treat unknown peers like other peers.
    *
    * @param version the cluster version; defaults to the first version. Links with an older version
@@ -265,7 +264,10 @@ export interface Transport {
   setPeers(peers: readonly Peer[], removed: readonly RemovedMember[], version?: number): void;
   /** Queues a packet for a peer. Drops it silently if the link is down or its queue is full. */
   send(to: NodeId, packet: Packet): void;
-  /** Lets a peer fetch this file with the returned token until `withdraw`. */
+  /**
+   * Offers a snapshot file for download, and returns the token that a peer needs to fetch it. The token is valid until
+   * `withdraw` is called.
+   */
   offer(path: string, bytes: number): string;
   withdraw(token: string): void;
   /**
@@ -273,14 +275,17 @@ export interface Transport {
    * the transfer begins.
    */
   sentBytes(token: string): number;
-  /** Fetches an offered snapshot from a peer into `sink`, from `sink.offset` on; true if all bytes came. */
+  /**
+   * Downloads an offered snapshot from a peer into `sink`, starting at `sink.offset`. Resolves to true if all bytes
+   * arrived.
+   */
   fetchSnapshot(
     from: NodeId,
     offer: SnapshotOffer,
     sink: SnapshotSink,
     signal: AbortSignal,
   ): Promise<boolean>;
-  /** Round trip of the link's last ping, in ms, by peer; absent while the link is down. */
+  /** The round-trip time of the last ping to each peer, in ms. Peers whose link is down are omitted. */
   roundTrips(): ReadonlyMap<NodeId, number>;
   /**
    * The bytes sent to each peer since its link was first dialled. Snapshots are not included,
@@ -293,7 +298,7 @@ export interface Transport {
 
 /** A transport that also reports dropped packets. `openTransport` returns this type. */
 export interface ObservableTransport extends Transport {
-  /** Packets that `send` dropped since the start, by peer. */
+  /** The number of packets that `send` has dropped so far, by peer. */
   dropped(): ReadonlyMap<NodeId, number>;
 }
 

@@ -1,4 +1,4 @@
-/** Connects to a peer port and asks for the upgrade to frames. */
+/** Connects to a peer port and upgrades the HTTP connection to the framed peer protocol (frame.ts). */
 
 import { request } from "node:http";
 import { Socket } from "node:net";

@@ -1,8 +1,8 @@
 /**
- * `committed.json`: the last entry that the node knew to be committed when an entry stopped it. The log stores the commit
- * index only with the next write, which a stopping node never makes, and only a committed entry may be skipped.
- *
- * The note is not synced. If it is lost, the node writes it again the next time that it stops at the entry.
+ * `committed.json` is written when a failing log entry stops the node. It names the last entry that the node knew to be
+ * committed, because an operator may skip only committed entries. The log cannot be relied on for this: it stores the
+ * commit index only with the next write, which a stopping node never makes.
+ * ¶ The file is not synced. If it is lost, the node writes it again the next time that it stops at the failing entry.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
@@ -13,16 +13,19 @@ import { countField, parseJsonText, parseObject } from "../json.ts";
 
 const NOTE_FILE = "committed.json";
 
-/** Synchronous, because the process is about to exit. Never throws. */
+/** Writes committed.json. The write is synchronous, because the process is about to exit. Never throws. */
 export function writeCommitNote(directory: string, { index, chain }: EntryName): void {
   try {
     writeFileSync(join(directory, NOTE_FILE), `${JSON.stringify({ index, chain })}\n`, { mode: 0o640 });
   } catch {
-    // Ignore this error, so that the entry's failure is the one reported.
+    // Ignore the write error, so that the node reports the failing log entry instead.
   }
 }
 
-/** Returns the noted index, or 0 unless the note is readable and names an entry of `log`. */
+/**
+ * Returns the index stored in committed.json. Returns 0 if the file is unreadable or names an entry that is not in
+ * `log`.
+ */
 export function readCommitNote(directory: string, log: readonly Entry[]): number {
   try {
     const fields = parseObject(parseJsonText(readFileSync(join(directory, NOTE_FILE), "utf8")), NOTE_FILE);

@@ -31,36 +31,38 @@ interface OpenDirectoryOptions {
   readonly clusterId: string;
   readonly id: NodeId;
   /**
-   * All initial members, including this node. Until the cluster has formed, the list must be the
-   * same on every node and at every start. After that only this node's own item is used, for its
-   * current addresses, and the list may be empty.
+   * All initial members, including this node. Until the cluster has formed, the list must be the same on every node and
+   * at every start. Afterwards the list only supplies this node's own current addresses, and may be empty.
    */
   readonly members: readonly InitialMember[];
 }
 
 export interface DataDirectory {
   readonly identity: Identity;
-  /** Permanently records a member's incarnation at the first contact. Durable once it resolves. */
+  /**
+   * Permanently records a member's incarnation (the random id of its data directory) at the first contact. The record
+   * is durable when the promise resolves.
+   */
   pinMember(id: NodeId, incarnation: string): Promise<void>;
   /**
-   * Records an upgrade of the cluster version. Releases that are too old for it then refuse the
+   * Records an upgrade of the cluster version. Releases that do not support the new version then refuse to open the
    * directory.
    */
   recordClusterVersion(version: number): Promise<void>;
   /**
-   * Opens the store. On a cluster's first start this also forms the cluster, so every member must
-   * have been pinned by then. The store releases the lock when it closes.
+   * Opens the store. On a cluster's first start this also forms the cluster, so `pinMember` must have been called for
+   * every member. The store releases the directory's lock when it closes.
    */
   openStore(options: { readonly onFailure: (failure: Error) => void }): Promise<NodeStore>;
-  /** Releases the lock, for when no store was opened. Idempotent. */
+  /** Releases the directory's lock. Call this if no store was opened. Idempotent. */
   close(): void;
 }
 
 /**
  * Locks a data directory and reads its identity. An empty directory is initialised for a new node.
- * @throws {IdentityError} if the directory is in use, is not writable, belongs to another cluster
- *   or node, has a newer format, was created for other members and has not formed yet, belongs to a
- *   joining node, or holds an interrupted recovery.
+ * @throws {IdentityError} if the directory is in use, is not writable, belongs to another cluster or node, has a newer
+ * format, belongs to a joining node, or holds an interrupted recovery. Also thrown if the member list changes before
+ * the cluster has formed.
  */
 export async function openDirectory(options: OpenDirectoryOptions): Promise<DataDirectory> {
   const { directory, clusterId, id } = options;
@@ -80,7 +82,10 @@ export async function openDirectory(options: OpenDirectoryOptions): Promise<Data
 
 /** The folder in which a recovery builds the new data directory. */
 export const STAGING_FOLDER = "recovery.tmp";
-/** The staging folder gets this name once it is complete and only has to be moved into place. */
+/**
+ * A recovery renames {@link STAGING_FOLDER} to this name once the new files are complete and ready to be moved into
+ * place.
+ */
 export const RECOVERED_FOLDER = "recovered";
 
 /**
@@ -91,7 +96,7 @@ export function isHalfRecovered(directory: string): boolean {
   return existsSync(join(directory, RECOVERED_FOLDER));
 }
 
-/** @throws {IdentityError} */
+/** @throws {IdentityError} if a recovery was interrupted while moving files into place. */
 export function refuseHalfRecovered(directory: string): void {
   if (!isHalfRecovered(directory)) return;
   throw new IdentityError(
@@ -101,18 +106,16 @@ export function refuseHalfRecovered(directory: string): void {
 }
 
 /**
- * Removes the staging folder of a recovery that was interrupted early, and the marker file of a
- * restore that was interrupted at its very end. If identity.json were ever lost, a stale marker
- * would make the next restore delete the remaining data.
+ * Removes what an interrupted recovery or restore may have left in a usable directory: the staging folder and
+ * restoring.json. If restoring.json stayed and identity.json were ever lost, the next restore would delete the
+ * remaining data.
  */
 function removeLeftovers(directory: string): void {
   rmSync(join(directory, RESTORING_FILE), { force: true });
   rmSync(join(directory, STAGING_FOLDER), { recursive: true, force: true });
 }
 
-/**
- * Refuses a non-empty member list that lacks this node, because it must be meant for another node.
- */
+/** Refuses a non-empty member list that does not include this node. Such a list was meant for another node. */
 function refuseWithoutSelf({ id }: Identity, { directory, members }: OpenDirectoryOptions): void {
   if (members.length === 0 || members.some((member) => member.id === id)) return;
   throw new IdentityError(
@@ -122,8 +125,8 @@ function refuseWithoutSelf({ id }: Identity, { directory, members }: OpenDirecto
 }
 
 /**
- * Refuses a changed member list before the cluster has formed. With it, the node would form a
- * different cluster with the nodes that share that list.
+ * Refuses a member list that has changed before the cluster has formed. Otherwise this node would form a different
+ * cluster with the nodes that have the changed list.
  */
 function refuseOtherMembers(identity: Identity, { directory, members }: OpenDirectoryOptions): void {
   const text = (list: readonly InitialMember[]): string =>
@@ -139,7 +142,7 @@ function refuseOtherMembers(identity: Identity, { directory, members }: OpenDire
   );
 }
 
-/** The directory of a member of a cluster. */
+/** The locked data directory of a cluster member. */
 class LockedDirectory implements DataDirectory {
   readonly #directory: string;
   readonly #file: IdentityFile;
@@ -173,7 +176,7 @@ class LockedDirectory implements DataDirectory {
   }
 }
 
-/* Joining an existing cluster. DESIGN.md has the states of the directory. */
+/* Joining an existing cluster. DESIGN.md lists the states that the data directory goes through. */
 
 interface JoinDirectoryOptions {
   readonly directory: string;
@@ -204,10 +207,10 @@ interface MemberDirectory {
 }
 
 /**
- * Locks the data directory of a node that wants to join a cluster. An empty directory gets a new
- * incarnation, which it keeps across restarts.
- * @throws {IdentityError} (rejects) if the directory is in use, is not writable, belongs to another
- *   node or cluster, has a newer format, or was created for a new cluster that has not formed.
+ * Locks the data directory of a node that wants to join a cluster. An empty directory gets a new incarnation (a random
+ * id), which stays the same across restarts.
+ * @throws {IdentityError} (rejects) if the directory is in use, is not writable, belongs to another node or cluster,
+ * has a newer format, or was created for a new cluster that has not formed.
  */
 export async function joinDirectory(
   options: JoinDirectoryOptions,

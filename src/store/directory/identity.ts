@@ -1,4 +1,6 @@
-/** `identity.json`: the node that a data directory belongs to. DESIGN.md has the order of initialisation. */
+/**
+ * `identity.json` names the node that a data directory belongs to. DESIGN.md describes how a directory is initialised.
+ */
 
 import { randomBytes } from "node:crypto";
 import { dirname, join, resolve } from "node:path";
@@ -38,9 +40,9 @@ interface InitOptions {
 }
 
 /**
- * Returns the base of an empty log. It is the same on all members of a new cluster, because each
- * learns every incarnation before the cluster forms. A joining node has no configuration until it
- * receives one through the log.
+ * Returns the position and configuration at which a new log starts. All members of a new cluster get the same result,
+ * because each member learns the incarnations of all others before the cluster forms. A joining node has no
+ * configuration until it receives one through the log.
  */
 export function initialBase({ members, joined }: Pick<Identity, "members" | "joined">): SnapshotMeta {
   const start = { index: index(0), term: term(0), chain: 0, configurationIndex: index(0) };
@@ -91,8 +93,8 @@ export async function initIdentity(options: InitOptions, disk: Disk = realDisk):
 }
 
 /**
- * Initialises an empty or missing directory for a node that wants to join a cluster. The
- * incarnation is kept across restarts, because a cluster may already have added the node under it.
+ * Initialises an empty or missing directory for a node that wants to join a cluster. The directory's random id (its
+ * incarnation) is kept across restarts, because a cluster may already have added the node with that id.
  * @throws {IdentityError} if the directory already belongs to a node, or cannot be written.
  */
 export async function initJoining(
@@ -106,8 +108,8 @@ export async function initJoining(
 }
 
 /**
- * The identity.json of a running node. It changes at the first contact with a member, and when the
- * cluster forms.
+ * The identity.json of a running node. The file changes at the first contact with a member, when the cluster forms, and
+ * when the cluster version rises.
  */
 export class IdentityFile {
   readonly #directory: string;
@@ -127,9 +129,8 @@ export class IdentityFile {
   }
 
   /**
-   * Permanently records a member's incarnation at the first contact. Durable once it resolves.
-   * @throws {IdentityError} (rejects) if `id` is not a member, or is known under another
-   *   incarnation.
+   * Permanently records a member's incarnation at the first contact. The record is durable when the promise resolves.
+   * @throws {IdentityError} (rejects) if `id` is not a member, or is known under another incarnation.
    * @throws {StorageFailure} (rejects) if the disk failed.
    */
   pinMember(id: NodeId, incarnation: string): Promise<Identity> {
@@ -137,9 +138,9 @@ export class IdentityFile {
   }
 
   /**
-   * Forms the cluster, once every member is pinned. Creates the log, whose initial configuration
-   * names every incarnation, and then updates identity.json. Idempotent. A crash in between leaves
-   * an unused log, which is recreated.
+   * Forms the cluster, once `pinMember` has recorded every member's incarnation. Creates the log with the initial
+   * configuration, and then updates identity.json. A crash between the two steps leaves an unused log, which is
+   * recreated. Idempotent.
    * @throws {StorageFailure} (rejects) if the disk failed.
    */
   form(): Promise<Identity> {
@@ -147,8 +148,8 @@ export class IdentityFile {
   }
 
   /**
-   * Raises the file's format to match the cluster version, because older releases cannot read what
-   * the directory will hold from now on. Idempotent.
+   * Raises the format number in identity.json to match the cluster version. Older releases then refuse the directory,
+   * whose future data they could not read. Idempotent.
    * @throws {StorageFailure} (rejects) if the disk failed.
    */
   recordClusterVersion(version: number): Promise<Identity> {
@@ -205,12 +206,12 @@ export class IdentityFile {
   }
 }
 
-/** A random identity for the data directory of one node: 32 hex digits. */
+/** Generates an incarnation: 32 random hex digits that identify one data directory of one node. */
 export function randomIncarnation(): string {
   return randomBytes(16).toString("hex");
 }
 
-/** @throws {RangeError} */
+/** @throws {RangeError} if `clusterId` is not a valid cluster id. */
 export function requireClusterId(clusterId: string): void {
   if (!CLUSTER_ID.test(clusterId))
     throw new RangeError("clusterId must be 1 to 64 letters, digits or inner . _ -");
@@ -239,9 +240,9 @@ export async function syncParent(disk: Disk, directory: string): Promise<void> {
   try {
     await disk.syncDirectory(dirname(resolve(directory)));
   } catch (error) {
-    // These errors are safe to ignore. If the parent is unreadable, or is read-only with another
-    // file system mounted on it, this user cannot have changed it. Squashfs and similar file
-    // systems do not support syncing (EINVAL in fsync(2)).
+    // The error codes below are safe to ignore. If the parent directory is unreadable, or is on a read-only file
+    // system, this user cannot have changed it. EINVAL comes from file systems that do not support syncing, such as
+    // squashfs (fsync(2)).
     const untouched = ["EACCES", "EPERM", "EINVAL", "EROFS"];
     if (!untouched.includes(String((error as NodeJS.ErrnoException).code))) throw error;
   }
@@ -290,9 +291,9 @@ export async function holdsNothing(directory: string, disk: Disk = realDisk): Pr
 export const RESTORING_FILE = "restoring.json";
 
 /**
- * Whether a directory entry does not count as data: temporary files, the lock, and what systems put
- * at the root of a volume. That includes `lost+found` (mke2fs(8)) and dot files such as `.snapshot`
- * on a NAS, `.zfs`, and the `.nfs…` file left by deleting an open file.
+ * Whether a file name can be ignored when checking that a data directory is empty. Temporary files and the lock file
+ * are ignored, and so are files that the system creates: `lost+found` (mke2fs(8)) and dot files such as `.snapshot` on
+ * a NAS, `.zfs`, and the `.nfs…` file left by deleting an open file.
  */
 function isIgnorable(name: string): boolean {
   const ignorable = [`${IDENTITY_FILE}.tmp`, `${RESTORING_FILE}.tmp`, "lost+found"];
@@ -306,9 +307,9 @@ interface ExpectedIdentity {
 }
 
 /**
- * Reads the identity of a data directory. Returns undefined if it was never initialised.
- * @throws {IdentityError} if it belongs to another cluster or node, is still joining, has a newer
- *   format, or cannot be read.
+ * Reads the identity of a data directory. Returns undefined if the directory was never initialised.
+ * @throws {IdentityError} if the directory belongs to another cluster, another node or a joining node, has a newer
+ * format, or cannot be read.
  */
 export async function loadIdentity(
   directory: string,
@@ -377,9 +378,7 @@ function reason(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/*
- * Reading and writing the file. Reads validate every field, and writes replace the file atomically.
- */
+/* Reading and writing identity.json. Reads validate every field, and writes replace the file atomically. */
 
 export const IDENTITY_FILE = "identity.json";
 const INCARNATION = /^[0-9a-f]{32}$/;
@@ -419,7 +418,10 @@ export function decodeIdentity(bytes: Uint8Array, path: string): Identity | Join
     : decodeMemberOfCluster({ ...fields, format }, path);
 }
 
-/** Detects the encoding, because someone may have saved the file from an editor that changed it. */
+/**
+ * Decodes identity.json as text. The encoding is detected, because a text editor may have saved the file in another
+ * one.
+ */
 function decodeText(bytes: Uint8Array, path: string): string {
   const encoding = encodingOf(bytes);
   try {

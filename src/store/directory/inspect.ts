@@ -1,11 +1,10 @@
 /**
- * Examines a data directory without changing it, whether its node runs or not.
- *
- * The log, the snapshots and, if the node is stopped, a copy of state.db are read and checked against each other as
- * at a start. Two checks go further: the content of the snapshots, which are needed when state.db or another node's
- * disk is lost, and whether identity.json and the log name the same members. The state of a running node is not
- * examined: the node checks it itself. For a stopped node the log is also replayed on the copy, to find entries that would
- * stop the node.
+ * Examines a data directory without changing it, whether or not its node is running.
+ * ¶ The log, the snapshots and state.db are checked against each other, as they are when a node starts. Two further
+ * checks are made. The content of each snapshot is verified, because snapshots are needed when state.db or another
+ * node's disk is lost. The members in identity.json are compared with those in the log.
+ * ¶ state.db is examined only if the node is stopped, because a running node checks that file itself. The examination
+ * uses a copy of the file, and replays the log on the copy to find entries that would stop the node.
  */
 
 import { constants, existsSync } from "node:fs";
@@ -31,7 +30,7 @@ import { STATE_FILE } from "./recovery.ts";
 import { type EntryContent, type FailingEntry, findFailingEntries, readContent } from "./replay.ts";
 import { findPendingSkip, readSkips, type Skip } from "./skip-list.ts";
 
-/** An entry that would stop the node. */
+/** A log entry that fails when it is applied, and would therefore stop the node. */
 type StoppingEntry = FailingEntry &
   EntryContent & {
     /** Whether this node knows that the entry is committed. If not, a leader may still replace the entry. */
@@ -46,11 +45,11 @@ export interface DirectoryReport {
    * then reports that).
    */
   readonly identity: Identity | JoiningIdentity | undefined;
-  /** Whether a process holds the directory now. */
+  /** Whether a process currently holds the directory's lock. */
   readonly inUse: boolean;
   /** An interrupted operation that prevents the node from starting. */
   readonly unfinished: "restore" | "recovery" | undefined;
-  /** Whether this user may write here. */
+  /** Whether the current user may write to the directory. */
   readonly isWritable: boolean;
   /** Undefined if the log is unreadable or does not exist yet. */
   readonly log:
@@ -61,8 +60,8 @@ export interface DirectoryReport {
         readonly term: number;
         readonly segments: number;
         /**
-         * Bytes after the last complete append, left by a crash during a write. The next start
-         * truncates them.
+         * The number of bytes after the log's last complete write, left by a crash. The node truncates them at its next
+         * start.
          */
         readonly tornBytes: number;
       }
@@ -77,11 +76,11 @@ export interface DirectoryReport {
   /** The missing files that the next start will rebuild from the remaining data. */
   readonly rebuilt: readonly ("state.db" | "snapshot")[];
   /**
-   * The entries that would stop the node, in log order. Empty if the node is running or its state
-   * could not be copied.
+   * The log entries that would fail and stop the node, in log order. Empty if the node is running or state.db could not
+   * be copied.
    */
   readonly failing: readonly StoppingEntry[];
-  /** The indexes of the entries that an operator has skipped here. */
+  /** The indexes of the log entries that an operator has skipped on this node with `raftally skip-entry`. */
   readonly skipped: readonly number[];
   /**
    * Errors for damaged, inconsistent or unreadable files. Each message tells the operator what to
@@ -92,14 +91,13 @@ export interface DirectoryReport {
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number };
 }
 
-/** A state larger than this is not copied for inspection. */
+/** A state.db larger than this is not inspected, because inspecting it requires a copy. */
 const STATE_BYTES_MAX = 2 * 1024 ** 3;
-/**
- * A running node may delete or extend a file while it is being read, so a failed read is retried.
- */
+/** How many times a file is read before an error counts. A running node may delete or extend the file during a read. */
 const READ_ATTEMPTS = 3;
 
 /**
+ * Examines a data directory without changing it.
  * @throws {Error} (rejects) the file system's error, if the directory is missing or inaccessible.
  */
 export async function inspectDirectory(directory: string): Promise<DirectoryReport> {
@@ -111,11 +109,11 @@ export async function inspectDirectory(directory: string): Promise<DirectoryRepo
   }
 }
 
-/** A temporary folder for the copy of the state, created on first use. */
+/** A temporary folder for the copy of state.db, created on first use. */
 class Scratch {
   #folder: string | undefined;
 
-  /** Returns the path for a copy, or undefined if the disk has no room for a state of this size. */
+  /** Returns the path to copy state.db to, or undefined if the free disk space is less than twice `bytes`. */
   async reserve(bytes: number): Promise<string | undefined> {
     this.#folder ??= await mkdtemp(join(tmpdir(), "raftally-look-"));
     const { bavail, bsize } = await statfs(this.#folder);
@@ -157,7 +155,7 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
     if (snapshots !== undefined && state !== undefined) {
       const start = await recordDamage(async () => planStart(log, snapshots, state));
       rebuilt.push(...(start?.rebuilt ?? []));
-      // Damaged files have to be dealt with first, and could make a sound entry fail.
+      // Replay the log only if no damage was found, because a damaged file could make a valid entry fail.
       if (start !== undefined && damage.length === 0)
         failing.push(
           ...((await recordDamage(() => replay(start, { directory, member, skips, scratch }))) ?? []),
@@ -202,8 +200,8 @@ function summarizeLog({ shape, entries, segments, tornBytes }: LogOnDisk): Direc
 }
 
 /**
- * Retries a failed read if the node is running. A concurrent change can look like damage once, but
- * not repeatedly.
+ * Retries a failed read if the node is running. A write by the node can make one read look like damage, but not several
+ * reads in a row.
  */
 async function readWithRetries<T>(inUse: boolean, read: () => Promise<T>): Promise<T> {
   for (let times = 1; ; times++) {
@@ -247,7 +245,7 @@ async function inspectState(
   return readState(copy, clusterId);
 }
 
-/** The replay writes to the copy, even if the original is read-only. */
+/** Copies a file and makes the copy writable, because replaying the log writes to it. The original may be read-only. */
 async function copyWritable(from: string, to: string): Promise<void> {
   await copyFile(from, to, constants.COPYFILE_FICLONE);
   await chmod(to, 0o600);
@@ -289,8 +287,8 @@ interface StartPlan {
 }
 
 /**
- * Returns undefined if the position of the state is unknown.
- * @throws {CorruptionError} if starting the node would throw it.
+ * Works out what the node would do at its next start. Returns undefined if state.db exists but was not inspected.
+ * @throws {CorruptionError} if the node would refuse to start because of damage.
  */
 function planStart(
   log: LogOnDisk,
@@ -339,8 +337,8 @@ async function replay({ restore, log }: StartPlan, source: ReplaySource): Promis
 }
 
 /**
- * Verifies a snapshot's content. Startup checks only its length, so damage would otherwise go
- * unnoticed until the snapshot is needed.
+ * Verifies a snapshot's content. A starting node checks only the file's length, so damage would otherwise go unnoticed
+ * until the snapshot is needed.
  * @throws {CorruptionError} if the file does not match its manifest.
  */
 async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inUse: boolean): Promise<void> {
@@ -351,14 +349,14 @@ async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inU
     if (found === undefined || isGone()) return;
     throw new CorruptionError({ file: `${name}.db`, found, advice: SNAPSHOT_ADVICE });
   } catch (error) {
-    // A running node deletes a snapshot once it has a newer one, which is not damage.
+    // A snapshot that has disappeared is not damage: a running node deletes a snapshot once it has a newer one.
     if (!isGone()) throw error;
   }
 }
 
 /**
- * Compares identity.json with the log, because the file has no checksum and the peer links rely on
- * it.
+ * Compares the members in identity.json with those in the log. identity.json has no checksum, and connections between
+ * peers are authorised from it.
  * @throws {CorruptionError} if the two disagree on a member's incarnation.
  */
 function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): void {
@@ -373,7 +371,7 @@ function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): voi
   throw new CorruptionError({ file: IDENTITY_FILE, found });
 }
 
-/** @throws {CorruptionError} if the lock file is not empty, which prevents locking it. */
+/** @throws {CorruptionError} if the lock file is not empty. A node cannot lock a non-empty lock file. */
 async function checkLock(directory: string): Promise<void> {
   const size = await fileSize(join(directory, LOCK_FILE));
   if (size === undefined || size === 0) return;

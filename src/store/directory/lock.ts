@@ -15,15 +15,13 @@ export interface DirectoryLock {
 }
 
 /**
- * Locks a data directory until this process releases it or exits. Creates the directory if it is
- * missing.
- *
- * The lock is an exclusive transaction on an empty SQLite file. The kernel releases it however the
- * process ends, so there are no stale locks. No other code may open this file, because with POSIX
- * locks, closing any descriptor of the file releases the lock.
- *
- * @throws {IdentityError} if another process holds the lock, the directory cannot be written, or
- *   this platform is not supported.
+ * Locks a data directory until this process releases the lock or exits. Creates the directory if it is missing.
+ * ¶ The lock is an exclusive transaction on an empty SQLite file. The kernel releases the lock even if the process
+ * crashes, so there are no stale locks. No other code may open the lock file, because closing any descriptor of a file
+ * releases its POSIX locks.
+ * ¶
+ * @throws {IdentityError} if another process holds the lock, the directory cannot be written, or this platform is not
+ * supported.
  */
 export function lockDirectory(directory: string): DirectoryLock {
   loadDatabase();
@@ -53,10 +51,10 @@ export function lockDirectory(directory: string): DirectoryLock {
 }
 
 /**
- * Checks that this platform can run a node. Every node does this first. SQLite is prebuilt for only
- * some platforms, and the glibc build needs GLIBC_2.34 (`objdump -T`). Windows cannot sync a
- * directory (FlushFileBuffers needs a writable handle).
- * @throws {IdentityError}
+ * Checks that this platform can run a node, by loading SQLite. SQLite is prebuilt for only some platforms, and the
+ * glibc build needs GLIBC_2.34 (`objdump -T`). Windows is refused because it cannot sync a directory (FlushFileBuffers
+ * needs a writable handle).
+ * @throws {IdentityError} if the platform is not supported.
  */
 function loadDatabase(): void {
   let cause: unknown;
@@ -76,9 +74,9 @@ function loadDatabase(): void {
 }
 
 /**
- * Whether another process has locked a data directory. Creates nothing, and returns false if it
- * cannot tell. The process that holds the lock must not call this, because closing the file would
- * release its lock (see {@link lockDirectory}).
+ * Whether another process has locked a data directory. Creates no files, and returns false if the check itself fails.
+ * The process that holds the lock must not call this, because closing the lock file would release the lock (see {@link
+ * lockDirectory}).
  */
 export function isInUse(directory: string): boolean {
   if (!existsSync(join(directory, LOCK_FILE))) return false;

@@ -46,16 +46,15 @@ import { findPendingSkip, readSkips } from "./skip-list.ts";
 
 interface OpenStoreOptions {
   readonly directory: string;
-  /** From `loadIdentity` or `initIdentity` of this directory. */
+  /** The identity that `loadIdentity` or `initIdentity` returned for this directory. */
   readonly identity: Identity;
   /**
-   * The directory's lock, if the caller already holds it. The store releases it when it closes or
-   * fails to open.
+   * The directory's lock, if the caller already holds it. The lock is released when the store closes or fails to open.
    */
   readonly lock?: DirectoryLock;
   /** Called once when the store fails, even if no call is waiting. The process must exit. */
   readonly onFailure?: (failure: Error) => void;
-  /** Bytes after which the log begins a new segment; 8 MiB by default. */
+  /** The segment size in bytes at which the log starts a new segment file; 8 MiB by default. */
   readonly segmentBytes?: number;
   /** The file system used for the log and the snapshot folder. Tests pass their own. */
   readonly disk?: Disk;
@@ -161,8 +160,8 @@ class OpenStore implements NodeStore {
         state: state.opened,
         snapshots: snapshots.all(),
       };
-      // Run the checks before truncating the torn tail, so that a tail that was in fact committed
-      // can still be salvaged.
+      // Check the files before `Wal.open` truncates an incomplete write at the end of the log. If that write turns out
+      // to hold committed entries, it can then still be salvaged.
       const repair = planRepair(found);
       const wal = await Wal.open(
         { disk, directory, owner: identity, ...(segmentBytes && { segmentBytes }) },
@@ -191,7 +190,7 @@ class OpenStore implements NodeStore {
     const { wal, snapshots } = this.#parts;
     return this.#run(() => {
       const { install, compact } = write;
-      // The log may drop only entries that a durable snapshot covers (P10, P11).
+      // The log may drop only entries that a durable snapshot covers (rules P10 and P11 in raft/DESIGN.md).
       if (install !== undefined) {
         assert(snapshots.find(install) !== undefined, "store: only a local snapshot is installed");
       }
@@ -208,7 +207,8 @@ class OpenStore implements NodeStore {
   }
 
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]> {
-    // A skipped entry stays in its segment for a while. A follower must get the snapshot instead.
+    // An entry that an operator has skipped may still be on disk, but must never be sent. Returning no entries makes
+    // the leader send a snapshot instead.
     return this.#run(async () =>
       from <= this.#lastSkipped ? [] : await this.#parts.wal.read(from, through),
     );
@@ -277,7 +277,7 @@ class OpenStore implements NodeStore {
   async #close(): Promise<void> {
     const { wal, state, snapshots } = this.#parts;
     try {
-      // The log is closed last, so that earlier calls are still carried out.
+      // The log is closed last, so that calls made before `close` can still complete.
       await snapshots.close();
       await state.close().finally(() => wal.close());
     } finally {
@@ -341,8 +341,9 @@ async function applyRepair(
 }
 
 /**
- * Advances the state past a skipped entry, takes a snapshot, and compacts the log up to the entry. This happens before the
- * node joins its peers, so it never sends the entry: a follower that lacks the entry receives the snapshot.
+ * Advances the state past an entry that an operator has skipped, takes a snapshot, and compacts the log up to that
+ * entry. This happens before the node connects to its peers, so the entry is never sent. A follower that lacks the
+ * entry receives the snapshot instead.
  */
 async function completeSkip(
   skip: Entry,
@@ -382,8 +383,8 @@ interface Repair {
   /** The snapshot from which state.db must be restored. */
   readonly restore: LocalSnapshot | undefined;
   /**
-   * Whether to take a new snapshot, because the one that the log relies on is gone but state.db is
-   * usable.
+   * Whether to take a new snapshot. This is needed if the snapshot that covers the compacted part of the log is
+   * missing, but state.db is usable.
    */
   readonly takeSnapshot: boolean;
 }
@@ -428,9 +429,8 @@ function knownCommitted({ hardState, base, entries, state, snapshots }: StoreCon
 }
 
 /**
- * Whether a received snapshot replaces a log that has a conflicting, uncommitted entry at the
- * snapshot's index (T45). This happens if the node crashed after receiving the snapshot but before
- * recording its installation.
+ * Whether a received snapshot replaces the log, because the log has a conflicting, uncommitted entry at the snapshot's
+ * index. This happens if the node crashed after receiving the snapshot but before recording its installation.
  */
 function supersedesLog(
   { manifest, origin }: LocalSnapshot,
@@ -440,12 +440,12 @@ function supersedesLog(
   const { meta } = manifest;
   if (origin === "taken" || meta.index <= known) return false;
   const held = entries[meta.index - base.index - 1];
-  // Index and term identify an entry. If the terms match but the chain hashes differ, either the
-  // log or the snapshot is damaged.
+  // Only a different term is a conflict. If the terms match but the chain hashes differ, either the log or the snapshot
+  // is damaged.
   return held !== undefined && held.term !== meta.term;
 }
 
-/** Throws unless the log agrees with a position that state.db or a snapshot has reached. */
+/** Throws unless the log reaches position `at` of state.db or of a snapshot, and has the same history up to there. */
 function checkAgreement(
   file: string,
   at: EntryId & { readonly chain: number },
@@ -488,8 +488,8 @@ export function hardStateAfterInstall(hardState: HardState, snapshot: SnapshotMe
 }
 
 /**
- * Raises the commit index to the highest index known to be committed. The stored one may lag,
- * because it is written lazily (P8).
+ * Raises the commit index in `hardState` to the highest index known to be committed. The stored commit index may lag,
+ * because it is written only along with other changes (rule P8 in raft/DESIGN.md).
  */
 export function withKnownCommit(hardState: HardState, applied: Index, base: SnapshotMeta): HardState {
   const commit = index(Math.max(hardState.commit, applied, base.index));

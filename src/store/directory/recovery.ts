@@ -69,11 +69,11 @@ interface RecoverOptions {
   readonly api?: string;
 }
 
-/** The result of the recovery, kept until everything is in place. */
+/** The file that holds the result of a recovery until all recovered files have been moved into place. */
 const REPORT_FILE = "report.json";
 /**
- * The files of a data directory, in the order in which they are moved into place. identity.json
- * comes last, because it makes the others valid.
+ * The files and folders of a data directory, in the order in which a recovery moves them into place. identity.json
+ * comes last, because the other files are valid only with the new identity.
  */
 const PARTS: readonly string[] = [LOG_FOLDER, SNAPSHOT_FOLDER, STATE_FILE, IDENTITY_FILE];
 
@@ -115,13 +115,13 @@ export async function recoverDirectory(options: RecoverOptions, disk: Disk = rea
   }
 }
 
-/** What a recovery of a directory would start from. */
+/** Describes the data that a recovery of a directory would start from. */
 export interface RecoveryOutlook {
   readonly identity: Identity;
   /**
-   * The last entry in the log. Among several survivors, the one whose last entry has the highest
-   * term, and then the highest index, has every acknowledged entry that any of them has. It is the
-   * node they would elect (§5.4.1).
+   * The last entry in the log. If several nodes survived, recover the one whose last entry has the highest term, and
+   * then the highest index. That node has every acknowledged entry that any survivor has, and is the one that Raft
+   * would elect (§5.4.1 of the Raft paper).
    */
   readonly last: EntryId;
   /** The highest index that this node knows to be committed. */
@@ -131,8 +131,8 @@ export interface RecoveryOutlook {
 }
 
 /**
- * Previews a {@link recoverDirectory}. It opens the directory like a normal start and changes
- * nothing else. Returns undefined if an interrupted recovery only has to be finished.
+ * Previews {@link recoverDirectory}. The directory is opened as for a normal start of the node, and is not changed
+ * otherwise. Returns undefined if an interrupted recovery only has to be finished.
  * @throws the same errors as {@link recoverDirectory}.
  */
 export async function recoveryOutlook(
@@ -179,10 +179,7 @@ function withAdvice(error: unknown): unknown {
   });
 }
 
-/**
- * Tells the operator if an interrupted recovery was finished under a different cluster id than the
- * one requested now.
- */
+/** Throws if this call finished an interrupted recovery that used a different cluster id than the one requested now. */
 function refuseOtherRecovery({ identity }: Recovery, { directory, clusterId }: RecoverOptions): void {
   if (clusterId === undefined || identity.clusterId === clusterId) return;
   throw new IdentityError(
@@ -195,8 +192,8 @@ function refuseOtherRecovery({ identity }: Recovery, { directory, clusterId }: R
 type NewRecovery = RecoverOptions & { readonly clusterId: string };
 
 /**
- * Builds the new cluster's complete data directory in `recovered` (steps 1 to 3 of the crash table
- * in DESIGN.md).
+ * Builds the new cluster's complete data directory in the folder `recovered` (steps 1 to 3 of the crash table in
+ * DESIGN.md).
  */
 async function stageRecovery(disk: Disk, options: NewRecovery, lock: DirectoryLock): Promise<void> {
   const { directory, clusterId } = options;
@@ -263,16 +260,16 @@ async function oldIdentity({ directory, clusterId }: NewRecovery): Promise<Ident
 /** The log of the surviving node. */
 interface SurvivorLog {
   readonly hardState: HardState;
-  /** The last entry, or the base if the log is empty. */
+  /** The last entry in the log. If the log has no entries, the position at which it starts. */
   readonly last: EntryId & { readonly chain: number };
-  /** The latest configuration in the log, committed or not (§6). */
+  /** The latest configuration in the log, committed or not (§6 of the Raft paper). */
   readonly configuration: Configuration;
   /** The entries that state.db has not applied yet. */
   readonly entries: readonly Entry[];
 }
 
 /**
- * Opens the directory like a normal start, which finishes interrupted work and refuses damaged
+ * Reads the log by opening the store, as a starting node would. Opening finishes interrupted work and refuses damaged
  * data.
  */
 async function readSurvivorLog(
@@ -317,7 +314,7 @@ function recoveredMember(old: Identity, configuration: Configuration, { peer, ap
   return { id: old.id, incarnation: randomIncarnation(), peer: peer ?? oldPeer, api: api ?? oldApi };
 }
 
-/** Applies the rest of the log to the copy of the state. */
+/** Applies the remaining log entries to the copy of state.db in the folder `staging`. */
 async function applyRemaining(staging: string, clusterId: string, entries: readonly Entry[]): Promise<void> {
   const state = await StateStore.open({
     path: join(staging, STATE_FILE),
@@ -328,7 +325,7 @@ async function applyRemaining(staging: string, clusterId: string, entries: reado
     for (let at = 0; at < entries.length; at += CHUNK_ENTRIES) {
       await state.apply(entries.slice(at, at + CHUNK_ENTRIES), false);
     }
-    // Commit explicitly: this copy has no log from which uncommitted changes could be replayed.
+    // Commit explicitly: the copy of state.db has no log from which uncommitted changes could be replayed.
     await state.commit();
   } finally {
     await state.close();
@@ -341,7 +338,7 @@ async function applyRemaining(staging: string, clusterId: string, entries: reado
  */
 async function installRecovery(disk: Disk, directory: string): Promise<Recovery> {
   const folder = join(directory, RECOVERED_FOLDER);
-  // The report needs no validation: it was fully written before the folder got this name.
+  // report.json needs no validation: it was fully written before the staging folder was renamed to `recovered`.
   const recovery = JSON.parse(await readFile(join(folder, REPORT_FILE), "utf8")) as Recovery;
   for (const part of PARTS) {
     if (!existsSync(join(folder, part))) continue;
@@ -349,7 +346,7 @@ async function installRecovery(disk: Disk, directory: string): Promise<Recovery>
     // identity.
     if (part !== IDENTITY_FILE) rmSync(join(directory, part), { recursive: true, force: true });
     if (part === STATE_FILE) {
-      // SQLite would replay the old state's WAL onto the new file.
+      // Remove the old state.db's WAL and other side files, or SQLite would replay that WAL onto the new file.
       for (const suffix of ["-wal", "-shm", ".new"]) {
         rmSync(join(directory, STATE_FILE + suffix), { force: true });
       }
@@ -359,8 +356,8 @@ async function installRecovery(disk: Disk, directory: string): Promise<Recovery>
     await disk.syncDirectory(directory);
     await disk.syncDirectory(folder);
   }
-  // Rename before deleting. A crash during deletion could otherwise leave `recovered` without its
-  // report, which would block the directory permanently.
+  // Rename the folder before deleting it. Otherwise a crash during the deletion could leave `recovered` without
+  // report.json, and the data directory could never be opened again.
   renameSync(folder, join(directory, STAGING_FOLDER));
   await disk.syncDirectory(directory);
   rmSync(join(directory, STAGING_FOLDER), { recursive: true, force: true });
@@ -372,7 +369,7 @@ async function installRecovery(disk: Disk, directory: string): Promise<Recovery>
 interface RestoreOptions {
   /** The path of the backup file. */
   readonly file: string;
-  /** Must be empty, missing, or left over from an interrupted restore. */
+  /** The data directory to create. It must be empty, missing, or left over from an interrupted restore. */
   readonly directory: string;
   /** The id of the new cluster, which must differ from the old one. */
   readonly clusterId: string;
@@ -396,13 +393,13 @@ const RESTORED_PARTS: readonly string[] = [
 ];
 
 /**
- * Restores a backup as a one-node cluster. The nodes of the old cluster are marked as removed, so
- * that they can never join or vote. New nodes join in the usual way. After any error, a directory
- * that was empty is either empty again or is cleared by the next restore.
- *
+ * Restores a backup as a one-node cluster. The nodes of the old cluster are marked as removed, so that they can never
+ * join or vote. New nodes join in the usual way. If the restore fails, its files are removed, either immediately or by
+ * the next restore.
+ * ¶
  * @throws {BackupError} (rejects) if the backup is invalid; see `readBackup`.
- * @throws {IdentityError} (rejects) if the directory is in use, not writable or not empty, or
- *   `clusterId` is the old id.
+ * @throws {IdentityError} (rejects) if the directory is in use, not writable or not empty, or `clusterId` is the old
+ * id.
  * @throws {StorageFailure} (rejects) if the disk failed.
  */
 export async function restoreBackup(options: RestoreOptions, disk: Disk = realDisk): Promise<Restored> {
@@ -464,7 +461,7 @@ async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restore
   const path = join(directory, STATE_FILE);
   await writeRestoreMarker(disk, options);
   const backup = await extractBackup(file, path, disk);
-  // Check again, because the file may have been replaced since it was inspected.
+  // Check the cluster id again, because the backup file may have been replaced since it was first inspected.
   refuseOldCluster(clusterId, backup);
   const settings = withStateDatabase(path, (database) => removeSettings(database, withoutSettings));
   const self: Member = { id, incarnation: randomIncarnation(), peer, api };
@@ -476,7 +473,7 @@ async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restore
   await replaceIdentity(disk, directory, identity);
   await disk.remove(join(directory, RESTORING_FILE));
   await disk.syncDirectory(directory);
-  // The new cluster removes the expired counters as soon as it starts serving.
+  // Count the counters that have already expired. The new cluster removes them as soon as it starts serving.
   const ended = withStateDatabase(path, (database) => countExpired(database, Date.now()));
   return { identity, backup, base, digest, ended, settings };
 }
@@ -502,8 +499,8 @@ async function writeRestoreMarker(
 }
 
 /*
- * Shared by recovery and restore. Both keep the rows and the log position, change the cluster id,
- * and start a new log at that position with this node as the only voter.
+ * Helpers shared by recovery and restore. Both operations keep the rows of state.db and the log position, and change
+ * the cluster id. They start a new log at that position, with this node as the only voter.
  */
 
 /**
@@ -519,8 +516,8 @@ function soleIdentity(clusterId: string, self: Member): Identity {
 }
 
 /**
- * Returns a configuration in which `self` is the only voter. Every other node of the old
- * configuration is marked as removed, so that it cannot come back (R9).
+ * Returns a configuration in which `self` is the only voter. Every other node of the old configuration is marked as
+ * removed, so that it can never rejoin (rule R9 in raft/DESIGN.md).
  */
 function soleConfiguration(old: Configuration, self: Member): Configuration {
   const gone = [...old.members, ...old.removed]
@@ -542,14 +539,16 @@ function soleConfiguration(old: Configuration, self: Member): Configuration {
   return configuration;
 }
 
-/** The base of the new cluster's log: a position in the old log, with the new configuration. */
+/**
+ * Returns the position at which the new cluster's log starts: position `at` of the old log, with the new configuration.
+ */
 function soleBase(at: EntryId & { readonly chain: number }, configuration: Configuration): SnapshotMeta {
   return { index: at.index, term: at.term, chain: at.chain, configuration, configurationIndex: at.index };
 }
 
 /**
- * Durably creates a store for `identity` around the copied `state.db` in `directory`: every file
- * except identity.json. The directory must contain no other data.
+ * Durably creates the log and the snapshots for a state.db that was copied into `directory`. Does not write
+ * identity.json. The directory must contain no other data.
  * @param termAtLeast the highest term that this node has seen.
  * @returns the totals of the state, read while verifying the new store.
  * @throws {CorruptionError | StorageFailure} (rejects) like `openStore`.
@@ -572,8 +571,8 @@ async function createStoreFromState(
 }
 
 /**
- * Opens the store like a normal start. If the log starts after index 0, that also takes the
- * snapshot that the log relies on.
+ * Verifies the new store by opening it, as a starting node would. If the log starts after index 0, opening the store
+ * also takes the snapshot that covers the earlier entries.
  */
 async function verify(
   disk: Disk,
@@ -581,7 +580,7 @@ async function verify(
   identity: Identity,
   base: SnapshotMeta,
 ): Promise<Totals> {
-  // The caller holds the lock of the data directory.
+  // Pass a dummy lock, because the caller already holds the real lock of the data directory.
   const lock = { directory, release: () => undefined };
   const store = await openStore({ directory, identity, disk, lock });
   try {

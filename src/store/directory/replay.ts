@@ -8,28 +8,32 @@ import { StateDatabase } from "../state/state-database.ts";
 import type { StateWorkerOptions } from "../state/state-protocol.ts";
 import { WAL_BYTES_MAX } from "../state/state-store.ts";
 
-/** The number of entries applied per call. Their payloads may be in memory twice. */
+/** The number of log entries applied at a time. It limits memory use, because applying may copy the payloads. */
 export const CHUNK_ENTRIES = 1_000;
 /** The replay ends after this many failures: a bug that fails every entry would otherwise list the whole log. */
 const FAILURES_MAX = 10;
 
 export interface FailingEntry extends EntryFailureDetails {
-  /** Whether the cluster had a version at this entry that this program does not support. */
+  /** Whether the cluster version at this entry is newer than this program supports. */
   readonly needsUpgrade: boolean;
-  /** Whether the entry fails only when its rows are written to SQLite, which is after the leader has responded. */
+  /**
+   * Whether the entry fails only when its rows are written to SQLite. By then the leader has already responded to the
+   * client.
+   */
   readonly failsAtCommit: boolean;
 }
 
 export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax"> {
-  /** The log. Entries that the copy has already applied are ignored. */
+  /** The log entries to replay. Entries that the copy of state.db already includes are ignored. */
   readonly entries: readonly Entry[];
-  /** The index of an entry to skip without trying it. */
+  /** The index of an entry to skip instead of applying it. */
   readonly skip: number | undefined;
 }
 
 /**
- * Returns the failing entries in log order. The replay skips each of them, as the operator would.
- * @throws {Error} if the copy is damaged or cannot be written.
+ * Returns the failing entries in log order. The replay skips each of them and continues, as `raftally skip-entry`
+ * would.
+ * @throws {Error} if the copy of state.db is damaged or cannot be written.
  */
 export function findFailingEntries({ entries, skip, ...file }: ReplayOptions): FailingEntry[] {
   const open = (): StateDatabase => new StateDatabase({ ...file, walBytesMax: WAL_BYTES_MAX });
@@ -45,7 +49,8 @@ export function findFailingEntries({ entries, skip, ...file }: ReplayOptions): F
         state.discard();
         state = open();
         if (chunk.length > 1) {
-          // Retry with the entries before the failure. A failed commit does not identify its entry, so that takes a bisection.
+          // Retry with only the entries before the failing one. A failed SQLite commit does not tell which entry caused
+          // it, so in that case halve the chunk.
           const before = failure.failsAtCommit ? chunk.length >> 1 : failure.index - state.position.index - 1;
           size = Math.max(1, before);
           continue;
@@ -84,11 +89,11 @@ function tryChunk(
 
 /** The writes that are lost if an entry is skipped. */
 export interface EntryContent {
-  /** Undefined if the entry cannot be decoded. */
+  /** The number of commands in the entry. Undefined if the entry cannot be decoded. */
   readonly commands: number | undefined;
   /**
-   * The plain increments of an entry that holds nothing else; otherwise empty. The leader acknowledges such an entry when
-   * it is committed, without waiting for the state machine.
+   * The entry's increments, if it contains only plain increments. Empty for any other entry. The leader acknowledges
+   * plain increments as soon as their entry is committed, without waiting for the state machine.
    */
   readonly increments: readonly { readonly key: string; readonly by: bigint }[];
 }

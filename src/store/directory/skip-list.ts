@@ -11,13 +11,13 @@ const SKIP_FILE = "skipped.json";
 const FORMAT = 1;
 
 export interface Skip extends EntryName {
-  /** The payload in base64, kept for a bug report. The node never reads it. */
+  /** The skipped entry's payload in base64, kept for a bug report. A running node never reads it. */
   readonly payload: string;
 }
 
 /**
- * Returns the skips in log order, or none if the file does not exist.
- * @throws {CorruptionError | NewerFormatError} (rejects)
+ * Returns the skipped entries listed in skipped.json, in log order. Returns an empty list if the file does not exist.
+ * @throws {CorruptionError | NewerFormatError} (rejects) if the file is damaged or has a newer format.
  */
 export async function readSkips(disk: Disk, directory: string): Promise<readonly Skip[]> {
   const bytes = await disk.read(join(directory, SKIP_FILE));
@@ -42,15 +42,15 @@ function parseSkip(value: unknown): Skip {
   return { index, chain, payload: stringField(fields, "payload") };
 }
 
-/** Replaces the file atomically and durably. */
+/** Replaces skipped.json atomically and durably. */
 export async function writeSkips(disk: Disk, directory: string, entries: readonly Skip[]): Promise<void> {
   const text = `${JSON.stringify({ format: FORMAT, entries }, null, 2)}\n`;
   await replaceFile(disk, join(directory, SKIP_FILE), Buffer.from(text));
 }
 
 /**
- * Finds the entry of a skip that is stored but not complete. A complete skip has removed its entry from the log. Only the
- * last skip can be incomplete, because the store completes it before another one is accepted.
+ * Returns the log entry that is listed in `skips` but is still in `log`, if any. Completing a skip removes the entry
+ * from the log. Only the last skip can be incomplete, because the store completes each skip before it accepts another.
  */
 export function findPendingSkip(skips: readonly Skip[], log: readonly Entry[]): Entry | undefined {
   const last = skips.at(-1);

@@ -1,6 +1,6 @@
 /**
- * Skips a log entry in the data directory of a stopped node. This file checks the request and stores it. `openStore`
- * carries it out, so that the next start completes an interrupted skip.
+ * Skips a log entry in the data directory of a stopped node. This module validates the request and records it in
+ * skipped.json. `openStore` performs the skip, so an interrupted skip is completed when the node next starts.
  */
 
 import { existsSync } from "node:fs";
@@ -27,9 +27,12 @@ export interface SkipOptions extends EntryName {
 }
 
 export interface SkipResult extends EntryContent {
-  /** Whether an earlier call had already stored this skip. */
+  /** Whether an earlier call had already recorded this entry in skipped.json. */
   readonly repeated: boolean;
-  /** The digest of the state right after the entry; undefined if the node has advanced since an earlier call. */
+  /**
+   * The digest of the state right after the skipped entry. Undefined if the call is a repeat and the node has since
+   * applied later entries.
+   */
   readonly digest: number | undefined;
 }
 
@@ -39,8 +42,9 @@ class SkipRefused extends Error {
 }
 
 /**
- * Applies the log up to the entry, skips the entry, takes a snapshot and removes the log up to and including the entry.
- * The chain hash is the proof that the entry is committed: a node prints it only for a committed entry.
+ * Skips a log entry: applies all earlier entries, takes a snapshot, and compacts the log up to and including the
+ * skipped entry. The caller's chain hash proves that the entry is committed, because a node prints that hash only for
+ * committed entries.
  * @throws {SkipRefused | IdentityError | CorruptionError | NewerFormatError} (rejects) no skip was stored.
  * @throws {NoRoom | StorageFailure} (rejects) the call can be repeated.
  */
@@ -79,7 +83,10 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
 
 type Position = Recovered & { readonly digest: number };
 
-/** Opens and closes the store, which completes a stored skip. The caller keeps the lock. */
+/**
+ * Opens the store, reads its position and digest, and closes it. Opening also completes any skip recorded in
+ * skipped.json. The caller keeps the directory's lock.
+ */
 async function readPosition(options: {
   readonly directory: string;
   readonly identity: Identity;
@@ -97,7 +104,10 @@ async function readPosition(options: {
 const NO_SKIP_NEEDED =
   "If the other nodes have skipped the entry, start this node after them: it receives their snapshot.";
 
-/** @throws {SkipRefused} */
+/**
+ * Returns the log entry to skip.
+ * @throws {SkipRefused} if this node does not have the entry, or must not skip it.
+ */
 function findEntry(
   { base, entries, applied, snapshot }: Recovered,
   { index, chain }: EntryName,
@@ -113,7 +123,7 @@ function findEntry(
     const kind = entry.kind === "configuration" ? "a configuration entry, which sets the members" : "empty";
     throw new SkipRefused(`entry ${index} is ${kind}. Only an entry with commands can be skipped.`);
   }
-  // state.db may be behind its own snapshot after a power failure.
+  // Check the snapshot's index too, because after a power failure state.db may be behind the latest snapshot.
   if (index <= Math.max(applied, snapshot?.index ?? 0)) {
     throw new SkipRefused(
       `this node has already applied entry ${index}, or has loaded a later snapshot. Unless that snapshot came from a ` +
@@ -137,9 +147,9 @@ function findEntry(
 }
 
 /**
- * Replays the log up to the entry on a copy of the state, before the skip is stored. A skip that
- * comes after another failing entry could never be completed, and skipping a valid entry would make
- * this node diverge.
+ * Checks a skip before it is recorded, by replaying the log up to the entry on a copy of state.db. The skip is refused
+ * if an earlier entry fails, because it could then never be completed. Without `force` it is also refused if the entry
+ * is valid, because this node would diverge from the others.
  * @throws {SkipRefused | NoRoom} (rejects)
  */
 async function dryRun({ clusterId }: Identity, log: readonly Entry[], options: SkipOptions): Promise<void> {

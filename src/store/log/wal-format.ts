@@ -1,6 +1,6 @@
 /**
- * The binary format of the write-ahead log: segment names and headers, appends, and the records in
- * them. DESIGN.md has diagrams.
+ * The binary format of the write-ahead log. The log is a sequence of segment files. A segment has a header followed by
+ * appends, and an append is one checksummed disk write that holds records. DESIGN.md has diagrams.
  */
 
 import { createHash } from "node:crypto";
@@ -26,13 +26,13 @@ export const LOG_FOLDER = "log";
 const WAL_FORMAT = 1;
 const TWO_TO_32 = 4_294_967_296;
 export const SEGMENT_HEADER_BYTES = 80;
-/** Magic (4), CRC32C (4), payload length (4), append number (8). */
+/** The header of an append, in bytes: magic (4), CRC32C (4), payload length (4), append number (8). */
 export const APPEND_HEADER_BYTES = 20;
 
 const SEGMENT_MAGIC: Buffer = Buffer.from("RFTLYWAL", "latin1");
 /** The magic has no zero byte, so that unwritten parts of the file cannot look like an append. */
 const APPEND_MAGIC: Buffer = Buffer.from([0xb7, 0x52, 0x61, 0x66]);
-/** The checksum covers the header from this offset on, and the payload. */
+/** An append's checksum covers everything from this byte offset on: the rest of the header, and the payload. */
 const APPEND_CHECKED_FROM = 8;
 const SEGMENT_NAME = /^(\d{20})\.wal$/;
 const TEMPORARY_SUFFIX = ".tmp";
@@ -57,7 +57,10 @@ export function segmentName(segment: number): string {
   return `${String(segment).padStart(20, "0")}.wal`;
 }
 
-/** The file name of a retained segment. It is a temporary name, so that the next start removes the file unread. */
+/**
+ * The file name of a segment that is kept only for followers that are behind. The name ends in `.tmp`, so the node
+ * deletes the file unread at its next start.
+ */
 export function retainedName(segment: number): string {
   return segmentName(segment) + TEMPORARY_SUFFIX;
 }
@@ -68,7 +71,10 @@ export function segmentNumber(name: string): number | undefined {
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** Whether a file is a segment that was never completed or was only retained, and so can be removed. */
+/**
+ * Whether a file is a temporary segment that can be removed: one that was never completed, or one kept only for
+ * followers that are behind.
+ */
 export function isTemporary(name: string): boolean {
   return name.endsWith(TEMPORARY_SUFFIX) && SEGMENT_NAME.test(name.slice(0, -TEMPORARY_SUFFIX.length));
 }
@@ -102,8 +108,8 @@ export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner
   if (bytes.length < SEGMENT_HEADER_BYTES) throw damaged("the segment header is cut short");
   if (!bytes.subarray(0, 8).equals(SEGMENT_MAGIC))
     throw damaged("the segment does not begin as a log segment");
-  // Every format keeps these two fields and ends its header with the checksum, so that a damaged
-  // header can be distinguished from a newer one.
+  // Every format version keeps the version and length fields at these offsets, and ends its header with a checksum. A
+  // damaged header can therefore be distinguished from a newer one.
   const version = bytes.readUInt32LE(8);
   const length = bytes.readUInt32LE(12);
   if (length < SEGMENT_HEADER_BYTES || length > bytes.length) throw damaged("the segment header is damaged");
@@ -135,9 +141,9 @@ export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner
 }
 
 /**
- * Returns the CRC seed for a segment's appends. The seed depends on the segment and the
- * incarnation, so that an append from another file (embedded in a client's key, or left in an old
- * disk block) is not mistaken for an append of this segment.
+ * Returns the CRC seed for a segment's appends, computed from the segment's header. The seed differs for each segment
+ * and data directory. An append from another file (embedded in a client's key, or left in an old disk block) therefore
+ * fails the checksum.
  */
 export function appendSeed(header: Uint8Array): number {
   // Exclude the header's own checksum: the CRC of any data followed by its CRC is a constant.
@@ -207,14 +213,11 @@ export type LogRecord =
   /** Drops the entries from index `from` on. */
   | { readonly kind: "truncate"; readonly from: Index }
   | { readonly kind: "entry"; readonly entry: Entry }
-  /** Discards the whole log, which restarts after this snapshot from a leader. */
+  /** Records the installation of a leader's snapshot. All entries are discarded, and the log continues after `base`. */
   | { readonly kind: "install"; readonly base: SnapshotMeta }
   /** Drops the entries up to and including `base`, and keeps the later ones. */
   | { readonly kind: "compact"; readonly base: SnapshotMeta }
-  /**
-   * The first record of every segment. It summarizes the earlier segments, so that they can be
-   * deleted.
-   */
+  /** The first record of every segment. It summarizes the earlier segments, which can then be deleted. */
   | {
       readonly kind: "restate";
       readonly last: LastEntry;
@@ -222,8 +225,8 @@ export type LogRecord =
       readonly hardState: HardState;
     }
   /**
-   * Marks a clean shutdown. Because this record follows the last real append, damage to that append
-   * is not mistaken for a torn tail.
+   * Marks a clean shutdown. Only the final append of a log can be an interrupted write, so with this record at the end,
+   * damage to the preceding append is recognised as corruption.
    */
   | { readonly kind: "close" };
 
@@ -249,10 +252,10 @@ const KIND = {
   restate: 8,
   close: 9,
 } as const;
-/** Index, term and chain hash. */
+/** The size of the fields that every entry has: index, term and chain hash, 8 bytes each. */
 const ENTRY_FIXED_BYTES = 24;
 const COMMAND_FIXED_BYTES = 28;
-/** Index, term, chain hash and configuration index. */
+/** The size of the fixed fields of a `SnapshotMeta`: index, term, chain hash and configuration index, 8 bytes each. */
 const META_FIXED_BYTES = 32;
 const HARD_STATE_FIXED_BYTES = 17;
 /** Stored in place of an unknown term. No real term reaches this value. */
@@ -267,7 +270,7 @@ export class UnknownRecordKind extends Error {
   }
 }
 
-/** A record has a valid checksum but invalid content. Callers embed the message in their own. */
+/** A record has a valid checksum but invalid content. Callers embed this error's message in a longer one. */
 export class MalformedRecord extends Error {
   override readonly name: string = "MalformedRecord";
 }

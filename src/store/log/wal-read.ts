@@ -1,6 +1,6 @@
 /**
- * Reads the log at startup and determines whether it is intact, has a torn tail, or is corrupt.
- * Changes nothing on disk.
+ * Reads the log at startup and determines whether it is intact, is corrupt, or has a torn tail (a final write that a
+ * crash left incomplete). Changes nothing on disk.
  */
 
 import { join } from "node:path";
@@ -34,11 +34,11 @@ export interface SegmentOnDisk {
   readonly bytes: number;
 }
 
-/** A whole append, its header included. */
+/** One append (a checksummed write to a segment file), including its header. */
 interface AppendOnDisk {
   /** The byte offset of the append in its segment file. */
   readonly at: number;
-  /** A copy, which does not keep the rest of the segment in memory. */
+  /** The append's bytes. They are copied, so that they do not keep the rest of the segment in memory. */
   readonly bytes: Uint8Array;
 }
 
@@ -60,9 +60,14 @@ export interface LogOnDisk {
   readonly nextAppend: number;
   /** Bytes of the last segment's file after its last intact append, zeros included. */
   readonly tailBytes: number;
-  /** Equal to `tailBytes` if the tail contains data, and 0 if it is all zeros. */
+  /**
+   * The number of bytes left by an incomplete write: `tailBytes` if any of those bytes is non-zero, and otherwise 0.
+   */
   readonly tornBytes: number;
-  /** Names of segments that were never completed, or were only retained for followers. */
+  /**
+   * The names of temporary segment files to delete: segments that were never completed, or were kept only for
+   * followers.
+   */
   readonly leftovers: readonly string[];
 }
 
@@ -101,7 +106,7 @@ export async function readLog(disk: Disk, directory: string, owner: WalOwner): P
   return { ...reader.end(), leftovers: names.filter(isTemporary) };
 }
 
-/** Reads a log segment by segment, so that only one has to be in memory. Does no I/O. */
+/** Reads a log segment by segment, so that only one segment has to be in memory. Does no I/O. */
 export class LogReader {
   readonly #owner: WalOwner;
   readonly #numbers: readonly number[];
@@ -244,9 +249,9 @@ function readSegment(
 }
 
 /**
- * Called where an intact append was expected but not found. Returns if this is a torn tail, and
- * throws if it is corruption. Only the last append can be torn, and it was never acknowledged. An
- * intact append later in the log proves that this one had been written completely.
+ * Called when the append at offset `at.at` is not intact. Returns normally if a crash interrupted the write (a torn
+ * tail), and throws if the log is corrupt. Only the last append can be torn, and it was never acknowledged. An intact
+ * append later in the log proves that the damaged one had been written completely.
  */
 function requireTornTail(
   bytes: Buffer,
@@ -303,8 +308,8 @@ function replayAppend(
 }
 
 /**
- * Replays a record that is not the first of its segment. It must not be a `restate` record, which
- * would replace everything read so far.
+ * Replays a record that is not the first of its segment. A `restate` record is refused here, because it would replace
+ * everything read so far.
  */
 function replayLaterRecord(record: LogRecord, location: RecordLocation, reading: ReadState): void {
   if (record.kind === "restate") {
@@ -349,8 +354,8 @@ function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
       return `the data of entry ${entry.index} does not match its own checksum`;
     }
     const previous = reading.entries.at(-1) ?? reading.shape.base;
-    // After a gap left by deleted segments the previous hash is unknown. The next `compact` record
-    // supplies it, and the link is checked then.
+    // If the previous entry was in a deleted segment, its hash is unknown. The next `compact` record supplies that
+    // hash, and this entry is checked against it then.
     return previous.index === entry.index - 1 ? checkLink(previous, entry) : undefined;
   }
   if (record.kind === "compact") {

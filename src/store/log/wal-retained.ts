@@ -1,6 +1,6 @@
 /**
- * Segments that the log no longer needs, but that a leader retains for followers that are behind: which ones to keep,
- * and how to read entries back from a segment. Does no I/O.
+ * Tracks retained segments: log segments that are already compacted, but that a leader keeps on disk for followers that
+ * are behind. This module decides which segments to keep, and decodes entries from them. It does no I/O.
  */
 
 import type { Entry, Index, LogRetention } from "../../raft/index.ts";
@@ -9,7 +9,7 @@ import type { SegmentOnDisk } from "./wal-read.ts";
 import type { LogShape } from "./wal-shape.ts";
 
 export class RetainedSegments {
-  /** Undefined while no follower is behind. */
+  /** Which compacted entries to keep for followers, and the size limit. Undefined while no follower is behind. */
   retention: LogRetention | undefined;
   readonly #shape: LogShape;
   readonly #segments: SegmentOnDisk[] = [];
@@ -18,7 +18,7 @@ export class RetainedSegments {
     this.#shape = shape;
   }
 
-  /** Oldest first. */
+  /** The retained segments, oldest first. */
   get all(): readonly SegmentOnDisk[] {
     return this.#segments;
   }
@@ -30,7 +30,8 @@ export class RetainedSegments {
   /** Whether a follower needs this segment. */
   isWanted(segment: number): boolean {
     if (this.retention === undefined) return false;
-    // If the slowest follower's entries are gone already, another follower may still need any later segment.
+    // If the slowest follower's next entry is already deleted, keep every segment, because another follower may need
+    // it.
     return segment >= (this.#shape.locate(this.retention.from)?.segment ?? 0);
   }
 
@@ -38,7 +39,10 @@ export class RetainedSegments {
     this.#segments.push(segment);
   }
 
-  /** The oldest retained segment, if no follower needs it or the limit is exceeded. */
+  /**
+   * The number of the next retained segment to delete. That is the oldest one, if no follower needs it or the retained
+   * segments exceed `retention.bytesMax`.
+   */
   get surplus(): number | undefined {
     const oldest = this.#segments[0]?.segment;
     if (oldest === undefined) return undefined;
@@ -52,7 +56,7 @@ export class RetainedSegments {
   }
 }
 
-/** {@link readEntries} pauses after decoding this much, so that a leader can send its heartbeats in between. */
+/** {@link readEntries} pauses after decoding this many bytes, so that a leader can send its heartbeats in between. */
 const PAUSE_AFTER_BYTES = 256 * 1024;
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Tracks the structure of the log, without the entries' contents. The writer validates each record
- * against it before writing and the reader after reading, so both apply the same rules.
+ * Tracks the structure of the log, without the entries' contents. The log writer and the log reader both validate every
+ * record with this class, so they apply the same rules.
  */
 
 import { assertNever, type Hash52 } from "../../base/index.ts";
@@ -73,10 +73,7 @@ export class LogShape {
     return undefined;
   }
 
-  /**
-   * Returns the range of entries after the base that no segment contains, or undefined if none are
-   * missing.
-   */
+  /** Returns the range of entries after `base` that no segment contains, or undefined if no entries are missing. */
   missing(): { readonly from: Index; readonly to: Index } | undefined {
     const hole = this.#ranges[0];
     if (hole === undefined || hole.segment !== 0) return undefined;
@@ -84,14 +81,14 @@ export class LogShape {
     return { from: index(this.base.index + 1), to: after === undefined ? this.last.index : before(after) };
   }
 
-  /** The segment of the first entry after the base; undefined if there is none. */
+  /** The number of the segment that holds the first entry after `base`. Undefined if the log has no entries. */
   firstSegment(): number | undefined {
     return this.#ranges[0]?.segment;
   }
 
   /**
-   * The segment that holds an entry, compacted or not, and the index up to which the following entries are in it too.
-   * Undefined if that segment is gone.
+   * Finds the segment that holds the entry at index `at`, even if that entry is compacted. `through` is the last index
+   * to read from the same segment. Returns undefined if the segment has been deleted.
    */
   locate(at: Index): { readonly segment: number; readonly through: Index } | undefined {
     const all = [...this.#compacted, ...this.#ranges];
@@ -101,7 +98,7 @@ export class LogShape {
     return { segment, through: later === undefined ? this.last.index : before(later.first) };
   }
 
-  /** Records that the segments up to this one were deleted. */
+  /** Records that all segments up to and including `segment` were deleted. */
   forget(segment: number): void {
     this.#compacted = this.#compacted.filter((range) => range.segment > segment);
   }
@@ -212,9 +209,7 @@ export class LogShape {
     return undefined;
   }
 
-  /**
-   * Returns the term of the entry at an index at or after the base, or undefined if it is unknown.
-   */
+  /** Returns the term of the entry at index `at`, or undefined if the term is unknown or `at` is outside the log. */
   #termAt(at: Index): Term | undefined {
     if (at === this.base.index) return this.base.term;
     if (at === this.last.index) return this.last.term;

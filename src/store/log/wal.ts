@@ -44,9 +44,11 @@ import { LogShape } from "./wal-shape.ts";
 const SEGMENT_BYTES_DEFAULT = 8 * 1024 * 1024;
 /** The number of zero bytes written after an append, to preallocate space for the next ones. */
 const PREALLOCATE_BYTES = 256 * 1024;
-/** Larger appends do not preallocate: they take so long anyway that it would gain nothing. */
+/** Appends larger than this do not preallocate space. They are slow anyway, so preallocation would gain nothing. */
 const PREALLOCATE_APPEND_BYTES_MAX = 32 * 1024;
-/** Maximum size of an append with several writes, so that the first one does not wait too long. */
+/**
+ * The maximum size of an append that combines several queued writes. It limits how long the first write has to wait.
+ */
 const APPEND_BYTES_MAX = 8 * 1024 * 1024;
 
 interface WalOptions {
@@ -74,7 +76,7 @@ export class Wal {
   readonly #sealed: SegmentOnDisk[];
   readonly #retained: RetainedSegments;
   #current: OpenSegment;
-  /** The durable log needs no segment before this one. */
+  /** The number of the oldest segment that the durable log still needs. */
   #firstNeeded = 0;
   #nextAppend: number;
   #queue: PendingWrite[] = [];
@@ -100,7 +102,7 @@ export class Wal {
    * acknowledge entries that the previous process wrote but never synced, and lose them in a power
    * failure.
    *
-   * A sync alone is not enough. If the previous process exited because its own sync failed (P12),
+   * A sync alone is not enough. If the previous process exited because its own sync failed,
    * Linux may keep the unwritten pages in its cache and mark them *clean*. Reads then return them
    * as if they were on disk, and the next sync succeeds without writing anything. So the last
    * intact append is rewritten with the same bytes at the same offset, which makes its pages dirty
@@ -131,7 +133,7 @@ export class Wal {
         bytes: last.bytes,
         allocated: last.bytes,
       });
-      // A crash between compaction and deletion leaves unneeded segments behind.
+      // Delete unneeded segments, which a crash between compaction and deletion may have left behind.
       wal.#releaseUnneeded();
       return wal;
     } catch (cause) {
@@ -139,7 +141,7 @@ export class Wal {
     }
   }
 
-  /** Bytes of all segments, including the retained ones. */
+  /** The total size of all segments in bytes, including compacted segments that are kept for followers. */
   get bytes(): number {
     return this.#sealed.reduce((sum, { bytes }) => sum + bytes, this.#current.bytes + this.#retained.bytes);
   }
@@ -159,14 +161,15 @@ export class Wal {
     return this.#enqueue(toRecords(write));
   }
 
-  /** Sets which compacted entries stay on disk from now on, and deletes the segments that this releases. */
+  /** Sets which compacted entries stay on disk for followers, and deletes the segments that are no longer needed. */
   retain(retention: LogRetention | undefined): void {
     this.#retained.retention = retention;
     if (!this.#closed) this.#startDeleting();
   }
 
   /**
-   * Reads committed, durable entries from `from` on: at most up to `through`, and at most one segment.
+   * Reads committed, durable entries, starting at index `from`. Stops at `through` or at the end of the segment,
+   * whichever comes first.
    * @returns an empty list if the segment was deleted or is damaged.
    * @throws {StorageFailure} (rejects) if the disk cannot be read.
    */
@@ -190,7 +193,8 @@ export class Wal {
     const read = (name: string): Promise<Uint8Array | undefined> =>
       disk.read(join(directory, LOG_FOLDER, name));
     try {
-      // Trying the names in this order finds the file even if it is renamed between the two reads.
+      // A segment is renamed when it is kept only for followers. Trying the original name first finds the file even if
+      // it is renamed between the two reads.
       return (await read(segmentName(segment))) ?? (await read(retainedName(segment)));
     } catch (cause) {
       throw new StorageFailure(`read ${LOG_FOLDER}/${segmentName(segment)}`, cause);
@@ -252,9 +256,9 @@ export class Wal {
   }
 
   /**
-   * Returns the append, padded with zeros if the segment's preallocated space is used up. A later
-   * write into that space changes neither the file's length nor its blocks, so the file system has
-   * no metadata to sync.
+   * Returns the bytes to write for an append. If the segment's preallocated space is used up, zeros are added to
+   * preallocate more. A later write over those zeros changes neither the file's length nor its blocks, so the file
+   * system has no metadata to sync.
    */
   #withPreallocation(append: Buffer): Buffer {
     const current = this.#current;
@@ -277,7 +281,7 @@ export class Wal {
     return used > openingBytes && used + bytes > this.#segmentBytes;
   }
 
-  /** Dequeues the writes for the next append: as many as fit its maximum size, and at least one. */
+  /** Dequeues the writes for the next append: as many as fit in {@link APPEND_BYTES_MAX}, and at least one. */
   #nextWrites(): PendingWrite[] {
     let bytes = 0;
     const end = this.#queue.findIndex((waiting, at) => {
@@ -287,7 +291,7 @@ export class Wal {
     return this.#queue.splice(0, end === -1 ? this.#queue.length : end);
   }
 
-  /** Encodes the writes as one append, and validates them against the shape of the log. */
+  /** Encodes the writes as one append. Throws if a record is inconsistent with the log so far (see `LogShape`). */
   #encode(writes: readonly PendingWrite[]): Buffer {
     const records: LogRecord[] = [];
     for (const waiting of writes) {
@@ -306,8 +310,8 @@ export class Wal {
   }
 
   /**
-   * Starts the next segment. The current segment is fully durable by now, and the reader takes the
-   * existence of a later segment as proof of that.
+   * Starts the next segment. The current segment must be fully durable first, because the log reader treats every
+   * segment but the last as completely written.
    */
   async #rotate(): Promise<void> {
     const { disk, directory, owner } = this.#options;
@@ -329,8 +333,8 @@ export class Wal {
   }
 
   /**
-   * Releases the segments that the log does not need: every entry in them lies at or below the base, or was dropped.
-   * Only called between appends, when the base is durable.
+   * Starts deleting the segments that the log no longer needs, because all their entries were compacted or truncated.
+   * Call this only between appends, when the latest compaction is durable.
    */
   #releaseUnneeded(): void {
     const needed = Math.min(this.#shape.firstSegment() ?? this.#current.segment, this.#current.segment);
@@ -338,7 +342,7 @@ export class Wal {
     this.#startDeleting();
   }
 
-  /** Writing continues while segments are deleted. */
+  /** Starts deleting unneeded segments in the background, while writes continue. */
   #startDeleting(): void {
     if (this.#deleting !== undefined || this.#nextToDelete() === undefined) return;
     this.#deleting = this.#deleteReleased().finally(() => {
@@ -352,8 +356,9 @@ export class Wal {
   }
 
   /**
-   * Deletes released segments, or renames them if a follower still needs them. Goes from oldest to
-   * newest and syncs after each, so that a crash cannot leave a gap in the numbers. Never rejects.
+   * Deletes the segments that the log no longer needs. A segment that a follower still needs is renamed instead. Works
+   * from oldest to newest and syncs the folder after each step, so that a crash cannot leave a gap in the segment
+   * numbers. Never rejects.
    */
   async #deleteReleased(): Promise<void> {
     const { disk, directory } = this.#options;
@@ -376,7 +381,7 @@ export class Wal {
     }
   }
 
-  /** Keeps the first failure and rejects all waiting writes. Nothing is written after this (P12). */
+  /** Records the first failure and rejects all queued writes. Nothing is written after a failure. */
   #fail(action: string, cause: unknown): void {
     this.#failure ??=
       cause instanceof InvariantViolation || cause instanceof StorageFailure
@@ -389,8 +394,8 @@ export class Wal {
 }
 
 /**
- * Converts a write to log records. The hard state comes last, because its commit index may cover
- * the entries of this write, while a truncation must be checked against the previous commit index.
+ * Converts a write to log records. The hard state comes last for two reasons: its commit index may cover the entries of
+ * this write, and a truncation must be checked against the previous commit index.
  */
 export function toRecords(write: LogWrite): LogRecord[] {
   const records: LogRecord[] = [];
@@ -411,7 +416,7 @@ interface OpenSegment {
   readonly file: DiskFile;
   /** The CRC seed for the segment's appends. */
   readonly seed: number;
-  /** The size of the header and the opening append; 0 if the segment already existed at startup. */
+  /** The size of the segment's header and first append, in bytes; 0 if the segment already existed at startup. */
   readonly openingBytes: number;
   /** The offset of the next append. */
   bytes: number;
@@ -430,7 +435,7 @@ export function encodeAppend(records: readonly LogRecord[], number: number, seed
   return append;
 }
 
-/** The initial content of a new segment: its header and the record for its opening append. */
+/** The initial content of a new segment: its header, and the `restate` record that summarizes the earlier segments. */
 interface SegmentStart {
   readonly owner: WalOwner;
   readonly header: SegmentHeader;
@@ -453,8 +458,8 @@ export function encodeSegment({ owner, header, restatement }: SegmentStart): {
 }
 
 /**
- * Creates a segment that opens with `restatement`, durably. A crash leaves a temporary file at most, or a complete
- * segment without further appends.
+ * Durably creates a segment whose first record is `start.restatement`. A crash leaves either a temporary file or a
+ * valid segment with only that record.
  */
 async function createSegment(disk: Disk, directory: string, start: SegmentStart): Promise<OpenSegment> {
   const { header } = start;

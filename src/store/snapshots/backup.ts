@@ -99,12 +99,12 @@ async function* backupChunks(
 }
 
 /**
- * Verifies a backup's length, its checksums, and the digest of its rows. This unpacks it into a
- * temporary folder next to the file or, failing that, in the system's temporary directory.
- * @param folder overrides the temporary folder, so that a caller that may be interrupted can remove
- *   it.
- * @throws {BackupError} (rejects) if the file is unreadable, not a backup, of a newer format,
- *   truncated or damaged, or if there is no room to unpack it.
+ * Verifies a backup's length, its checksums, and the digest of its rows. The backup is unpacked into a temporary folder
+ * next to the file or, failing that, in the system's temporary directory.
+ * @param folder the temporary folder to use instead. A caller that may be interrupted can then remove the folder
+ * itself.
+ * @throws {BackupError} (rejects) if the file is unreadable, not a backup, of a newer format, truncated or damaged, or
+ * if there is no room to unpack it.
  */
 export async function readBackup(file: string, folder?: string): Promise<BackupManifest> {
   // Check the header before unpacking, so that a file that is not a backup is refused quickly.
@@ -164,8 +164,8 @@ export async function inspectBackup(path: string): Promise<BackupManifest> {
 }
 
 /**
- * Unpacks the snapshot of a backup to the new, fsynced file `target` and verifies everything.
- * Throws as {@link readBackup}.
+ * Verifies a whole backup, and unpacks its snapshot to the new file `target`, which is fsynced. Throws like {@link
+ * readBackup}.
  */
 export async function extractBackup(
   path: string,
@@ -196,8 +196,8 @@ export async function extractBackup(
 }
 
 /**
- * Reports a state of a newer format as such, so that it is not mistaken for damage. The checksums
- * have already matched.
+ * Throws if the unpacked state.db has a newer format, which would otherwise be reported as damage. Call this after the
+ * backup's checksums have been verified.
  */
 function refuseNewerState(path: string, target: string, { clusterId }: BackupManifest): void {
   try {
@@ -230,7 +230,7 @@ async function startWriting(
   };
 }
 
-/** Opens a backup and checks what can be checked without reading it all: its header and its length. */
+/** Opens a backup, checks its header and its length, and then runs `work` on it. */
 async function withBackup<T>(
   path: string,
   work: (
@@ -287,7 +287,7 @@ async function toBackupError(path: string, error: unknown): Promise<unknown> {
   return new BackupError("unreadable", `${path} cannot be read (${error.message}).`, error);
 }
 
-/** Small enough that hashing one chunk does not block the event loop noticeably. */
+/** The size of each read. It is small enough that hashing one chunk does not block the event loop noticeably. */
 const CHUNK_BYTES = 262_144;
 
 /**
@@ -341,7 +341,7 @@ class BackupReader {
         return new BackupReader(file, readChunks(file), (await file.stat()).size);
       }
       const gunzip = createGunzip({ chunkSize: CHUNK_BYTES });
-      // Iterating over gunzip throws the errors of both streams, so the callback can ignore them.
+      // Errors of both streams are thrown when `gunzip` is iterated, so the pipeline's callback can ignore them.
       pipeline(Readable.from(readChunks(file)), gunzip, () => undefined);
       return new BackupReader(file, gunzip.iterator(), undefined);
     } catch (error) {
@@ -401,14 +401,14 @@ const UNSUPPORTED_FORMATS: readonly {
 /* Detecting backups that were transferred or saved in text mode. */
 
 /**
- * The number of converted line endings or characters that rules out coincidence in a database file.
+ * A file counts as converted to text only if it has at least this many converted line endings or characters. Fewer
+ * could occur in a database file by chance.
  */
 const EVIDENCE_MIN = 4;
 
 /**
- * Detects whether a damaged backup was converted as text, in which case the original may still be
- * intact. Returns what the conversion changed, or undefined if there was none. Stops reading as
- * soon as a conversion is ruled out, which is usually early.
+ * Detects whether a damaged backup was copied in text mode, in which case the original may still be intact. Returns
+ * what the copy changed, or undefined if there is no sign of text mode. Usually reads only the start of the file.
  * @param isShort whether the file is shorter than expected.
  */
 async function detectTextConversion(
@@ -461,8 +461,8 @@ class LineEndings {
   }
 
   /**
-   * Whether every CRLF was converted to LF. The trailer must be in place, which rules out a
-   * truncated file.
+   * Whether every CRLF was converted to LF. That conversion shortens the file, so the backup's trailer must be present
+   * to rule out truncation.
    */
   get areAllLf(): boolean {
     return this.#unix >= EVIDENCE_MIN && this.#windows === 0 && this.#last.indexOf(END) === 0;
@@ -478,7 +478,7 @@ const SHA256 = /^[0-9a-f]{64}$/;
 
 /** The size of the magic, format and header length fields, which are read first. */
 export const PREFIX_BYTES = 16;
-/** The size of the trailer: its magic and the SHA-256 of everything before it. */
+/** The size of a backup's trailer: the magic `RFTLYEND`, and the SHA-256 of all bytes before the trailer. */
 const TRAILER_BYTES = 40;
 /** A longer header is treated as damage. A header with 1,000 members takes 200 kB. */
 const HEADER_BYTES_MAX = 16_777_216;

@@ -23,7 +23,7 @@ export function inspect(file: string, name: string): StateMeta {
   }
 }
 
-/** Describes how a file differs from its manifest. Returns undefined if it matches. */
+/** Describes how a snapshot file differs from its manifest. Returns undefined if the two match. */
 export function findMismatch(file: string, manifest: SnapshotManifest): string | undefined {
   const { bytes, sha256 } = readWhole(file);
   if (bytes !== manifest.bytes) return `it has ${bytes} bytes and not ${manifest.bytes}`;

@@ -8,11 +8,11 @@ import type { SnapshotManifest } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import type { SnapshotCalls } from "./snapshot-worker.ts";
 
-/** The disk space that must stay free for writes to the log and the state during a copy. */
+/** The disk space that must stay free while state.db is copied, so that the log and state.db can still grow. */
 const SPARE_BYTES: number = 16 * 2 ** 20;
 
 /**
- * Copies state.db from `source` to the new file `target`, fsyncs it, and returns its manifest.
+ * Copies state.db from `source` to the new file `target`, fsyncs the copy, and returns the copy's manifest.
  * @param spareBytes the disk space that must remain free.
  * @throws {NoRoom} if less space would remain.
  * @throws {CorruptionError} if the rows do not match the state's digest.
@@ -27,7 +27,7 @@ export async function copyState(
   return copied;
 }
 
-/** Describes how a file differs from its manifest. Returns undefined if it matches. */
+/** Describes how a snapshot file differs from its manifest. Returns undefined if the two match. */
 export function findMismatch(file: string, manifest: SnapshotManifest): Promise<string | undefined> {
   return inThread(file, (worker) => worker.call("mismatch", [manifest]));
 }

@@ -23,7 +23,10 @@ export const SNAPSHOT_ADVICE: string =
   "stop the node and remove this snapshot's two files (.db and .json); if the node then says that its state is " +
   `older than its log, ${LOST_ADVICE}`;
 
-/** `<20 digits of index>-<term>`: sorts by index. */
+/**
+ * Returns a snapshot's file name without the extension: `<index>-<term>`. The index is padded to 20 digits, so that
+ * names sort by index.
+ */
 export function snapshotName({ index, term }: EntryId): string {
   return `${String(index).padStart(20, "0")}-${term}`;
 }
@@ -63,8 +66,8 @@ function fieldsCrc(fields: object): number {
 }
 
 /**
- * Computes the CRC of parsed fields, which may be nested too deeply for `JSON.stringify`.
- * @throws {MalformedJson}
+ * Computes the CRC of a manifest's fields as they were read from disk.
+ * @throws {MalformedJson} if the fields are nested too deeply for `JSON.stringify`.
  */
 function readCrc(fields: object): number {
   try {

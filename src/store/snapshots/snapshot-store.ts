@@ -33,8 +33,8 @@ interface SnapshotStoreOptions {
 }
 
 /**
- * This node's complete snapshots and the ones being received. A disk error is fatal: every later
- * call that writes rejects with the same error (P12).
+ * This node's complete snapshots and the ones being received. A disk error is fatal: every later call that writes
+ * rejects with the same error.
  */
 export class SnapshotStore {
   readonly #directory: string;
@@ -42,17 +42,19 @@ export class SnapshotStore {
   readonly #disk: Disk;
   readonly #spareBytes: number | undefined;
   readonly #onFailure: ((failure: Error) => void) | undefined;
-  /** Oldest first. */
+  /** The complete snapshots, oldest first. */
   #snapshots: LocalSnapshot[];
-  /** The number of holds on a snapshot's file, by name. */
+  /** The number of unreleased {@link hold} calls, by snapshot name. A held snapshot is protected from deletion. */
   readonly #holds = new Map<string, number>();
-  /** The names of superseded snapshots. If one is held, it is removed when it is released. */
+  /**
+   * The names of snapshots that a newer snapshot has replaced. Each is deleted as soon as no {@link hold} protects it.
+   */
   readonly #superseded = new Set<string>();
   readonly #parts = new Map<string, PartFile>();
   #taking: Promise<SnapshotManifest> | undefined;
   /**
-   * The running verifications by snapshot name. Concurrent calls share one, so that a second call
-   * does not read a file that the first is about to remove.
+   * The running verifications, by snapshot name. Concurrent calls share one verification, so that a second call does
+   * not read a file that the first is about to remove.
    */
   readonly #verifying = new Map<string, Promise<boolean>>();
   /** Serializes changes to the folder. */
@@ -60,8 +62,8 @@ export class SnapshotStore {
   #failure: Error | undefined;
 
   /**
-   * Reads the manifests, checks that each has its file, and removes what a crash left unfinished.
-   * @throws {CorruptionError} if a manifest is damaged, or its file is missing or of another length.
+   * Reads the manifests, checks that each has its snapshot file, and removes files that a crash left unfinished.
+   * @throws {CorruptionError} if a manifest is damaged, or its snapshot file is missing or has the wrong length.
    * @throws {NewerFormatError} if a newer version of Raftally wrote a manifest.
    * @throws {IdentityError} if a snapshot belongs to another cluster.
    * @throws {StorageFailure} if the folder cannot be read or written.
@@ -102,7 +104,7 @@ export class SnapshotStore {
     return this.#snapshots.at(-1);
   }
 
-  /** Finds a complete snapshot, including one that is superseded but still held. */
+  /** Finds a complete snapshot, including an outdated one that {@link hold} still protects from deletion. */
   find(meta: EntryId): LocalSnapshot | undefined {
     return this.#snapshots.find(
       ({ manifest }) => manifest.meta.index === meta.index && manifest.meta.term === meta.term,
@@ -130,13 +132,14 @@ export class SnapshotStore {
       const manifest = await state.shareFile((source) => copyState(source, target, this.#spareBytes));
       const { configuration } = manifest.meta;
       assert(!isNoConfiguration(configuration), "snapshot: the state must have a configuration");
-      // The new copy is verified, but an existing snapshot at the same index may be damaged.
-      // Verifying it removes it in that case.
+      // A snapshot may already exist at the same index. `verify` removes that snapshot if it is damaged, so that the
+      // new copy takes its place.
       await this.verify(manifest.meta);
       return this.#serial.run(async () => {
         const same = this.find(manifest.meta);
         if (same !== undefined) {
-          // Nothing was applied since the existing snapshot. Keep that one, because it may be held.
+          // Nothing was applied since the existing snapshot was taken. Keep it and discard the new copy, because the
+          // existing file may be in use.
           await this.#disk.remove(target);
           return same.manifest;
         }
@@ -147,8 +150,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Returns the path of a snapshot's file, and protects it from deletion until {@link release}.
-   * Returns undefined if there is no such snapshot.
+   * Returns the path of a snapshot's file, and protects the file from deletion until {@link release} is called. Returns
+   * undefined if there is no such snapshot.
    */
   hold(meta: EntryId): string | undefined {
     const name = snapshotName(meta);
@@ -169,13 +172,13 @@ export class SnapshotStore {
     this.#holds.delete(name);
     if (!this.#superseded.has(name)) return;
     const removed = this.#orFail("remove a snapshot", () => this.#serial.run(() => this.#removeIfIdle(name)));
-    // #orFail has reported the failure.
+    // Ignore the rejection, because `#orFail` has already passed the error to `onFailure`.
     removed.catch(() => undefined);
   }
 
   /**
-   * Checks that a snapshot's file still matches its manifest. Returns true if there is no such
-   * snapshot. A damaged snapshot is removed, even if it is held.
+   * Checks that a snapshot's file still matches its manifest. Returns true if there is no such snapshot. A damaged
+   * snapshot is removed, even if {@link hold} protects it.
    */
   verify(meta: EntryId): Promise<boolean> {
     const name = snapshotName(meta);
@@ -244,13 +247,13 @@ export class SnapshotStore {
     const name = partName(manifest);
     const file = join(this.#directory, ARRIVED);
     return this.#serial.run(async () => {
-      // Another call for the same snapshot may have taken over.
+      // A later `receive` call for the same snapshot may have taken over the transfer.
       if (this.#parts.get(name) !== part) return false;
       this.#parts.delete(name);
       await this.#disk.rename(join(this.#directory, name), file);
       await part.finish();
-      // This node took a snapshot at the same index in the meantime. That one may be held, so do
-      // not replace it.
+      // This node may have taken its own snapshot at the same index during the transfer. Do not replace that snapshot,
+      // because its file may be in use.
       const here = this.#findAt(manifest.meta);
       if (here !== undefined) {
         await this.#disk.remove(file);
@@ -266,8 +269,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Removes partial snapshots at or below `applied`, because no leader will send the rest. Must be
-   * called before receiving any snapshot.
+   * Removes partially received snapshots whose index is at most `applied`, because no leader will resume those
+   * transfers. Must be called before receiving any snapshot.
    */
   async removePartsUpTo(applied: Index): Promise<void> {
     return this.#orFail("remove an unfinished snapshot", () =>
@@ -280,7 +283,7 @@ export class SnapshotStore {
     );
   }
 
-  /** Closes the open `.part` files, and deletes all of them except `keep`. */
+  /** Closes the files of partially received snapshots (`.part`), and deletes all of them except `keep`. */
   async #dropParts(keep: string): Promise<void> {
     for (const part of this.#parts.values()) await part.close();
     this.#parts.clear();
@@ -315,7 +318,8 @@ export class SnapshotStore {
     this.#snapshots = this.#snapshots.filter(({ manifest }) => snapshotName(manifest.meta) !== name);
     const path = join(this.#directory, name);
     await this.#disk.remove(`${path}.json`);
-    // Sync first: a manifest without its file would count as corruption at the next start.
+    // Make the manifest's removal durable before removing the snapshot file. A manifest without its file would count as
+    // corruption at the next start.
     await this.#disk.syncDirectory(this.#directory);
     await this.#disk.remove(`${path}.db`);
   }
@@ -364,8 +368,8 @@ export class SnapshotStore {
 }
 
 /**
- * Returns a transfer that is already complete, for an index at which this node has a snapshot.
- * `finish` returns false if the two states differ, since one of the nodes must then be wrong.
+ * Returns an already complete transfer, for a snapshot at an index where this node has one too. `finish` returns false
+ * if the two snapshots hold different states, which means that one of the nodes is wrong.
  */
 function alreadyHere(here: SnapshotManifest, wanted: SnapshotManifest): IncomingSnapshot {
   return {
@@ -384,12 +388,12 @@ function byPosition({ manifest: a }: LocalSnapshot, { manifest: b }: LocalSnapsh
   return a.meta.index - b.meta.index || a.meta.term - b.meta.term;
 }
 
-/** The name of the copy while it is being made. */
+/** The file name of a snapshot while it is being copied from state.db. */
 const TAKING = "taking.tmp";
 /** The name of a fully received snapshot until it is durable and verified. */
 const ARRIVED = "arrived.tmp";
 
-/** The complete snapshots of a folder, in no particular order. Throws as `SnapshotStore.open` does. */
+/** Returns the complete snapshots in a folder, in no particular order. Throws like `SnapshotStore.open`. */
 export async function readSnapshots(
   disk: Disk,
   directory: string,
@@ -423,7 +427,10 @@ async function readSnapshot(disk: Disk, path: string, clusterId: string): Promis
   throw new CorruptionError({ file, found, advice: SNAPSHOT_ADVICE });
 }
 
-/** Removes all files except those of `snapshots` and `.part` files, which can be resumed. */
+/**
+ * Removes temporary files, and snapshot files that have no manifest. `.part` files are kept, because their transfers
+ * can be resumed.
+ */
 async function removeUnfinished(
   disk: Disk,
   directory: string,

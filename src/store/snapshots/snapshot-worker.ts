@@ -11,14 +11,14 @@ import type { SnapshotManifest } from "../types.ts";
 import { serveCalls } from "../worker.ts";
 import { findMismatch, inspect, readWhole } from "./snapshot-content.ts";
 
-/** The thread works on one file, and `workerData` is its path. */
+/** The calls that the snapshot thread serves. The thread works on a single file, whose path is in `workerData`. */
 export interface SnapshotCalls {
   /**
-   * Copies state.db to the new, fsynced file `target` and returns its manifest. Returns a `Room`
-   * instead if the disk is too full.
+   * Copies state.db to the new, fsynced file `target` and returns the copy's manifest. If the disk is too full, returns
+   * the needed and the free space instead.
    */
   readonly copy: (target: string, spareBytes: number) => SnapshotManifest | Room;
-  /** Describes how a snapshot differs from its manifest. Returns undefined if it matches. */
+  /** Describes how the snapshot file differs from `manifest`. Returns undefined if the two match. */
   readonly mismatch: (manifest: SnapshotManifest) => string | undefined;
   readonly close: () => void;
 }
@@ -51,8 +51,8 @@ function copy(source: string, target: string, spareBytes: number): SnapshotManif
 }
 
 /**
- * Lowers this thread's priority, once it holds no lock on the state. All nodes of a cluster take
- * their snapshots at about the same entry, so increments would otherwise wait for a CPU core.
+ * Lowers this thread's priority. Call it only after releasing all locks on state.db. All nodes of a cluster take their
+ * snapshots at about the same time, so at normal priority increments would have to wait for a CPU core.
  */
 function lowerPriority(): void {
   // Only Linux has per-thread priorities.
@@ -63,7 +63,7 @@ function lowerPriority(): void {
     // is relative, because the process may already have a low priority.
     setPriority(0, Math.min(getPriority(0) + PRIORITY_BELOW_NORMAL, PRIORITY_LOW));
   } catch {
-    // A service manager may forbid the call (systemd's @resources filter).
+    // Ignore the error: a service manager may forbid setpriority (systemd's @resources filter).
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Keeps the latest change of each counter in memory, for clients that watch counters. Beyond the
- * limit the oldest changes are evicted, and a client that missed them must reread its counters.
+ * Keeps the latest change of each counter in memory, for clients that watch counters. The oldest changes are evicted
+ * when there are too many, and a client that missed them must reread its counters.
  */
 
 import { assert } from "../../base/index.ts";
@@ -12,9 +12,7 @@ const CHANGES_MAX = 65_536;
 export class ChangeHistory {
   readonly #max: number;
   readonly #latest: Map<string, CounterChange> = new Map();
-  /**
-   * Sorted by revision. Includes changes that a later change of the same counter has superseded.
-   */
+  /** The changes, sorted by revision. Includes outdated changes, whose counter has changed again since. */
   #log: CounterChange[] = [];
   /** The index of the first item of `#log` that has not been evicted. */
   #head = 0;
@@ -29,8 +27,8 @@ export class ChangeHistory {
   }
 
   /**
-   * Stages a change for the next {@link commit}. Changes may come in any order, but only one per
-   * counter.
+   * Stages a change for the next {@link commit}. Changes may be staged in any order, but at most one per counter
+   * between two commits.
    */
   note(change: CounterChange): void {
     this.#pending.push(change);
@@ -92,7 +90,7 @@ export class ChangeHistory {
       this.#latest.delete(oldest.key);
       this.#since = oldest.revision;
     }
-    // Compact only when at least half of the log is stale, which amortizes the cost of copying.
+    // Compact `#log` only when at least half of its items are stale, which amortizes the cost of copying.
     if (this.#log.length < 2 * this.#max) return;
     this.#log = this.#log.slice(this.#head).filter((change) => this.#isLatest(change));
     this.#head = 0;

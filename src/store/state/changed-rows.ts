@@ -1,6 +1,6 @@
 /**
- * Buffers changed rows until they are written to state.db. Counters, sessions and stored outcomes
- * stay in memory until a commit, so that each row is written once however often it changed.
+ * Buffers changed rows until they are written to state.db. Counters, sessions and stored outcomes stay in memory until
+ * a commit, so that a row is written only once even if it changed many times.
  */
 
 import type { Database, Statement } from "better-sqlite3";
@@ -23,10 +23,11 @@ export interface Deleted {
 /** Changed rows that have not been written to SQLite yet. */
 export class UnwrittenRows {
   readonly counters: Map<string, CounterRow | Deleted> = new Map();
-  /** Keyed by idempotency key, in serial order. */
+  /** The stored outcomes of operations, by idempotency key, in the order in which they were stored. */
   readonly outcomes: Map<string, RememberedOutcome> = new Map();
   /**
-   * The serials of outcomes to delete. SQLite will contain them by the time this batch is written.
+   * The serial numbers of the outcomes to delete. Each of these outcomes is in SQLite by the time this batch is
+   * written.
    */
   readonly goneOutcomes: Set<number> = new Set();
   /** Null marks a session to delete. */
@@ -38,14 +39,14 @@ export class UnwrittenRows {
 }
 
 /**
- * {@link UnwrittenRows} in columnar form. Sending them to another thread as objects would take as
- * long as writing them.
+ * {@link UnwrittenRows} in columnar form, for sending to another thread. Sending the rows as objects would take as long
+ * as writing them to SQLite.
  */
 export interface PackedRows {
   readonly counters: {
     /**
-     * The keys, joined by newlines. Keys contain no control characters, and sending many separate
-     * strings would block the thread.
+     * The keys, joined by newlines, which no key contains. Sending each key as a separate string would block the
+     * thread.
      */
     readonly keys: string;
     readonly values: BigInt64Array;
@@ -66,9 +67,12 @@ export interface PackedRows {
   readonly bytes: Uint8Array;
 }
 
-/** The values per outcome: serial, fingerprint, time and length. */
+/** The number of values per outcome in `PackedRows.outcomes.numbers`: serial, fingerprint, time and length. */
 const OUTCOME_NUMBERS = 4;
-/** The values per session: id, last use, first unanswered sequence number, hash and length. */
+/**
+ * The number of values per session in `PackedRows.sessions.numbers`: id, time of last use, first unanswered sequence
+ * number, hash and length.
+ */
 const SESSION_NUMBERS = 5;
 
 export function packRows({ counters, outcomes, goneOutcomes, sessions }: UnwrittenRows): PackedRows {
@@ -157,7 +161,7 @@ export class RowWriter {
     }
   }
 
-  /** Returns the offset in `bytes` at which the sessions' data starts. */
+  /** Writes the outcome rows. Returns the offset in `bytes` at which the sessions' data starts. */
   #putOutcomes({ keys, numbers }: PackedRows["outcomes"], bytes: Uint8Array): number {
     let from = 0;
     for (const [index, key] of keys.entries()) {
@@ -181,7 +185,7 @@ function sortedIndexes(keys: readonly string[]): readonly number[] {
 function prepareWrites(database: Database) {
   const write = (sql: string): Statement<unknown[]> => database.prepare(sql);
   return {
-    // An upsert would look for the row twice.
+    // INSERT OR REPLACE is used because an upsert (ON CONFLICT DO UPDATE) would look up the row twice.
     putCounter: write("INSERT OR REPLACE INTO counters (key, value, revision, hash) VALUES (?, ?, ?, ?)"),
     deleteCounter: write("DELETE FROM counters WHERE key = ?"),
     putOutcome: write(

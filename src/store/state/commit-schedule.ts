@@ -1,8 +1,8 @@
 /**
- * Decides when applied changes are committed to SQLite, and in which thread. Small batches are
- * committed in the apply thread, which is cheaper. Large batches would block applies, so they go to
- * the commit thread. That thread gets more rows at a time, because neighbouring rows share pages
- * and a commit writes each page once.
+ * Decides when applied changes are committed to SQLite, and in which thread. Small batches are committed in the apply
+ * thread, because that is cheaper. Large batches would block applies, so they go to the commit thread. Batches for the
+ * commit thread are allowed to grow for longer, because neighbouring rows share pages and a commit writes each page
+ * only once.
  */
 
 import type { CommitThread } from "./commit-thread.ts";
@@ -16,8 +16,8 @@ const COMMIT_MS = 500;
 /** The maximum delay before a large batch is handed to the commit thread. */
 const HAND_OVER_MS = 2_000;
 /**
- * A batch with this many rows goes to the commit thread. If it has to be committed in this thread,
- * that happens immediately.
+ * A batch with at least this many rows counts as large, and goes to the commit thread. If an open write transaction
+ * ties the batch to the apply thread, it is committed there immediately.
  */
 const MANY_ROWS = 2_048;
 /** A batch with this many rows goes to the commit thread without delay. */
@@ -41,12 +41,12 @@ export class CommitSchedule {
     this.#onFailure = onFailure;
   }
 
-  /** To be called after each apply. */
+  /** Schedules a commit. Call this after each apply. */
   applied(): void {
     const { unwritten, hasOpenWrite } = this.#state;
     this.#sinceMs ??= performance.now();
     if (unwritten >= ROWS_MAX) this.#thread.waitUntilIdle();
-    // Commit in a microtask, so that the caller gets its response first.
+    // Commit a full batch in a microtask, so that the response to the apply is sent first.
     if (unwritten >= (hasOpenWrite ? MANY_ROWS : FULL_ROWS)) queueMicrotask(() => this.#commitIfDue());
     else this.#timer ??= setTimeout(() => this.#commitIfDue(), COMMIT_MS);
   }

@@ -1,9 +1,7 @@
 /**
- * The apply thread's handle on the commit thread, which starts with the first request.
- *
- * Only one of the two threads may write to state.db at a time. Before the apply thread writes, it
- * waits here until the commit thread is idle, so that its writes do not overtake rows that it
- * handed over earlier.
+ * The apply thread's handle on the commit thread. The commit thread is started by the first request.
+ * ¶ Only one of the two threads may write to state.db at a time. Before the apply thread writes, it waits until the
+ * commit thread is idle. Otherwise the new writes could overtake rows that were handed over earlier.
  */
 
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
@@ -12,9 +10,12 @@ import type { Commit } from "./committer.ts";
 
 export type CommitRequest =
   | { readonly kind: "commit"; readonly commit: Commit }
-  /** `isDeferred` means that a reader that blocked the last checkpoint has finished. */
+  /**
+   * Checkpoints SQLite's WAL if it is too large. `isDeferred` means that the last checkpoint was blocked by a reader,
+   * which has now finished.
+   */
   | { readonly kind: "checkpoint"; readonly isDeferred: boolean }
-  /** Closes the file until the next request. */
+  /** Closes state.db until the next request. */
   | { readonly kind: "release" }
   | { readonly kind: "stop" };
 
@@ -45,8 +46,8 @@ interface CommitThreadOptions extends Pick<CommitWorkerOptions, "path" | "walByt
  */
 const POLL_MS = 1_000;
 /**
- * The wait fails after this many polls, because a blocked thread is not notified if the commit
- * thread dies. No commit takes this long.
+ * {@link CommitThread.waitUntilIdle} fails after this many polls, which is longer than any commit takes. The limit is
+ * needed because a blocked thread is not notified if the commit thread dies.
  */
 const POLLS_MAX = 60;
 
@@ -105,7 +106,7 @@ export class CommitThread {
     });
   }
 
-  /** Makes the commit thread close the file, and waits for that. */
+  /** Makes the commit thread close state.db, and blocks until the file is closed. */
   release(): void {
     if (this.#port === undefined) return;
     this.send({ kind: "release" });

@@ -16,8 +16,8 @@ interface Opened {
 let opened: Opened | undefined;
 
 /**
- * How long a checkpoint waits for readers. The apply thread reads for a few milliseconds at a time,
- * and would otherwise block most checkpoints.
+ * How long a checkpoint waits for readers. The apply thread reads for a few milliseconds at a time, so most checkpoints
+ * would fail if they did not wait.
  */
 const CHECKPOINT_WAIT_MS = 100;
 
@@ -53,7 +53,8 @@ function replyTo(request: CommitRequest): CommitReply {
 port.on("message", (request: CommitRequest) => {
   const reply = replyTo(request);
   port.postMessage(reply);
-  // Wake the apply thread, which may be blocked on this counter. The reply is already in its port.
+  // Wake the apply thread, which may be blocked on the `answered` counter. The reply was posted first, so that thread
+  // can read it immediately.
   Atomics.add(new Int32Array(answered), 0, 1);
   Atomics.notify(new Int32Array(answered), 0);
   if (request.kind === "stop") port.close();

@@ -1,6 +1,6 @@
 /**
- * Commits applied changes to state.db and limits the size of SQLite's WAL. Both the apply thread
- * and the commit thread use it.
+ * Commits applied changes to state.db and limits the size of SQLite's WAL. The apply thread and the commit thread each
+ * have their own `Committer`.
  */
 
 import { statSync } from "node:fs";
@@ -9,7 +9,10 @@ import type { StateDigest } from "../types.ts";
 import { type PackedRows, RowWriter } from "./changed-rows.ts";
 import { BUSY_MS, MetaWriter, type StateMeta } from "./sqlite-schema.ts";
 
-/** All changes since the last commit, except the rows that were written to SQLite immediately. */
+/**
+ * The changes since the last commit. It omits `once` IDs, expiries and settings, which are written to SQLite
+ * immediately.
+ */
 export interface Commit {
   readonly rows: PackedRows;
   readonly meta: StateMeta;
@@ -31,7 +34,7 @@ export class Committer {
   readonly #meta: MetaWriter;
   readonly #walBytesMax: number;
   readonly #checkpointWaitMs: number;
-  /** Bytes of SQLite's WAL at which the next checkpoint is tried. */
+  /** The size of SQLite's WAL, in bytes, at which the next checkpoint is attempted. */
   #checkpointAt: number;
 
   /**
@@ -40,7 +43,7 @@ export class Committer {
    */
   constructor(database: Database, walBytesMax: number, checkpointWaitMs = 0) {
     this.#database = database;
-    // Shrink the WAL file back to this size after a long read has made it grow.
+    // Make SQLite shrink its WAL file back to `walBytesMax` after a long read has made the file grow.
     database.pragma(`journal_size_limit = ${walBytesMax}`);
     this.#rows = new RowWriter(database);
     this.#meta = new MetaWriter(database);
@@ -66,15 +69,15 @@ export class Committer {
     if (isDeferred) this.#checkpointAt = Math.min(this.#checkpointAt, this.#walBytesMax);
     if (statSync(`${this.#database.name}-wal`).size < this.#walBytesMax) return false;
     const bytes = this.#walBytes();
-    // Reset the threshold if the WAL has restarted since a reader blocked the last checkpoint.
+    // A checkpoint that a reader blocked raises `#checkpointAt`. Lower it again once the WAL is small.
     if (bytes < this.#walBytesMax) this.#checkpointAt = this.#walBytesMax;
     return bytes >= this.#checkpointAt;
   }
 
   /**
-   * Checkpoints SQLite's WAL if it is too large, so that the next commit restarts it from the
-   * beginning, unless a snapshot or scan is still reading it. The file is not truncated, because
-   * its blocks would have to be allocated again.
+   * Checkpoints SQLite's WAL if it is too large. The next commit then writes from the start of the WAL file, unless a
+   * snapshot or scan is still reading the WAL. The file is not truncated, because its blocks would have to be allocated
+   * again.
    */
   checkpointIfDue(isDeferred: boolean = false): void {
     if (!this.isDue(isDeferred)) return;

@@ -1,17 +1,17 @@
 /**
- * Queues scans and runs them in order in the scan thread, which starts with the first scan. The
- * queue has a maximum length, and no scan runs while state.db is being replaced.
+ * Queues scans (queries that may read every counter) and runs them in order in the scan thread. That thread is started
+ * by the first scan. The queue has a maximum length, and no scan runs while state.db is being replaced.
  */
 
 import type { QueryAnswer, QueryAnswers, ScanQuery } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
 
-/** How long one scan may take, ms. */
+/** The default time limit for one scan. */
 const SCAN_MS = 2_000;
 /** The maximum number of queued scans. */
 const WAITING_MAX = 32;
-/** The maximum time that a scan waits in the queue. The client has given up by then. */
+/** A scan that has been queued for longer than this is refused, because its client has already given up. */
 const WAIT_MS_MAX = 3_000;
 /** How often scans pause, so that SQLite's WAL can be checkpointed. */
 const GAP_EVERY_MS = 1_000;
@@ -20,9 +20,9 @@ interface ScanQueueOptions {
   /** The path of state.db. */
   readonly path: string;
   readonly clusterId: string;
-  /** How long one scan may take, ms; 2 s by default. */
+  /** The time limit for one scan; 2 s by default. */
   readonly scanMs?: number;
-  /** Called between scans, when a checkpoint can run without being blocked. */
+  /** Called between two scans, when no scan is reading state.db and a WAL checkpoint can therefore complete. */
   readonly onGap: () => Promise<unknown>;
   /** Called if the scan thread fails, which is fatal. */
   readonly onFailure: (failure: Error) => void;
@@ -68,7 +68,7 @@ export class ScanQueue {
     });
   }
 
-  /** Stops starting scans, and closes the file once the current scan has finished. */
+  /** Stops starting scans, and closes the scan thread's connection to state.db once the current scan has finished. */
   async pause(): Promise<void> {
     this.#isPaused = true;
     await this.#round;
@@ -87,7 +87,7 @@ export class ScanQueue {
     Atomics.store(new Int32Array(this.#stop), 0, 1);
     for (const { reject } of this.#queue.splice(0)) reject(this.#failure);
     await this.#round;
-    // The thread only reads, so nothing is lost if it fails to close the file.
+    // Ignore errors from closing: the scan thread only reads state.db, so no data can be lost.
     await this.#worker?.close().catch(() => undefined);
   }
 

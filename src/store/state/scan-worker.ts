@@ -23,7 +23,7 @@ export interface ScanWorkerOptions {
 
 export interface ScanCalls {
   readonly scan: (query: ScanQuery, limitMs: number) => QueryAnswers;
-  /** Closes the file, so that it can be replaced. */
+  /** Closes state.db, so that a snapshot can replace the file. */
   readonly release: () => void;
   readonly close: () => void;
 }

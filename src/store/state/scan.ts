@@ -1,7 +1,7 @@
 /**
- * Evaluates queries that may have to read every counter. Each makes one pass in key order, starting
- * where the prefix and the glob's literal prefix allow. Memory use depends on the query's limit,
- * not on the number of counters.
+ * Evaluates queries that may have to read every counter. A query reads the counters in key order, and only within the
+ * key range that its prefix and its glob's literal prefix allow. Memory use depends on the query's limit, not on the
+ * number of counters.
  */
 
 import { assert, assertNever, compileGlob, type Glob } from "../../base/index.ts";
@@ -18,7 +18,10 @@ export interface RowSource {
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
 }
 
-/** Rows between two checks of the time. Matching one long key against the longest pattern can take several ms. */
+/**
+ * The number of rows read between two timeout checks. It is small, because matching one long key against the longest
+ * pattern can take several ms.
+ */
 const ROWS_PER_CHECK = 32;
 
 class ScanTimeout extends Error {}
@@ -75,7 +78,7 @@ function scanByKey({ prefix, match, after, limit }: ScanByOrder, source: RowSour
   return { kind: "scan", rows: rows.slice(0, limit), more: rows.length > limit };
 }
 
-/** The matches among the next `limit` counters. */
+/** Examines the next `limit` counters, and returns those whose keys match the glob `match`. */
 function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
   assert(order === "key", "scan: pages of examined counters are in key order");
   const glob = compileGlob(match);
@@ -110,7 +113,7 @@ function isLater(
   return order === "value" ? row.value > after.value : row.value < after.value;
 }
 
-/** The counters below `prefix` that match, in order of key. */
+/** Yields the counters whose key starts with `prefix` and matches the glob `match`, in key order. */
 function* matching(
   source: RowSource,
   {
@@ -122,7 +125,7 @@ function* matching(
   if (match === undefined) return yield* source.rows(prefix, after);
   const glob = compileGlob(match);
   const start = glob.prefix.startsWith(prefix) ? glob.prefix : prefix;
-  // No key can match both the glob and the prefix.
+  // If the glob's literal prefix and `prefix` diverge, no key can match both.
   if (!start.startsWith(glob.prefix)) return;
   yield* globbed(source, glob, { start, after });
 }
@@ -206,9 +209,8 @@ function select(
 }
 
 /**
- * Keeps the rows with the lowest or highest values. Among equal values the earlier row wins, so
- * that keys stay in order. It is a binary heap with the worst row at the root, so rejecting a row
- * costs one comparison.
+ * Keeps the rows with the lowest or highest values. Among equal values the earlier row wins, so that keys stay in
+ * order. The rows are stored in a binary heap with the worst row at the root, so rejecting a row costs one comparison.
  */
 class TopRows {
   readonly #limit: number;
@@ -286,7 +288,7 @@ class TopRows {
   }
 }
 
-/** The lowest key that begins with `prefix` and lies after `after`. */
+/** Returns the lower bound of the keys that start with `prefix` and sort after `after`. */
 export function lowerBound(prefix: string, after: string | undefined): string {
   if (after === undefined || compareKeys(after, prefix) < 0) return prefix;
   // Appending a zero byte gives the smallest key that sorts after `after`.
@@ -301,8 +303,8 @@ export function lowerBound(prefix: string, after: string | undefined): string {
 export function upperBound(prefix: string): Buffer | undefined {
   const bytes = Buffer.from(prefix);
   for (let length = bytes.length; length > 0; length--) {
-    // UTF-8 never contains 0xFF, so the loop ends at the last byte. The check keeps it correct for
-    // arbitrary bytes.
+    // UTF-8 never contains 0xFF, so the first iteration always returns. The test for 0xFF only keeps the function
+    // correct for arbitrary bytes.
     const last = bytes.readUInt8(length - 1);
     if (last === 0xff) continue;
     bytes.writeUInt8(last + 1, length - 1);

@@ -22,16 +22,16 @@ import {
 } from "../../counter/index.ts";
 import { type CorruptionError, stateDamage } from "../errors.ts";
 
-/** The columns of one row, in the order of the query. In a damaged file they can be anything. */
+/** The column values of one row, in the order in which they were selected. In a damaged file they can have any type. */
 export type Columns = readonly unknown[];
 
 /**
- * The value of the `member` column that marks the row in `ends` holding the generation of a
- * counter's IDs.
+ * A reserved value for the `member` column of the table `ends`. A row with this value stores no expiry, but a counter's
+ * generation, which names its current set of `once` IDs.
  */
 export const GENERATION = "\u0001";
 
-/** Reads rows of one database file. All throw {@link CorruptionError} for a row that is not as it was written. */
+/** Decodes the rows of one database file. Every decoding method throws {@link CorruptionError} for a damaged row. */
 export class RowReader {
   readonly #file: string;
 
@@ -68,7 +68,7 @@ export class RowReader {
   }
 
   /**
-   * Verifies the row of an ID and returns its hash, since the row has no other data.
+   * Verifies a row that stores one `once` ID of a counter. Returns the row's hash, since the row has no other data.
    * @param columns key, member, hash.
    */
   id(columns: Columns): Hash52 {
@@ -124,8 +124,8 @@ export class RowReader {
   }
 
   /**
-   * Checks that a column is an integer. The hash ignores fractions, so a damaged number could still
-   * match it.
+   * Returns a column's value after checking that it is an integer. A row's hash ignores fractions, so it would not
+   * reveal a number that damage has made fractional.
    */
   #integer(table: string, key: unknown, column: unknown): number {
     const value = typeof column === "bigint" ? Number(column) : column;
@@ -144,13 +144,14 @@ export class RowReader {
 }
 
 /**
- * The header size of each stored session outcome: sequence number and fingerprint as doubles, then
- * the length.
+ * The size of the header before each outcome stored in a session: sequence number (8 bytes), fingerprint (8) and length
+ * (4).
  */
 const OUTCOME_HEAD_BYTES = 20;
 
 /**
- * Encodes a session's outcomes for storage, each as a header followed by its bytes, in any order.
+ * Encodes a session's outcomes for storage. Each outcome is a header followed by its bytes, and the outcomes are in no
+ * particular order.
  */
 export function packSessionOutcomes(row: SessionRow): Uint8Array {
   let length = 0;
@@ -159,7 +160,7 @@ export function packSessionOutcomes(row: SessionRow): Uint8Array {
   const view = new DataView(bytes.buffer);
   let at = 0;
   for (const [seq, { fingerprint, outcome }] of row.outcomes) {
-    // Both are whole numbers below 2^53, which a double holds exactly.
+    // `seq` and `fingerprint` are integers below 2^53, so a double holds them exactly.
     view.setFloat64(at, seq);
     view.setFloat64(at + 8, fingerprint);
     view.setUint32(at + 16, outcome.length);
@@ -181,7 +182,7 @@ function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | unde
     if (to > bytes.length) return undefined;
     const seq = view.getFloat64(at);
     const fingerprint = view.getFloat64(at + 8);
-    // The hash ignores fractions, so it would not find this damage.
+    // Check for fractions here, because the row's hash ignores them and would not reveal such damage.
     if (!Number.isSafeInteger(seq) || !Number.isSafeInteger(fingerprint)) return undefined;
     // Copy the bytes, so that keeping one outcome does not keep the whole buffer alive.
     outcomes.set(seq, sessionResponse(fingerprint, new Uint8Array(bytes.subarray(from, to))));
@@ -191,14 +192,13 @@ function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | unde
 }
 
 /*
- * Paged reads of the two tables that can hold a million rows. Reading row by row through the SQLite
- * binding takes twice as long, and four times as long for rows with blobs, because each blob
- * becomes a buffer.
+ * Paged reads of `counters` and `outcomes`, the two tables that can hold a million rows. Reading row by row through the
+ * SQLite binding takes twice as long, and four times as long for rows with blobs, because each blob becomes a buffer.
  */
 
 /**
- * The outcome of a full batch takes about 20 KiB, and twice that in hex, so a page takes about 12
- * MiB.
+ * The number of rows read per query. It limits a page to about 12 MiB: the stored outcome of a full batch of operations
+ * takes about 20 KiB, plus 40 KiB while it is hex-encoded.
  */
 const PAGE_ROWS = 200;
 
@@ -213,11 +213,11 @@ export function counterRows(database: Database, expected: number): Iterable<Colu
 }
 
 /**
- * Columns for `RowReader.outcome`, in the order of their serials.
- * @param expected as for {@link counterRows}.
+ * Yields the columns for `RowReader.outcome`, sorted by serial number.
+ * @param expected the expected number of rows, as in {@link counterRows}.
  */
 export function outcomeRows(database: Database, expected: number): Iterable<Columns> {
-  // Text instead of a blob is corruption, but hex() would give the same digits, so check the type.
+  // Select NULL unless `outcome` is a blob. A text value is corruption, but hex() would return the same digits for it.
   const digits = "iif(typeof(outcome) = 'blob', hex(outcome), NULL)";
   const select = `SELECT serial, key, fingerprint, at, ${digits}, hash FROM outcomes`;
   return paged(database, { select, by: "serial", asBigints: false, most: expected + 1 }, withBytes);

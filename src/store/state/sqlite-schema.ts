@@ -10,20 +10,18 @@ import type { StateDigest } from "../types.ts";
 import { type Columns, counterRows, outcomeRows, RowReader } from "./sqlite-rows.ts";
 
 /**
- * The format version, stored in SQLite's `user_version`. The first expiry raises it to 2, and the
- * first setting to 3. Each format includes the tables of the earlier ones.
+ * The format versions of state.db, stored in SQLite's `user_version`. A file starts at format 1. Storing the first
+ * expiry raises the format to 2, and storing the first setting raises it to 3. Each format includes the tables of the
+ * earlier ones.
  */
 const STATE_FORMAT = 1;
 const FORMAT_WITH_EXPIRY = 2;
 const FORMAT_WITH_SETTINGS = 3;
-/**
- * "RAFT" in ASCII. It is stored in the file header, so that no other SQLite database is mistaken
- * for state.db.
- */
+/** "RAFT" in ASCII. This id is stored in SQLite's file header, so that no other database is mistaken for state.db. */
 const APPLICATION_ID = 0x52414654;
 /**
- * A digest is stored at every multiple of this index, so that nodes can compare digests at the same
- * indexes.
+ * The state's digest is stored at every log index that is a multiple of this number, so that nodes can compare digests
+ * at the same indexes.
  */
 export const DIGEST_INTERVAL = 1_024;
 const DIGESTS_KEPT = 64;
@@ -62,8 +60,8 @@ const TABLES = `
 `;
 
 /**
- * Expiry times. The `member` column is "" for the expiry of a counter itself, and `GENERATION` for
- * a generation of IDs.
+ * The table of expiry times. The `member` column is "" if the row is the expiry of a counter itself, and a `once` ID if
+ * it is the expiry of a hold (a temporary increment). See `GENERATION` for the third kind of row.
  */
 const EXPIRY_TABLE = `
   CREATE TABLE ends (
@@ -94,16 +92,16 @@ export function hasSettingsTable(database: Database): boolean {
 }
 
 /**
- * Call this in the transaction that writes the first expiry. Until then, the previous release can
- * still open the file.
+ * Creates the expiry table and raises the file's format. Call this only in the transaction that writes the first
+ * expiry, so that older releases can open the file until then.
  */
 export function createExpiryTable(database: Database): void {
   database.exec(EXPIRY_TABLE);
 }
 
 /**
- * Call this in the transaction that writes the first setting, so that older releases can open the
- * file until then. Also creates the expiry table if it is missing.
+ * Creates the settings table, and the expiry table if it is missing. Call this only in the transaction that writes the
+ * first setting, so that older releases can open the file until then.
  */
 export function createSettingsTable(database: Database): void {
   if (!hasExpiryTable(database)) createExpiryTable(database);
@@ -138,8 +136,8 @@ export function settingRows(database: Database, expected: number): readonly Colu
 }
 
 /**
- * Removes the settings whose names start with `prefix`. Use it only on a state that belongs to no
- * node yet, because replicas must stay identical.
+ * Removes the settings whose names start with `prefix`. Call this only on a state.db that no node uses yet, because
+ * replicas must stay identical.
  * @returns the names of all settings before the removal.
  */
 export function removeSettings(database: Database, prefix: string | undefined): readonly string[] {
@@ -174,16 +172,20 @@ export function openToRead(file: string): Database {
   return database;
 }
 
-/** Opens state.db to write it, or creates an empty file, which still needs {@link createState}. */
+/**
+ * Opens state.db for writing. If the file is missing, creates an empty one, which {@link createState} must then
+ * initialise.
+ */
 export function openToWrite(file: string): Database {
   const database = new Sqlite(file, { timeout: BUSY_MS });
   database.pragma("trusted_schema = OFF");
   database.pragma("cell_size_check = ON");
   database.pragma("journal_mode = WAL");
-  // NORMAL may lose commits in a power failure, but the Raft log replays them. Set it at every
-  // open, because the default depends on the build.
+  // With `synchronous = NORMAL` a power failure may lose commits, but they are replayed from the Raft log. Set the
+  // pragma at every open, because its default depends on how SQLite was built.
   database.pragma("synchronous = NORMAL");
-  // Checkpoints are made between two applies, never inside a commit.
+  // Turn off automatic checkpoints, which would run inside a commit. `Committer` runs checkpoints between applies
+  // instead.
   database.pragma("wal_autocheckpoint = 0");
   database.pragma("cache_size = -65536");
   return database;
@@ -372,6 +374,6 @@ export function verifyRows(database: Database, totals: Totals, file: string = da
   if (!counted || digest !== totals.digest) {
     throw stateDamage(file, "its rows do not add up to its digest, so some are missing or too many");
   }
-  // The totals do not cover the digests table, so verify it separately.
+  // The state's digest and row counts do not cover the `digests` table, so verify that table separately.
   readDigests(database, file);
 }

@@ -36,7 +36,7 @@ type RowQuery = Statement<unknown[], Columns>;
 
 /** The size of the cache of recently used counters: about 600,000 counters with typical keys. */
 const CACHE_BYTES_MAX = 67_108_864;
-/** Recently used sessions that are kept in memory. */
+/** The maximum number of recently used sessions that are cached in memory. */
 const RECENT_SESSIONS_MAX = 4_096;
 /** The maximum total size of the cached sessions' responses. */
 const RECENT_SESSIONS_BYTES_MAX = 33_554_432;
@@ -45,8 +45,8 @@ interface TableOptions {
   /** Called before individual rows are read from SQLite. */
   readonly beforeRead?: () => void;
   /**
-   * Called before each immediate write. It must ensure that a transaction is open and that no other
-   * thread is writing.
+   * Called before each write that goes straight to SQLite instead of being buffered. The callback must ensure that a
+   * transaction is open and that no other thread is writing.
    */
   readonly beforeWrite?: () => void;
   /** Overrides {@link CACHE_BYTES_MAX} in tests. */
@@ -54,11 +54,10 @@ interface TableOptions {
 }
 
 /**
- * The state machine's table, backed by SQLite. Changed counters, sessions and outcomes are buffered
- * in memory until the caller writes them, either with {@link flush} or in another thread between
- * {@link beginFlush} and {@link endFlush}. IDs, expiries and settings are written immediately,
- * because they are looked up with SQL. The caller writes the totals, together with the applied
- * index.
+ * The state machine's table, backed by SQLite. Changed counters, sessions and outcomes are buffered in memory until the
+ * caller writes them, either with {@link flush} or in another thread between {@link beginFlush} and {@link endFlush}.
+ * `once` IDs, expiries and settings are written immediately, because they are looked up with SQL. The caller writes the
+ * totals, together with the applied index.
  */
 export class SqliteTable implements Table {
   /** Changes of counters since this table was opened. */
@@ -67,9 +66,9 @@ export class SqliteTable implements Table {
   readonly #sql: ReturnType<typeof prepareAll>;
   readonly #database: Database;
   readonly #visible: VisibleCounters;
-  /** Undefined until the first expiry creates its table. */
+  /** The prepared statements for expiries. Undefined until the first expiry is stored, which creates their table. */
   #expiries: ReturnType<typeof prepareExpiries> | undefined;
-  /** Undefined until the first setting creates its table. */
+  /** The prepared statements for settings. Undefined until the first setting is stored, which creates their table. */
   #settings: ReturnType<typeof prepareSettings> | undefined;
   readonly #writer: RowWriter;
   readonly #beforeRead: () => void;
@@ -79,7 +78,9 @@ export class SqliteTable implements Table {
   #latest: UnwrittenRows = new UnwrittenRows();
   /** The rows that are being flushed. */
   #flushing: UnwrittenRows | undefined;
-  /** Each cached counter is at least as recent as the last {@link beginFlush}. */
+  /**
+   * Recently used counters. The cache includes every change up to the last {@link beginFlush}, but may lack later ones.
+   */
   readonly #cache: CounterCache;
   /**
    * The keys changed more than once since the last {@link beginFlush}. Their current values are in
@@ -88,16 +89,22 @@ export class SqliteTable implements Table {
   readonly #repeated = new Set<string>();
   /** Counter changes that have not been added to {@link changes} yet. */
   readonly #unpublished = new Map<string, CounterRow | Deleted>();
-  /** Indexes the outcomes stored in SQLite. All buffered outcomes are newer than these. */
+  /**
+   * Finds the outcomes stored in SQLite by idempotency key. It omits the outcomes still buffered in memory, which are
+   * all newer.
+   */
   readonly #byKey = new OutcomeIndex();
-  /** Any outcome in SQLite with a lower serial is about to be deleted. */
+  /**
+   * The serial number at which to start searching for the oldest outcome. Outcomes in SQLite with a lower serial number
+   * are about to be deleted.
+   */
   #outcomesFrom = 0;
-  /** The number of IDs, expiries and settings written since the last commit. */
+  /** The number of unbuffered writes (`once` IDs, expiries and settings) since the last commit. */
   #written = 0;
   /** Caches sessions as they were last flushed, least recently used first. */
   readonly #recentSessions = new Map<number, SessionRow>();
   #recentSessionBytes = 0;
-  /** A lower bound on the last use of every session, in ms of log time. */
+  /** No session was last used before this time, in ms of log time (the timestamps in log entries). */
   #sessionsUsedSince = 0;
   /** Caches the stored outcome with the lowest serial. Undefined if it has to be looked up. */
   #oldestOutcome: RememberedOutcome | undefined;
@@ -116,8 +123,8 @@ export class SqliteTable implements Table {
     if (hasSettingsTable(database)) this.#settings = prepareSettings(database);
     this.#totals = totals;
     this.changes = new ChangeHistory(totals.revision);
-    // Verify every row while building the index, because a damaged idempotency key would look like
-    // an unused one.
+    // Verify every outcome while building the `#byKey` index. Otherwise a damaged idempotency key would look like an
+    // unused one.
     for (const columns of outcomeRows(database, totals.rememberedKeys)) {
       const { key, serial } = this.#rows.outcome(columns);
       this.#byKey.add(key, serial);
@@ -130,7 +137,7 @@ export class SqliteTable implements Table {
     }
   }
 
-  /** Adds the changes to {@link changes}, each counter once. To be called at the end of an apply. */
+  /** Adds the latest change of each modified counter to {@link changes}. Call this at the end of an apply. */
   publishChanges(): void {
     for (const [key, row] of this.#unpublished) {
       if ("deletedAt" in row) {
@@ -170,9 +177,7 @@ export class SqliteTable implements Table {
     return packRows(flushing);
   }
 
-  /**
-   * Call this once SQLite has the rows from {@link beginFlush} and all earlier immediate writes.
-   */
+  /** Ends a flush. Call this once the rows from {@link beginFlush} and all earlier unbuffered writes are in SQLite. */
   endFlush(): void {
     this.#written = 0;
     for (const { key, serial } of this.#flushing?.outcomes.values() ?? []) this.#byKey.add(key, serial);
@@ -195,7 +200,10 @@ export class SqliteTable implements Table {
     return row;
   }
 
-  /** New counters are cached on their first read, so that an import does not flush the cache. */
+  /**
+   * Buffers a changed counter. A new counter is cached only on its first read, so that an import does not evict the
+   * cached counters.
+   */
   putCounter(row: CounterRow): void {
     if (this.#latest.counters.has(row.key)) this.#repeated.add(row.key);
     else this.#cache.update(row.key, row.value, row.revision);
@@ -218,7 +226,7 @@ export class SqliteTable implements Table {
     return true;
   }
 
-  /** Must be called before each immediate write to SQLite. */
+  /** Prepares and counts a write that goes straight to SQLite. Must be called before each such write. */
   #write(): void {
     this.#beforeWrite();
     this.#written++;
@@ -234,7 +242,10 @@ export class SqliteTable implements Table {
     this.#sql.deleteId.run(set, id);
   }
 
-  /** Iterates over the rows, so that memory use does not grow with the number of IDs. */
+  /**
+   * Deletes up to `limit` `once` IDs, and their holds, from the sets whose names are in the range [from, to). The rows
+   * are streamed, so that memory use does not grow with the number of IDs.
+   */
   deleteIds(from: string, to: string, limit: number): DeletedIds {
     let [ids, holds, hash] = [0, 0, 0];
     let last: Columns | undefined;
@@ -382,7 +393,7 @@ export class SqliteTable implements Table {
     }
     const columns = this.#sql.oldestSession.get();
     const oldest = columns === undefined ? undefined : this.#rows.session(columns);
-    // This remains a lower bound, because sessions opened later also have a later last use.
+    // `#sessionsUsedSince` stays a valid lower bound, because a session that is opened or used later gets a later time.
     this.#sessionsUsedSince = oldest?.usedAt ?? this.#totals.logTime;
     return oldest;
   }
@@ -428,8 +439,8 @@ export class SqliteTable implements Table {
   }
 
   /**
-   * Counters whose key begins with `prefix`, in order of their UTF-8 bytes, after `after`.
-   * @param limit rows at most, at least 1.
+   * Returns the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order.
+   * @param limit the maximum number of rows; at least 1.
    */
   list(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
     const changed = this.#changedKeys(prefix, after).values();
@@ -438,7 +449,7 @@ export class SqliteTable implements Table {
     const add = (row: CounterRow | undefined): void => {
       if (row !== undefined && found.length < limit) found.push(row);
     };
-    // Begin the transaction now, because that is not possible while iterating over rows.
+    // Open the read transaction now, because one cannot be opened while iterating over rows.
     this.#beforeRead();
     for (const row of this.#visible.rows(prefix, after, this.#totals)) {
       while (next.done !== true && compareKeys(next.value, row.key) < 0) {
@@ -508,7 +519,10 @@ function prepareAll(database: Database) {
   };
 }
 
-/** `member > char(1)` selects only holds, because no ID starts with a control character. */
+/**
+ * Selects the expiries of holds (temporary increments) in a key range. `member > char(1)` excludes the other kinds of
+ * row, whose `member` is "" or char(1). A hold's ID never starts with a control character.
+ */
 const HOLDS_UP_TO = "key >= ? AND (key, member) <= (?, ?) AND member > char(1)";
 
 function memberColumn({ hold, generation }: ExpiryRow): string {
@@ -541,18 +555,18 @@ function prepareSettings(database: Database) {
   };
 }
 
-/** The initial number of slots. It must be a power of 2. */
+/** The initial number of slots in the hash table of {@link OutcomeIndex}. It must be a power of 2. */
 const SLOTS_MIN = 1_024;
 /** The load factor at which the number of slots doubles. */
 const LOAD_MAX = 0.7;
 
 /**
- * An in-memory index from idempotency key to outcome serial, which takes 24 MiB for a million
- * outcomes. An SQLite index on random keys would dirty a different page for each outcome. This is a
- * hash table with open addressing and linear probing (Knuth, TAOCP 6.4, algorithms L and R).
+ * An in-memory index from an idempotency key to the serial number of its stored outcome. It takes 24 MiB for a million
+ * outcomes. An SQLite index is not used, because random keys would dirty a different page for each outcome. The index
+ * is a hash table with open addressing and linear probing (Knuth, TAOCP 6.4, algorithms L and R).
  */
 export class OutcomeIndex {
-  /** Random, so that no client can choose keys that collide. */
+  /** The hash seed is random, so that no client can choose keys that collide. */
   readonly #seed = randomInt(2 ** 32);
   /** The low 32 bits of the key's hash, for each slot. */
   #hashes = new Uint32Array(SLOTS_MIN);
@@ -583,7 +597,9 @@ export class OutcomeIndex {
     this.#size--;
   }
 
-  /** Calls `read` with each serial that may belong to `key`, until it returns something. */
+  /**
+   * Calls `read` with each serial number whose hash matches `key`, and returns the first result that is not undefined.
+   */
   find<T>(key: string, read: (serial: number) => T | undefined): T | undefined {
     const hash = this.#hash(key);
     for (let slot = this.#homeSlot(hash); ; slot = this.#after(slot)) {

@@ -1,4 +1,4 @@
-/** The state machine of one node in SQLite. It runs in the worker thread. */
+/** A node's state machine, stored in SQLite (state.db). This code runs in the apply thread (state-worker.ts). */
 
 import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
@@ -37,8 +37,8 @@ import { SqliteTable } from "./sqlite-table.ts";
 import type { StateWorkerOptions } from "./state-protocol.ts";
 
 /**
- * A state up to this size is fully verified when it is opened. With 200,000 counters that takes a
- * fraction of a second.
+ * A state.db up to this size is fully verified when it is opened. Verifying 200,000 counters takes a fraction of a
+ * second.
  */
 const VERIFY_BYTES_MAX = 8_388_608;
 
@@ -56,7 +56,7 @@ export class StateDatabase {
   #digests: StateDigest[] = [];
   /** Whether a write transaction is open. */
   #isWriting = false;
-  /** Whether a read transaction is open. It ends with the current apply or query. */
+  /** Whether a read transaction is open. The transaction ends when the current apply or query finishes. */
   #isReading = false;
   #committed: Index;
   /** All entries up to this index are committed to state.db or are being flushed. */
@@ -89,8 +89,9 @@ export class StateDatabase {
   }
 
   /**
-   * Applies entries that follow the last applied one. After a crash the log replays those that were not committed.
-   * @param skip the index of an entry to treat as empty: neither its commands nor its time take effect.
+   * Applies entries that follow the last applied one. Changes that were not yet committed to state.db at a crash are
+   * replayed from the log.
+   * @param skip the index of an entry to treat as empty: neither its commands nor its timestamp take effect.
    * @throws {EntryFailure} if decoding or applying a payload throws.
    */
   apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Applied {
@@ -120,8 +121,8 @@ export class StateDatabase {
   }
 
   /**
-   * Whether this thread has an open transaction with immediate writes. If so, the next commit
-   * cannot be handed to the commit thread.
+   * Whether this thread has written to SQLite in a transaction that is still open. If so, the next commit cannot be
+   * handed to the commit thread.
    */
   get hasOpenWrite(): boolean {
     return this.#isWriting;
@@ -139,7 +140,7 @@ export class StateDatabase {
     else if (this.#opened.committer.isDue()) this.#thread.send({ kind: "checkpoint", isDeferred: false });
   }
 
-  /** Like {@link commit}, but runs in the commit thread while applies continue in this one. */
+  /** Like {@link commit}, but commits in the commit thread, so that this thread can continue applying entries. */
   handOver(): void {
     assert(!this.hasOpenWrite, "state: an open write transaction cannot be handed over");
     const commit = this.#takeCommit();
@@ -165,7 +166,7 @@ export class StateDatabase {
     return commit;
   }
 
-  /** Opens a write transaction, if necessary, before an immediate write to SQLite. */
+  /** Opens a write transaction, unless one is open. Called before each unbuffered write to SQLite. */
   #begin(): void {
     if (this.#isWriting) return;
     this.#endReading();
@@ -174,10 +175,7 @@ export class StateDatabase {
     this.#isWriting = true;
   }
 
-  /**
-   * Opens a read transaction before rows are read. Without one, each read would take four times as
-   * long.
-   */
+  /** Opens a read transaction before rows are read. Outside a transaction, each read would take four times as long. */
   #beginReading(): void {
     if (this.#isReading || this.#isWriting) return;
     this.#opened.sql.begin.run();
@@ -261,8 +259,8 @@ export class StateDatabase {
   }
 
   /**
-   * Runs a checkpoint if one is due, including one that was deferred because of a reader.
-   * @param done called afterwards.
+   * Checkpoints SQLite's WAL if it is too large, even if a reader blocked the previous attempt.
+   * @param done called afterwards, whether or not a checkpoint ran.
    */
   checkpoint(done: () => void = () => undefined): void {
     if (this.hasOpenWrite) this.commit();
@@ -313,7 +311,10 @@ interface Opened {
   readonly position: SnapshotMeta;
 }
 
-/** The checksum has matched, so a payload that cannot be decoded comes from a newer version or from a bug. */
+/**
+ * Decodes an entry's payload. Its checksum has already been verified, so a decoding error means a newer format or a
+ * bug.
+ */
 function decodeEntry({ index, chain }: EntryName, data: Uint8Array): DecodedPayload {
   try {
     return decodePayload(data);
@@ -324,8 +325,7 @@ function decodeEntry({ index, chain }: EntryName, data: Uint8Array): DecodedPayl
 }
 
 /**
- * Returns the size of the database including the pages in SQLite's WAL, which may be most of them
- * after a crash.
+ * Returns the size of the database, including the pages in SQLite's WAL. After a crash, most pages may be in the WAL.
  */
 function databaseBytes(database: Database): number {
   const [pages, bytes] = ["page_count", "page_size"].map((name) => database.pragma(name, { simple: true }));
@@ -344,14 +344,14 @@ function verifyWhole(database: Database, totals: Totals): void {
 
 /* Replacing state.db by a copy of a snapshot: steps 4 and 5 of an installation in the crash table of DESIGN.md. */
 
-/** Removes the leftovers of an interrupted restore. */
+/** Removes the `state.db.new` files that an interrupted snapshot installation may have left. */
 function removeReplacement(path: string): void {
   for (const suffix of ["", "-journal", "-wal", "-shm"]) rmSync(`${path}.new${suffix}`, { force: true });
 }
 
 /**
- * Durably copies a snapshot next to state.db, and verifies the copy against the manifest.
- * @throws {CorruptionError} if it does not match.
+ * Durably copies a snapshot to `state.db.new`, and verifies the copy against the manifest.
+ * @throws {CorruptionError} if the copy does not match the manifest.
  */
 function prepareReplacement(path: string, snapshot: string, manifest: SnapshotManifest): void {
   const copy = `${path}.new`;
@@ -372,7 +372,7 @@ function prepareReplacement(path: string, snapshot: string, manifest: SnapshotMa
   }
 }
 
-/** Renames the copy over state.db, which must be closed and fully checkpointed. */
+/** Renames `state.db.new` to state.db. The old state.db must be closed and fully checkpointed. */
 export function swapIn(path: string): void {
   for (const suffix of ["-wal", "-shm"]) rmSync(path + suffix, { force: true });
   // Make the deletions durable before the rename, or SQLite could replay the old WAL onto the new

@@ -33,7 +33,7 @@ interface PackedEntries {
 type PackedApplied = Omit<Applied, "outcomes"> & { readonly outcomes: PackedOutcomes };
 
 export interface StateCalls {
-  /** The first call. Returns how far the state has been applied. */
+  /** Opens state.db, and returns the position of the last applied entry. This must be the first call. */
   readonly open: () => SnapshotMeta;
   readonly apply: (entries: PackedEntries, wantOutcomes: boolean, skip: number | undefined) => PackedApplied;
   readonly query: (queries: readonly Query[]) => QueryAnswers;
@@ -41,15 +41,15 @@ export interface StateCalls {
   readonly digests: () => readonly StateDigest[];
   /** Resolves when all earlier applies are committed to state.db. */
   readonly commit: () => Promise<void> | undefined;
-  /** Makes a checkpoint if one is due. */
+  /** Checkpoints SQLite's WAL if it has grown too large. */
   readonly checkpoint: () => Promise<void>;
   readonly restore: (file: string, manifest: SnapshotManifest) => Applied;
   readonly close: () => void;
 }
 
 /**
- * Copies the payloads of `entries` into one buffer. Sending a view to another thread would copy its
- * whole underlying buffer.
+ * Copies the payloads of `entries` into one buffer. A payload is often a view on a larger buffer, and sending such a
+ * view to another thread would copy all of that buffer.
  */
 export function packEntries(entries: readonly Entry[]): PackedEntries {
   let total = 0;
@@ -66,7 +66,7 @@ export function packEntries(entries: readonly Entry[]): PackedEntries {
   return { entries: packed, bytes };
 }
 
-/** The entries that {@link packEntries} packed; their payloads are views on its bytes. */
+/** The inverse of {@link packEntries}. The returned payloads share memory with `bytes`. */
 export function unpackEntries({ entries, bytes }: PackedEntries): Entry[] {
   let at = 0;
   return entries.map((entry): Entry => {

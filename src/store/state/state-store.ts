@@ -19,32 +19,32 @@ import { packEntries, type StateCalls, type StateWorkerOptions } from "./state-p
 export const WAL_BYTES_MAX = 16_777_216;
 
 export interface StateStoreOptions {
-  /** The path of state.db; its directory exists. */
+  /** The path of state.db. The parent directory must exist. */
   readonly path: string;
   readonly clusterId: string;
   /** The configuration at index 0, used if state.db has to be created. */
   readonly initial: Configuration;
   /** The size of SQLite's WAL that triggers a checkpoint between two applies; 16 MiB by default. */
   readonly walBytesMax?: number;
-  /** How long one scan may take, ms; 2 s by default. */
+  /** The time limit for one scan; 2 s by default. */
   readonly scanMs?: number;
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure?: (failure: Error) => void;
 }
 
 /**
- * The state machine's rows and applied position. Calls run in order. Any error is fatal: all
- * pending and later calls reject with it (P12).
+ * The state machine's rows and applied position. Calls run in order. Any error is fatal: all pending and later calls
+ * reject with that error.
  */
 export class StateStore {
-  /** How far the state had been applied when it was opened, and the configuration in force there. */
+  /** The last applied entry at the time state.db was opened, and the configuration at that entry. */
   readonly opened: SnapshotMeta;
   readonly #path: string;
   readonly #worker: WorkerClient<StateCalls>;
   #closing: Promise<void> | undefined;
   /** Runs scans in a separate thread. */
   readonly #scans: ScanQueue;
-  /** Serializes snapshots and restores, which must not use the file at the same time. */
+  /** Serializes taking and restoring snapshots, which must not use state.db at the same time. */
   readonly #serial = new SerialQueue();
   /** The calls queued behind a pending restore. Undefined while no restore is pending. */
   #held: (() => void)[] | undefined;
@@ -108,8 +108,9 @@ export class StateStore {
   }
 
   /**
-   * Runs `queries` on a state that includes all earlier applies. Each scan sees its own state, and
-   * the other queries share one. The returned position is the lowest among these states.
+   * Runs `queries` on a state that includes all earlier applies. Each scan runs separately and may see a later state
+   * than the other queries, which all see the same one. The returned position is that of the oldest state that any
+   * query saw.
    */
   query(queries: readonly Query[]): Promise<QueryAnswers> {
     if (!queries.some(isScanQuery)) return this.#call("query", [queries]);
@@ -120,7 +121,7 @@ export class StateStore {
   async #queryWithScans(queries: readonly Query[]): Promise<QueryAnswers> {
     const quick = queries.filter((query) => !isScanQuery(query));
     const others = quick.length === 0 ? undefined : this.#worker.call("query", [quick]);
-    // Commit first, because scans read the file and cannot see buffered rows.
+    // Commit first, because scans read state.db and cannot see rows that are still buffered in memory.
     const ready = this.#worker.call("commit", []).catch(() => undefined);
     const scans = queries.filter(isScanQuery).map((query) => this.#scans.run(query, ready));
     const [answered, ...results] = await Promise.all([others, ...scans]);
@@ -128,7 +129,7 @@ export class StateStore {
     const lowest = positions.reduce((low, one) => {
       return low === undefined || (one !== undefined && one.index < low.index) ? one : low;
     }, undefined);
-    // If every scan was refused there is no position yet, so get one with an empty query.
+    // If every query was a refused scan, no result carries the applied position. Get the position with an empty query.
     const { index, term } = lowest ?? (await this.#worker.call("query", [[]]));
     const [given, scanned] = [(answered?.answers ?? []).values(), results.values()];
     const answers = queries.map((query): QueryAnswer => {
@@ -145,20 +146,22 @@ export class StateStore {
     return this.#call("totals", []);
   }
 
-  /** The stored digests, oldest first. One is kept for every 1,024th index, up to the last 64. */
+  /**
+   * The stored state digests, oldest first. A digest is stored at every 1,024th log index, and the latest 64 are kept.
+   */
   digests(): Promise<readonly StateDigest[]> {
     return this.#call("digests", []);
   }
 
   /**
-   * Replaces the state by a copy of a snapshot that is not older than it.
-   * @param file the snapshot's file, which must be held until this ends.
-   * @throws {CorruptionError} if the file is not the one that the manifest describes.
+   * Replaces the state with a copy of a snapshot. The snapshot must not be older than the current state.
+   * @param file the snapshot's file. The caller must protect it from deletion until the promise settles.
+   * @throws {CorruptionError} if the file does not match the manifest.
    */
   restore(file: string, manifest: SnapshotManifest): Promise<Applied> {
     if (this.#isHolding()) return this.#hold(() => this.restore(file, manifest));
-    // Wait until no snapshot is reading state.db: SQLite finds the WAL by file name, and would mix
-    // the old WAL with the new file. Later calls are queued behind this one, in order.
+    // Wait until no snapshot is being copied from state.db. SQLite finds the WAL by file name, and would mix the old
+    // WAL with the new file. Until then, later calls are queued in `#held`, in order.
     this.#held = [];
     return this.#serial.run(async () => {
       await this.#scans.pause();
@@ -184,7 +187,7 @@ export class StateStore {
     return this.#call("commit", []);
   }
 
-  /** Bytes of state.db and SQLite's files beside it. */
+  /** The total size of state.db and its side files, in bytes. */
   async bytes(): Promise<number> {
     const sizes = await Promise.all(
       ["", "-wal", "-shm", ".new"].map((suffix) => fileSize(this.#path + suffix)),
@@ -225,7 +228,10 @@ export class StateStore {
     });
   }
 
-  /** Runs the queued calls, up to the next restore. */
+  /**
+   * Runs the calls that were queued behind a restore. If one of them is another restore, the remaining calls stay
+   * queued.
+   */
   #releaseHeld(): void {
     const calls = this.#held ?? [];
     this.#held = undefined;

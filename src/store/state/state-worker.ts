@@ -15,7 +15,10 @@ let thread: CommitThread | undefined;
 let schedule: CommitSchedule | undefined;
 let database: StateDatabase | undefined;
 
-/** Rows reach SQLite only with the commit, so a value that SQLite rejects fails there and not in the apply. */
+/**
+ * Blames a failed commit on the entries applied since the previous commit. Rows reach SQLite only when they are
+ * committed, so a value that SQLite rejects makes the commit fail, not the apply.
+ */
 function blameUncommitted(error: unknown): unknown {
   if (database === undefined || database.committed === database.position.index) return error;
   return blameEntry(error, database.position, database.committed + 1);
@@ -52,7 +55,7 @@ serveCalls<StateCalls>(
     };
   },
   (name, error) => {
-    // A failed apply must not be committed.
+    // Stop all commits, because the state may contain part of a failed apply.
     schedule?.stop();
     thread?.stop();
     const { path } = options;

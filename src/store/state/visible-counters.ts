@@ -17,7 +17,7 @@ interface Statements {
 }
 
 const PLAIN = "SELECT c.key, c.value, c.revision, c.hash FROM counters c WHERE";
-/** The first SQL parameter is the cluster's current time. */
+/** Selects the unexpired counters, with their expiry times. The first SQL parameter is the cluster's current time. */
 const WITH_EXPIRY =
   "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = '' " +
   "WHERE (e.at IS NULL OR e.at > ?) AND";
@@ -26,7 +26,10 @@ export class VisibleCounters {
   readonly #database: Database;
   readonly #reader: RowReader;
   #plain: Statements | undefined;
-  /** Prepared lazily, because the table `ends` is created only with the first expiry. */
+  /**
+   * The statements that join the expiry table `ends`. They are prepared lazily, because that table does not exist until
+   * the first expiry is stored.
+   */
   #withExpiry: Statements | undefined;
 
   constructor(database: Database, reader: RowReader) {
