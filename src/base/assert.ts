@@ -6,9 +6,9 @@ export class InvariantViolation extends Error {
 }
 
 /**
- * @param rule a string literal that states the rule. Building a message from values would take five times as long as
- * the check.
- * @throws {InvariantViolation} unless `condition` holds.
+ * Throws an {@link InvariantViolation} unless `condition` holds.
+ * @param rule a string literal that states the invariant. Building a message from values would take five times as long
+ * as testing the condition.
  */
 export function assert(condition: boolean, rule: string): asserts condition {
   if (!condition) throw new InvariantViolation(rule);

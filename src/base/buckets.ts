@@ -5,7 +5,7 @@
  * threads.
  */
 export interface Histogram {
-  /** For each bound, how many values do not exceed it. */
+  /** For each bucket, its upper bound and the number of values that are at most that bound. */
   readonly cumulative: readonly (readonly [bound: number, count: number])[];
   readonly count: number;
   readonly sum: number;

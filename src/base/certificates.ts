@@ -39,7 +39,10 @@ const PROBLEMS: Readonly<Record<string, CertificateProblem>> = {
   ERR_SSL_PACKET_LENGTH_TOO_LONG: NOT_TLS,
 };
 
-/** Undefined if `code` is not a certificate error. After a certificate error, no byte of the request has been sent. */
+/**
+ * Explains a TLS error code, or returns undefined if `code` is not a certificate error. A request that fails with a
+ * certificate error has not been sent, not even in part.
+ */
 export function certificateProblem(code: string | undefined): CertificateProblem | undefined {
   return code !== undefined && Object.hasOwn(PROBLEMS, code) ? PROBLEMS[code] : undefined;
 }

@@ -1,6 +1,6 @@
-/** Parses durations as people and programs write them. */
+/** Parses durations such as "500ms", "5 seconds" and "1m30s". */
 
-/** Each unit is recognized by its first letters, so that 5s, 5sec and 5 seconds all work. */
+/** The accepted spellings of each unit (5s, 5sec, 5 seconds), and the length of the unit in ms. */
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:ms|msecs?|milliseconds?)$/i, 1],
   [/^(?:s|secs?|seconds?)$/i, 1_000],

@@ -1,7 +1,9 @@
 /**
- * Checksums and hashes in plain arithmetic, for the pure folders. They detect accidents, not attacks.
+ * Checksums and hashes in plain arithmetic, for code that must not import Node.js modules. They detect accidental
+ * corruption, not attacks.
  *
- * A `Hash52` is below 2^52, so that the sum of two is exact in a double and digests need no bigint.
+ * A digest is a sum of row hashes. A `Hash52` is below 2^52, so the sum of two is exact in a double and needs no
+ * bigint.
  */
 
 /** An integer in [0, 2^52). */
@@ -88,7 +90,7 @@ export function hash52(parts: readonly (number | string)[]): Hash52 {
       a = Math.imul(a ^ unit, 2_654_435_761);
       b = Math.imul(b ^ unit, 1_597_334_677);
     }
-    // The length makes ["ab", "c"] and ["a", "bc"] differ.
+    // Mixing in the length of each string gives ["ab", "c"] and ["a", "bc"] different hashes.
     a = Math.imul(a ^ part.length, 2_246_822_519);
     b = Math.imul(b ^ part.length, 3_266_489_917);
   }

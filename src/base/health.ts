@@ -1,6 +1,7 @@
 /**
- * Judges the health of a cluster from its nodes' reports. `raftally doctor`, the dashboard and the rolling restart all
- * use this, and each words the result itself. The code is pure and small, so that it can run in a browser.
+ * Judges the health of a cluster from its nodes' reports. `raftally doctor`, the dashboard and the rolling restart
+ * share this code, and each writes its own messages. The code is small and does no I/O, so that it can run in a
+ * browser.
  */
 
 /** One node as seen by an observer, which is a CLI command or the dashboard. */
@@ -8,7 +9,7 @@ export interface ObservedNode {
   readonly id: string;
   /** The node's own status; undefined if the node does not respond to the observer. */
   readonly report: NodeReport | undefined;
-  /** The responding nodes that have a link to this node. */
+  /** The IDs of the nodes that respond to the observer and report a connection to this node. */
   readonly reachedBy: readonly string[];
   /** Digests of the node's state. Old digests stay valid, because applied entries are never undone. */
   readonly digests: readonly DigestAt[];
@@ -27,7 +28,10 @@ interface DigestAt {
   readonly digest: number;
 }
 
-/** While `outgoing` is not empty, the voters are being changed, and both sets need a majority. */
+/**
+ * The voters of a configuration. During a membership change, `outgoing` holds the previous voters, and both `voters`
+ * and `outgoing` need a majority.
+ */
 interface Electorate {
   readonly voters: readonly string[];
   readonly outgoing: readonly string[];
@@ -68,8 +72,9 @@ function stateOf(
 }
 
 /**
- * The likely leader: the node that claims leadership in the highest term, or a node that does not respond to the
- * observer but is followed and reached by a node in the newest term.
+ * The likely leader: the node that claims leadership in the highest term. If no node claims it, the leader may be a
+ * node that the observer cannot reach. Such a node counts if a follower in the newest term names it as leader and is
+ * connected to it.
  */
 function leaderOf(nodes: readonly ObservedNode[]): string | undefined {
   const termOf = ({ report }: ObservedNode): number => report?.term ?? 0;
@@ -109,7 +114,10 @@ interface Quorum {
   readonly halves: readonly (readonly string[])[];
   /** The voters that the node `id` can reach, including itself if it is up. */
   readonly reach: (id: string) => readonly string[];
-  /** How many of these voters may still fail before the majority is lost. A negative number is how many are missing. */
+  /**
+   * How many of the voters `ids` may fail before they lose the majority. If negative, the number of voters that they
+   * lack for a majority.
+   */
   readonly spare: (ids: readonly string[]) => number;
   /** The largest group of voters that any one node can reach. */
   readonly best: readonly string[];
@@ -147,7 +155,7 @@ function quorumOf(nodes: readonly ObservedNode[], electorate: Electorate | undef
 interface DigestComparison {
   /** The highest index at which at least two nodes can be compared; undefined if there is none yet. */
   readonly index: number | undefined;
-  /** The nodes that were compared at that index. */
+  /** The nodes that were compared at `index`. */
   readonly nodes: readonly string[];
   readonly digest: number | undefined;
   /**

@@ -7,7 +7,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOTFOUND: "this host name is not known",
 };
 
-/** The message explains the cause and what to do. */
+/** A server could not listen on its address. The message explains the cause. */
 export class ListenError extends Error {
   override readonly name: string = "ListenError";
   /** Node's code, such as EADDRINUSE. */

@@ -23,7 +23,7 @@ export function plainFault(bytes: Uint8Array): string | undefined {
     const step = stepOver(view, at);
     if (step === undefined) return "a value that is not plain";
     at += step.bytes;
-    // A list needs at least one byte for each element, so a false count is refused before any of it is read.
+    // Each array element takes at least one byte, so an impossible length is refused before any element is read.
     if (at > end || (step.elements ?? 0) > end - at) return CUT;
     if (step.elements === undefined) continue;
     if (left.length > DEPTH_MAX) return DEEP;
@@ -58,8 +58,8 @@ for (const [token, bytes] of [
 }
 
 /**
- * Measures the token at `at`; undefined for a map or an extension. A truncated length is treated as too long for the
- * input.
+ * Measures the MessagePack token at offset `at`. Returns undefined for a map or an extension. If the token's length
+ * field is cut off, its length counts as infinite.
  */
 function stepOver(view: DataView, at: number): Step | undefined {
   const token = view.getUint8(at);

@@ -1,8 +1,9 @@
 /**
- * Flags of Node.js for a node's process, which must be set at its start: by bin/raftally.js, the local launcher, the
- * Dockerfile and the examples. src/cli/serve.ts sets the rest.
+ * Node.js flags that must be on the command line of a server process. bin/raftally.js, the local launcher, the
+ * Dockerfile and the examples pass them. src/cli/serve.ts sets the other flags at run time.
  *
- * The young generation needs room for the objects of a thousand concurrent requests: 64 MiB, two halves of 32. With
- * 16 MiB they would be promoted to the old generation before they are garbage, which costs a third of the throughput.
+ * V8's young generation needs room for the objects of a thousand concurrent requests: 64 MiB, as two semi-spaces of 32
+ * MiB. With 16 MiB, these objects would be promoted to the old generation while still in use, which costs a third of
+ * the throughput.
  */
 export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=32"];

@@ -1,4 +1,6 @@
-/** A seeded random generator (sfc32, by Chris Doty-Humphrey), the only randomness in the pure folders. */
+/**
+ * A seeded random generator (sfc32, by Chris Doty-Humphrey). Code that must be deterministic uses no other randomness.
+ */
 export class Prng {
   #a: number;
   #b: number;

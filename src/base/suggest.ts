@@ -15,7 +15,10 @@ export function suggest(word: string, known: readonly string[]): string | undefi
   return best;
 }
 
-/** Insertions, deletions, replacements and swaps of neighbours that turn `a` into `b` (optimal string alignment). */
+/**
+ * The number of insertions, deletions, replacements and swaps of adjacent characters needed to turn `a` into `b`
+ * (optimal string alignment distance).
+ */
 export function editDistance(a: string, b: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, column) => column);

@@ -14,14 +14,14 @@ export function tableRow({ key, value, expires = "" }: TableRow, separator: "," 
 }
 
 /**
- * Spreadsheets treat a cell that starts like this as a formula, unless an apostrophe comes first. Keys that already
- * have apostrophes there get one more, so that two different keys never become the same cell.
+ * Spreadsheets treat a cell that starts with =, +, - or @ as a formula, so such keys get a leading apostrophe. A key
+ * with apostrophes before such a character gets one more, so that two different keys never become the same cell.
  */
 const FORMULA = /^'*[=+\-@\uff1d\uff0b\uff0d\uff20]/;
 
 /**
- * RFC 4180: a cell with a separator or a quote in it is quoted. Keys have no line breaks. A spreadsheet may also split at semicolons,
- * whatever the separator is, and take what follows for a formula.
+ * Quotes a cell that contains the separator or a quote (RFC 4180). Keys have no line breaks. Cells with semicolons are
+ * quoted too, because a spreadsheet may split at a semicolon and treat the rest as a formula.
  */
 function cellOf(key: string, separator: string): string {
   const text = FORMULA.test(key) ? `'${key}` : key;

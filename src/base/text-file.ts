@@ -1,6 +1,6 @@
 /** Reads text files from any editor, and from Windows shells. */
 
-/** A label for `TextDecoder`, which also removes the byte order mark. */
+/** An encoding name as `TextDecoder` accepts it. `TextDecoder` also removes the byte order mark. */
 type TextEncoding = "utf-8" | "utf-16le" | "utf-16be";
 
 /**
@@ -19,7 +19,7 @@ type JsonText =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly fault: string };
 
-/** The fault quotes at most one character, because the text may contain a secret. */
+/** Parses JSON. On failure, `fault` quotes at most one character of the text, because the text may contain a secret. */
 export function parseJson(text: string): JsonText {
   if (text.trim() === "") return { ok: false, fault: "it is empty" };
   try {

@@ -23,7 +23,8 @@ export function listTokens(caller: Caller, limits: CallLimits): Promise<Tokens> 
 }
 
 /**
- * The server sends a token's secret only once. If the response is lost, the token must be revoked and created again.
+ * Creates an API token. The server sends the token's secret only once, so if the response is lost, the token must be
+ * revoked and created again.
  */
 export async function createToken(
   caller: Caller,
@@ -72,7 +73,11 @@ export function setAccess(caller: Caller, anyone: Anyone, limits: CallLimits): P
   });
 }
 
-/** Rejects unknown names, so that a typo does not silently drop a permission. @throws {Refused} INVALID_BODY. */
+/**
+ * Builds the JSON for a set of permissions. Rejects unknown permission names, so that a typo does not silently drop
+ * one.
+ * @throws {Refused} INVALID_BODY.
+ */
 function permissionsBody(permissions: Rights): Json {
   PERMISSIONS.check(permissions);
   const { read, count, write, operate } = permissions;

@@ -120,7 +120,7 @@ type Method =
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "write")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents");
 
-/** `write` and `call` are for the methods that have no options of their own. */
+/** The options that each method accepts. The entries `write` and `call` serve methods without options of their own. */
 export const OPTIONS: Readonly<Record<Method, Shape>> = {
   client: new Shape(CLIENT, { subject: "the options of RaftallyClient", toError: rangeError }),
   combining: new Shape(COMBINING, { subject: "the options of combining()", toError: rangeError }),
@@ -199,7 +199,7 @@ export const PERMISSIONS: Shape = body<Rights>("the permissions", {
   operate: PREFIXES,
 });
 
-/** These fields are ignored, so that a program can pass a member exactly as `members()` returned it. */
+/** Extra fields that `members()` returns. They are ignored, so that a program can pass such a member back unchanged. */
 const FROM_MEMBERS: Extras = {
   ignored: ["id", "incarnation", "peer", "api", "role", "leads", "reachable", "match", "catchUp"],
 };
@@ -220,7 +220,11 @@ export const CHANGES: ReadonlyMap<unknown, Shape> = new Map([
   ["move", body<ChangeOf<"move">>(CHANGE, { ...BY_ID, ...ADDRESSES }, FROM_MEMBERS)],
 ]);
 
-/** Checks `given` against the shape for `tag`, which is the value of its field `tagName`. @throws {Refused} */
+/**
+ * Checks `given` against the entry of `shapes` that `tag` selects. `tagName` is the field that `tag` came from, for the
+ * error message.
+ * @throws {Refused}
+ */
 export function checkVariant(
   shapes: ReadonlyMap<unknown, Shape>,
   given: unknown,

@@ -53,7 +53,7 @@ interface AttemptOptions {
   readonly silentSinceMs?: number;
 }
 
-/** Never rejects: failures are reported in the result. */
+/** Sends `request` to the node at `base`. Never rejects: failures are reported in the result. */
 export async function attempt(
   base: string,
   request: HttpRequest,
@@ -97,8 +97,8 @@ async function send(
   const init: RequestInit = { method: request.method, headers: { ...request.headers }, signal };
   if (request.body !== undefined) init.body = request.body;
   const response = await fetchFn(base + request.path, { ...init, redirect: "manual" });
-  // Browsers hide the target of a redirect. If the browser followed it, the cross-origin redirect would set Origin to
-  // "null", which no node allows.
+  // Browsers hide the target of a redirect, so ask the node for the leader. Letting the browser follow the redirect
+  // would not work: a cross-origin redirect sets Origin to "null", which no node allows.
   if (response.type === "opaqueredirect") return findLeader(base, fetchFn, signal);
   const respondingBase = response.redirected
     ? (redirectBase(response.url, base, request.path) ?? base)
@@ -116,7 +116,10 @@ async function send(
   return { kind: "response", status, headers, json: tryParse(text), base: respondingBase };
 }
 
-/** Finds the target of a hidden redirect by asking the node for the leader. Nodes redirect only to the leader. */
+/**
+ * Asks the node at `base` who the leader is, when the browser has hidden the target of its redirect. Nodes redirect
+ * only to the leader.
+ */
 async function findLeader(base: string, fetchFn: typeof fetch, signal: AbortSignal): Promise<AttemptResult> {
   const reason = "it does not lead, and does not say who does";
   try {
@@ -156,7 +159,10 @@ const NEVER_SENT: ReadonlySet<string> = new Set([
   "UND_ERR_CONNECT_TIMEOUT",
 ]);
 
-/** The Fetch standard blocks the ports of some other protocols. Node gives this error no code. */
+/**
+ * Whether `fetch` refused the port, as the Fetch standard requires for the ports of some other protocols. Node gives
+ * this error no code.
+ */
 function isBadPort(error: unknown): boolean {
   return error instanceof TypeError && error.cause instanceof Error && error.cause.message === "bad port";
 }

@@ -34,7 +34,7 @@ type Effect =
   | { readonly kind: "none" }
   /** A write. Its idempotency key or session sequence number ensures that it is applied at most once. */
   | { readonly kind: "once"; readonly idempotencyKey: string | undefined; readonly place?: Place }
-  /** A change to the cluster's membership or settings. A repeat of a change that was applied is refused. */
+  /** A change to the cluster's membership or settings. If it was already applied, the cluster refuses a retry. */
   | { readonly kind: "change" };
 
 /** A request, and how to decode its response. */
@@ -48,21 +48,27 @@ interface Call<T> {
   readonly attemptTimeoutMs?: number;
 }
 
-/** A call may retry for hours. Its latest attempts are enough to explain a failure. */
+/**
+ * How many attempts a call records. A call may retry for hours, and its latest attempts are enough to explain a
+ * failure.
+ */
 const ATTEMPTS_KEPT = 64;
 
-/** More redirects than this in one round mean that the nodes disagree about the leader, so the client backs off. */
+/**
+ * The maximum number of redirects followed in one round over the nodes. More mean that the nodes disagree about the
+ * leader, so the client backs off.
+ */
 const REDIRECTS_MAX = 4;
 
 /**
- * A write that was definitely not applied is not retried with less time left than this, in ms. The response would
- * probably be late, which would turn "not applied" into "unknown".
+ * A write that was definitely not applied is retried only if at least this many ms remain before its deadline. With
+ * less time, the response would probably come too late, and the outcome would change from "not applied" to "unknown".
  */
 const LAST_ATTEMPT_MS_MIN = 100;
 
 /**
- * A write is not retried this many ms after an attempt that may have been applied. The cluster forgets an idempotency
- * key after ten minutes, so a later retry could be applied twice.
+ * Retries of a write stop this many ms after the first attempt that may have been applied. The cluster forgets an
+ * idempotency key after ten minutes, so a later retry could be applied twice.
  */
 const KEY_MS_MAX = 540_000;
 
@@ -98,7 +104,8 @@ interface CallProgress {
   readonly deadline: number;
   readonly attempts: Attempt[];
   /**
-   * The time of the first unanswered attempt at each node, by URL. Error messages report the total silence since then.
+   * The time of the first unanswered attempt at each node, by URL. Error messages use it to report how long a node has
+   * not responded.
    */
   readonly silentSinceMs: Map<string, number>;
   /** When the first attempt that may have been applied was sent. Undefined if there is no such attempt. */
@@ -243,7 +250,10 @@ export class Caller {
   }
 }
 
-/** @param decode decodes a successful response, and throws {@link Malformed} if it has the wrong shape. */
+/**
+ * Decides from the result of one attempt whether the call is done, refused, redirected or to be retried.
+ * @param decode decodes a successful response, and throws {@link Malformed} if the response has the wrong shape.
+ */
 export function classify<T>(result: AttemptResult, decode: (response: HttpResponse) => T): Verdict<T> {
   switch (result.kind) {
     case "redirect":

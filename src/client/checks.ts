@@ -11,7 +11,7 @@ export const INT64_MAX: bigint = 2n ** 63n - 1n;
 const KEY_BYTES_MAX = 512;
 /** A UTF-16 code unit takes at most 3 bytes in UTF-8, so a key of up to this length cannot exceed the byte limit. */
 const KEY_UNITS_SAFE = 170;
-/** With the u flag, a surrogate matches only where it is not part of a pair. */
+/** Matches a lone surrogate. With the u flag, the halves of a valid surrogate pair do not match. */
 const HALF_SURROGATE = /\p{Surrogate}/u;
 /** The maximum delay of setTimeout, in ms. */
 const TIMEOUT_MS_MAX = 2_147_483_647;

@@ -246,8 +246,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Iterates over all counters. Pages are read separately, so they are not a consistent snapshot. Throws like {@link
-   * list}.
+   * Iterates over all counters. Pages are read separately, so they are not a consistent snapshot. Throws the same
+   * errors as {@link list}.
    */
   async *counters(options: ListOptions = {}): AsyncGenerator<Counter, void, void> {
     let page = await this.list(options);
@@ -259,8 +259,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Returns the sum and the number of the counters with a prefix, from a consistent snapshot. With `depth`, it also
-   * returns them for each group of keys that share the next segments.
+   * Returns the sum and the count of all counters with a key prefix, from a consistent snapshot. With `depth`, it also
+   * returns a sum and a count for each group of keys that share the next `depth` segments.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async sum(options: SumOptions = {}): Promise<Sum> {
@@ -271,9 +271,9 @@ export class RaftallyClient {
   }
 
   /**
-   * Reads several counters from a consistent snapshot. `names` has up to 100 keys or globs, as in `match` of {@link
-   * list}. Use {@link escapeGlob} for keys that contain `*`, `?`, `[` or a backslash. Counters that do not exist are
-   * left out.
+   * Reads several counters from a consistent snapshot. Counters that do not exist are left out.
+   * @param names up to 100 keys or globs, with the syntax of the `match` option of {@link list}. Use {@link escapeGlob}
+   * for keys that contain `*`, `?`, `[` or a backslash.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async query(names: readonly string[], options: ReadOptions = {}): Promise<Selection> {
@@ -443,8 +443,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Nodes use this to forward writes from their other ports to the leader. `operation` and the returned outcome are in
-   * the log's format, encoded in base64. `by` is the forwarding node.
+   * Forwards a write to the leader. Nodes use this for writes that arrive on other ports, such as the Redis port.
+   * `operation` and the returned outcome are in the log's format, encoded in base64. `by` is the forwarding node.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async passOn(operation: string, by: string, options: WriteOptions = {}): Promise<string> {

@@ -19,7 +19,7 @@ import { Malformed } from "./readers.ts";
 import type { BatchDone, CallOptions, Counter, LogPosition } from "./types.ts";
 
 declare global {
-  /** Repeats the ESNext declaration, for programs that are compiled against an older library. */
+  /** Declares `Symbol.asyncDispose` for programs whose TypeScript `lib` setting is older than ESNext. */
   interface SymbolConstructor {
     readonly asyncDispose: unique symbol;
   }
@@ -28,9 +28,9 @@ declare global {
 /** Controls how increments are batched. */
 export interface CombiningOptions {
   /**
-   * How long to collect increments before sending them, in ms from the first increment of a request. 0 collects those
-   * of one event loop turn. By default, increments are collected until the previous request returns, and are sent
-   * immediately if no request is in flight.
+   * How long to collect increments before sending them, in ms from the first increment of a request. With 0, a request
+   * collects the increments of one event loop turn. By default, increments are collected until the previous request
+   * returns, and are sent immediately if no request is in flight.
    */
   readonly lingerMs?: number;
   /**
@@ -46,8 +46,8 @@ export interface CombiningOptions {
    */
   readonly maxPending?: number;
   /**
-   * The approximate memory limit for pending sums, in bytes; 67,108,864 by default. Only the first call for a counter
-   * uses memory. Calls that join its sum use none.
+   * The approximate memory limit for unconfirmed increments, in bytes; 67,108,864 by default. Only the first call for a
+   * counter uses memory. Later calls that are added to the same sum use none.
    */
   readonly maxPendingBytes?: number;
   /** The timeout of a request including all retries, in ms. Defaults to the client's timeout. */
@@ -92,9 +92,11 @@ export interface CombiningFailure {
    */
   readonly error: unknown;
   /**
-   * The failed sums, in request order. After `OutcomeUnknown` they are the whole request. To learn its outcome without
-   * counting twice, send `failure.sums.map(({ key, by }) => ({ key, by }))` as a batch with `idempotencyKey:
-   * error.idempotencyKey`. A client with sessions passes `place: error.place` instead, from the same client.
+   * The failed sums, in request order. After `OutcomeUnknown`, these are all sums of the request.
+   *
+   * To learn the request's outcome without counting twice, send `failure.sums.map(({ key, by }) => ({ key, by }))` as a
+   * batch with `idempotencyKey: error.idempotencyKey`. If the client uses sessions, send the batch from the same
+   * client, with `place: error.place` instead.
    */
   readonly sums: readonly CombinedSum[];
 }
@@ -105,14 +107,14 @@ const IN_FLIGHT_MAX = 64;
 const PENDING_MAX = 1_000_000;
 const PENDING_BYTES_MAX = 67_108_864;
 /**
- * The minimum timeout of a request that was queued behind successful requests, in ms. It is capped at a tenth of the
- * call timeout.
+ * The time that a request gets even if it used up its timeout while queued behind successful requests, in ms. At most a
+ * tenth of the call timeout is granted.
  */
 const GRACE_MS = 1_000;
 
 /**
- * Sends a batch with the retries of a normal write. @param operations the number of results that the response must
- * have.
+ * Sends a batch with the retries of a normal write.
+ * @param operations the number of results that the response must have.
  */
 export type SendBatch = (
   request: HttpRequest,
@@ -138,14 +140,15 @@ export class Combining {
   /** The unsent sums, by key. Further increments can still join them. */
   #sums = new Map<string, PendingSum>();
   /**
-   * The unsent requests, oldest first. New sums go into the last request, but the sums in any of them can still grow.
+   * The unsent requests, oldest first. A new sum goes into the last request. An existing sum can still grow, whichever
+   * request holds it.
    */
   #queue: CombinedRequest[] = [];
-  /** The requests that were sent and have no outcome yet, and the most recent of them. */
+  /** The requests that were sent and have no outcome yet. `#latest` is the last one sent, until it finishes. */
   readonly #inFlight = new Set<CombinedRequest>();
   #latest: CombinedRequest | undefined;
   #isScheduled = false;
-  /** True if the last request to finish reached no node in time. */
+  /** True if the most recently finished request timed out without a definite response from any node. */
   #isDown = false;
   #closed: Promise<void> | undefined;
 
@@ -260,7 +263,10 @@ export class Combining {
     return sum.promise;
   }
 
-  /** @throws {Unavailable}, or the signal's reason. */
+  /**
+   * Checks that another call can be accepted.
+   * @throws {Unavailable}, or the signal's reason.
+   */
   #checkRoom(): void {
     if (this.#signal?.aborted === true) throw this.#signal.reason;
     if (this.#closed !== undefined)
@@ -397,7 +403,7 @@ export class Combining {
     try {
       this.#onFailure?.(failure);
     } catch (error) {
-      // An error in the listener must not stop the other sums.
+      // Rethrow the error of `onFailure` asynchronously, so that it does not interrupt the handling of other sums.
       queueMicrotask(() => {
         throw error;
       });
@@ -417,7 +423,10 @@ export class Combining {
   };
 }
 
-/** Rewrites a refusal for the callers of one sum, leaving out the batch position, which means nothing to them. */
+/**
+ * Rewrites a batch's refusal for the callers of one sum. It omits the position in the batch, which these callers never
+ * saw.
+ */
 function refusalForSum(sum: PendingSum, error: unknown): unknown {
   if (!(error instanceof Refused)) return error;
   const { calls } = sum;
@@ -441,8 +450,8 @@ function nextTurn(run: () => void): void {
 }
 
 /**
- * The server accepts 1,048,576 bytes (`BODY_BYTES_MAX` in src/api). The difference leaves room for the JSON around the
- * operations.
+ * The maximum bytes of operations in one request. The server accepts bodies of 1,048,576 bytes (`BODY_BYTES_MAX` in
+ * src/api), and the difference leaves room for the JSON around the operations.
  */
 const BODY_BYTES_MAX = 1_048_000;
 
@@ -513,11 +522,12 @@ const UNIT_BYTES_MAX = 3;
 const UNITS_MAX = 64;
 
 /**
- * The combined increments of one counter. All callers share one promise, so joining costs an addition and no memory.
+ * The combined increments of one counter. All callers share one promise, so a further increment costs one addition and
+ * no memory.
  */
 class PendingSum {
   readonly key: string;
-  /** The promise that all callers share. Its rejection is marked as handled, so they need not await it. */
+  /** The promise that all callers share. Its rejection is marked as handled, so callers need not await it. */
   readonly promise: Promise<Combined>;
   /** The approximate memory that this sum uses. */
   readonly memoryBytes: number;

@@ -1,8 +1,9 @@
 /**
- * Turns responses into the client's public results, using the tables in `wire.ts`.
+ * Turns responses into the client's public results, using the tables of field readers in `wire.ts`.
  *
- * A field that the client does not use may be missing, and some others have a default, because older servers omit them and
- * programs test themselves against small mock servers. The order of fields matters, because the CLI prints results as JSON.
+ * Fields that the client does not use may be missing, and some other fields have defaults. This supports older servers,
+ * and the small mock servers that programs use in their tests. The order of fields matters, because the CLI prints
+ * results as JSON.
  */
 
 import type { HttpResponse } from "./attempt.ts";
@@ -62,7 +63,10 @@ export function decodeIncremented(response: HttpResponse): Incremented {
 
 const readChanged = object<Changed>(CHANGED);
 
-/** A batch has up to 1,000 results, so the common result without optional fields bypasses the table. */
+/**
+ * A batch has up to 1,000 results, so the common result without optional fields skips the slower, generic
+ * `readChanged`.
+ */
 function readBatchResult(value: Json | undefined, name: string): Changed {
   const row = anyObject(value, name);
   if (typeof row["changed"] !== "boolean" || Object.keys(row).length !== 4) return readChanged(row, name);
@@ -135,7 +139,10 @@ export function decodeSelection(response: HttpResponse): Selection {
   return withAge({ counters, more, ...rest }, response);
 }
 
-/** Takes the age of a read from the body, or else from the header. Only the header can say that the age is unknown. */
+/**
+ * Adds `ageMs`, the staleness of a read, from the body or else from the `raftally-age-ms` header. Only the header can
+ * say that the age is unknown.
+ */
 function withAge<T extends { readonly ageMs?: number }>(
   body: T,
   { headers }: HttpResponse,
@@ -154,7 +161,7 @@ const readNodeView = explicitObject<Omit<NodeView, "url">>({
   apiUrl: optional(STATUS.apiUrl),
   state: withDefault(STATUS.state, "running"),
   ...pick(STATUS, "clusterId", "version"),
-  // A later server may have new roles.
+  // Accept any string, because a newer server may have new roles.
   role: string,
   ...pick(STATUS, "term", "leader", "commit", "applied", "revision", "counters"),
   peers: list(explicitObject(pick(wire.Peer, "id", "api", "reachable", "roundTripMs"))),
@@ -237,7 +244,10 @@ export function decodeLeader({ json }: HttpResponse): wire.Leader {
   return object(wire.Transferred)(json, BODY).leader;
 }
 
-/** Keeps permissions that only a later server knows, because a list of tokens must not hide any. */
+/**
+ * Keeps permissions that this client does not know, so that a token from a newer server is listed with all its
+ * permissions.
+ */
 function readPermissions(value: Json | undefined, name: string): Rights {
   const entries = Object.entries(anyObject(value, name));
   return Object.fromEntries(

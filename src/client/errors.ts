@@ -43,8 +43,8 @@ export interface LimitMet {
   /** How much could still be added. */
   readonly remaining: bigint;
   /**
-   * When the counter expires and can start again; `retryAfterMs` is the time until then. Both are undefined without a
-   * TTL.
+   * When the counter expires, so that counting starts again from 0. `retryAfterMs` is the time until then. Both fields
+   * are undefined if the counter has no TTL.
    */
   readonly expiresAt: string | undefined;
   readonly retryAfterMs: number | undefined;

@@ -1,4 +1,4 @@
-/** The options of an increment. To add one, give it a field in `Increment` and a row in `INCREMENT`. */
+/** The options of an increment. A new option needs a field here and a row in `INCREMENT`. */
 
 import { formatTime, type Int64, int64 } from "./checks.ts";
 import type { Json } from "./json.ts";

@@ -13,7 +13,7 @@ export type Json =
   | { readonly [name: string]: Json | undefined };
 
 const INTEGER = /^-?[0-9]+$/;
-/** An integer with fewer than 16 digits is always exact as a double. */
+/** Detects 16 digits in a row. An integer with fewer digits is always exact as a double. */
 const LONG = /[0-9]{16}/;
 
 /**

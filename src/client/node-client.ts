@@ -5,7 +5,7 @@ import { decodeStatusReport } from "./decode.ts";
 import { type Json, printExact, tryParse } from "./json.ts";
 import type { NodePicture, StatusReport } from "./types.ts";
 
-/** Without either option, a request has no time limit. Both also apply to reading the response body. */
+/** Without `signal` or `timeoutMs`, a request has no time limit. Both options also cover reading the response body. */
 export interface NodeRequestOptions {
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
@@ -24,7 +24,10 @@ export class NoResponse extends Error {
   }
 }
 
-/** The node refused the request, or the server is not a node. The message is the problem's `detail`, if it has one. */
+/**
+ * The node refused the request, or the server is not a Raftally node. The message is the `detail` field of the error
+ * response, if there is one.
+ */
 export class BadResponse extends Error {
   override readonly name: string = "BadResponse";
   /** The HTTP status. */
@@ -80,7 +83,8 @@ export class NodeClient {
   }
 
   /**
-   * Announces the next backup, so that an alert fires if it is missed. This is a write, so a redirect to the leader is followed.
+   * Tells the cluster when the next backup is due, so that an alert fires if that backup is missed. This is a write, so
+   * it follows a redirect to the leader.
    * @param next a duration such as `90m`.
    */
   async announceBackup(next: string, options: NodeRequestOptions = {}): Promise<void> {

@@ -13,8 +13,8 @@ export interface Members {
 
 /**
  * Orders the URLs for the next call. A configured URL is never forgotten, because it may be a load balancer or a DNS
- * name; it is only skipped while it fails and the cluster does not list it. A discovered URL is dropped as soon as the
- * cluster stops listing it.
+ * name. It is skipped only while it is both failing and missing from the cluster's member list. A discovered URL is
+ * dropped as soon as it leaves the member list.
  */
 export class Nodes {
   readonly #configured: readonly string[];
@@ -33,7 +33,10 @@ export class Nodes {
     return this.#configured.includes(url) || this.#discovered.includes(url);
   }
 
-  /** Returns the likely leader first, then the others in a fixed order starting after it, with failing nodes last. */
+  /**
+   * Returns the URLs to try: first the likely leader, then the nodes that follow it in a fixed order, and failing nodes
+   * last.
+   */
   candidates(): string[] {
     const all = this.#all();
     const at = this.#preferred === undefined ? -1 : all.indexOf(this.#preferred);

@@ -24,8 +24,8 @@ import type {
 const MEMBERS = "/v1/cluster/members";
 const ACCEPT = { accept: "application/json" };
 /**
- * The attempt timeout for a change. It exceeds the server's write timeout (5 s by default), because an earlier retry
- * would only interfere with the first attempt.
+ * The timeout of one attempt to change the cluster, in ms. It exceeds the server's write timeout (5 s by default),
+ * because a retry that came sooner would only interfere with the first attempt.
  */
 export const CHANGE_ATTEMPT_MS = 8_000;
 /** The default timeout for a backup. A snapshot of many counters is slow, and every retry would take another one. */
@@ -47,7 +47,9 @@ export function planChange(
   return caller.run({ ...limits, request, effect: { kind: "none" }, decode: decodeMembershipPlan });
 }
 
-/** If a response is lost, this checks the member list to find out whether the change was applied. */
+/**
+ * Changes the membership. If the response is lost, reads the member list to find out whether the change was applied.
+ */
 export async function makeChange(
   caller: Caller,
   change: MembershipChange,

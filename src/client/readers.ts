@@ -7,7 +7,10 @@ export class Malformed extends Error {
   override readonly name: string = "Malformed";
 }
 
-/** Checks and converts one JSON value. `name` appears in the message. @throws {Malformed} */
+/**
+ * Checks and converts one JSON value. `name` appears in the error message.
+ * @throws {Malformed}
+ */
 export type Reader<T> = (value: Json | undefined, name: string) => T;
 
 /** A reader for each field of `T`. */
@@ -66,7 +69,10 @@ export function anyObject(value: Json | undefined, name: string): JsonObject {
   return value as JsonObject;
 }
 
-/** Reads the fields in the table's order. The result omits absent fields and those that the table does not name. */
+/**
+ * Returns a reader for an object, which reads the fields in the order of `readers`. The result omits fields that are
+ * absent or have no reader.
+ */
 export function object<T>(readers: Readers<T>): Reader<T> {
   return objectReader(readers, false) as Reader<T>;
 }
@@ -112,7 +118,7 @@ export function lenient<T>(read: Reader<T>): Reader<T | undefined> {
   };
 }
 
-/** Applies {@link lenient} to each field of a table. */
+/** Wraps each of the `readers` in {@link lenient}. */
 export function lenientFields<T>(readers: Readers<T>): Readers<Partial<T>> {
   const entries: readonly [string, Reader<unknown>][] = Object.entries(readers);
   return Object.fromEntries(entries.map(([name, read]) => [name, lenient(read)])) as Readers<Partial<T>>;

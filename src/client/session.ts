@@ -64,7 +64,7 @@ export class Sessions {
         if (!(error instanceof Refused && error.code === "SESSION_EXPIRED")) throw error;
         if (this.#current === opening) this.#current = undefined;
         if (repeated !== undefined) throw sessionExpired({ session: session.id, seq }, error);
-        // The write was definitely not applied, so it is safe to send it again in a new session, but only once.
+        // The write was definitely not applied, so it is safe to send it again in a new session. Do that only once.
         if (fresh) throw error;
       }
     }
@@ -76,7 +76,8 @@ export class Sessions {
     let isUnknown = write.place !== undefined;
     try {
       const value = await this.#caller.run({
-        // A getter, so that each attempt acknowledges the latest responses. That frees space in a full session.
+        // This is a getter so that each attempt sends the current `first`. That acknowledges the latest responses, and
+        // lets the cluster free space in a full session.
         get request(): HttpRequest {
           const header = `id=${session.id}, seq=${seq}, first=${session.first}`;
           return { ...request, headers: { ...request.headers, "raftally-session": header } };
@@ -89,7 +90,8 @@ export class Sessions {
       isUnknown = false;
       return value;
     } catch (error) {
-      // A repeated write stays unknown unless the cluster refuses it.
+      // If this call repeats a write with an unknown outcome, the outcome stays unknown unless the cluster refuses the
+      // write.
       isUnknown = error instanceof OutcomeUnknown || (isUnknown && !(error instanceof Refused));
       throw error;
     } finally {
@@ -99,8 +101,8 @@ export class Sessions {
   }
 
   /**
-   * Returns the current session, opening one if needed. The write that opens it gives up at its own deadline. Waiting
-   * writes with a later deadline then try again themselves.
+   * Returns the current session, and opens one if needed. The attempt to open a session ends at the deadline of the
+   * write that started it. Waiting writes with a later deadline then make their own attempt.
    */
   async #session(wait: Wait): Promise<readonly [Opening, Session]> {
     for (;;) {
@@ -110,7 +112,8 @@ export class Sessions {
         return [opening, await awaitSession(opening.session, wait, "no session could be opened in time")];
       } catch (error) {
         const { startedMs, deadline } = opening;
-        // A failure in the first half of the timeout is not a timeout, so trying again would not help.
+        // Try again only if opening the session timed out. A failure in the first half of the timeout has another
+        // cause.
         const isOverdue = performance.now() - startedMs >= (deadline - startedMs) / 2;
         if (!(error instanceof Unavailable) || known === undefined || !isOverdue) throw error;
         if (performance.now() >= wait.deadline) throw error;
@@ -242,9 +245,9 @@ class Session {
   }
 
   /**
-   * Returns the sequence number of an earlier write, in order to repeat it.
-   * @throws {OutcomeUnknown} if the cluster may have forgotten the outcome. It would refuse the repeat, which proves
-   * nothing.
+   * Returns the sequence number of an earlier write, in order to repeat that write.
+   * @throws {OutcomeUnknown} if the cluster may have forgotten the outcome. The cluster would then refuse the repeat
+   * whether or not the original write was applied.
    */
   retake(place: Place): number {
     const { session, seq } = place;
@@ -263,7 +266,9 @@ class Session {
     this.#wakeWaiters();
   }
 
-  /** Records that a write got no response. It can be repeated until its slot is needed for a new write. */
+  /**
+   * Records that a write got no response. The write can be repeated until it is dropped to make room for newer writes.
+   */
   markUnknown(seq: number): void {
     this.#pending.set(seq, "unknown");
     this.#wakeWaiters();

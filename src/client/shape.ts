@@ -29,7 +29,9 @@ export const EXPIRY: FieldType = {
   accepts: (value) => typeof value === "string" || value instanceof Date,
 };
 
-/** A table must list every field of `T`, so a new option does not compile until it is checked. */
+/**
+ * The expected type of each field of `T`. Every field is required, so a new option does not compile until it is listed.
+ */
 export type Fields<T> = { readonly [Name in keyof T]-?: FieldType };
 
 export interface ShapeOptions {
@@ -37,11 +39,14 @@ export interface ShapeOptions {
   readonly subject: string;
   readonly toError: (message: string) => Error;
   /**
-   * Options of other methods that cannot affect this one. They are accepted so that programs can share one options
-   * object.
+   * Options of other methods that have no effect on this method. They are accepted so that programs can pass one
+   * options object to several methods.
    */
   readonly ignored?: readonly string[];
-  /** Another argument of the same method. If a field belongs there, the error message says so. */
+  /**
+   * Another argument of the same method. If an unknown field belongs in that argument, the error message points this
+   * out.
+   */
   readonly sibling?: { readonly fields: object; readonly argument: string };
 }
 
@@ -66,7 +71,7 @@ export class Shape {
         if (ignored?.includes(name) === true) continue;
         throw toError(`unknown field ${JSON.stringify(name)} in ${subject}; ${this.#advise(name)}`);
       }
-      // The value is not shown, because it may be a token.
+      // The error message shows only the value's type, because the value may be an API token.
       if (!type.accepts(value)) {
         throw toError(`${name} in ${subject} must be ${type.expected}; got ${describeType(value)}`);
       }
@@ -92,7 +97,10 @@ export class Shape {
   }
 }
 
-/** Names that other libraries use for a field, in lower case and without separators. */
+/**
+ * For each field, the names that other libraries use for it, in lower case and without separators. They are used for
+ * "did you mean" hints.
+ */
 const ALIASES: Readonly<Record<string, readonly string[]>> = {
   by: ["amount", "delta", "step", "value", "count", "increment"],
   expires: ["ttl", "ttlms", "ex", "px", "expiry", "expiration", "expiresin", "expiresat", "expireat"],

@@ -3,7 +3,7 @@
  * event.
  *
  * Bytes are read from the connection only when the consumer requests an event, so a slow consumer never fills the
- * client's memory. The node may disconnect it, and the stream then resumes.
+ * client's memory. If the node disconnects a slow consumer, the stream reconnects and resumes.
  */
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
@@ -81,7 +81,10 @@ export function clusterEvents(
   return follow(caller, { path, lastId: undefined, decode: decodeClusterEvent }, options);
 }
 
-/** These events are passed on whole, so that they keep the fields of later servers. Only a few fields are checked. */
+/**
+ * Cluster events and status snapshots are returned unchanged, so that they keep any fields that newer servers add. Only
+ * a few fields are checked.
+ */
 const checkEvent = object(pick(wire.ClusterEvent, "node", "kind", "text", "atMs"));
 const checkSnapshot = object({ status: object(pick(wire.NodeStatus, "id")) });
 
@@ -221,8 +224,8 @@ class StreamConnection {
   }
 
   /**
-   * Yields events until the server ends the stream. @throws {Error} if the connection breaks or is silent for
-   * `silenceMs`.
+   * Yields events until the server ends the stream.
+   * @throws {Error} if the connection breaks or is silent for `silenceMs`.
    */
   async *events(stream: ReadableStream<Uint8Array>, silenceMs: number): AsyncGenerator<ServerSentEvent> {
     const reader = stream.getReader();
@@ -286,7 +289,9 @@ export interface ServerSentEvent {
   readonly id: string | undefined;
 }
 
-/** Far above the size of any real event. The limit keeps a foreign server from filling the memory. */
+/**
+ * The maximum size of an event, far above any that a node sends. It keeps a misbehaving server from filling the memory.
+ */
 const EVENT_CHARACTERS_MAX = 4 * 1024 * 1024;
 
 /** An incremental parser for server-sent events: it takes chunks of text and returns the complete events. */

@@ -7,14 +7,15 @@ import type { ClientOptions } from "./types.ts";
 const BEARER_TOKEN = /^[A-Za-z0-9._~+/-]+=*$/;
 
 /**
- * Nodes forward authenticated requests to the leader, because many HTTP clients drop the token on a redirect. This
- * client keeps the token, so it asks for redirects and saves a hop. It cannot do so in browsers, which hide redirects.
+ * Whether to ask nodes for redirects. By default a node proxies authenticated requests to the leader, because many HTTP
+ * clients drop the token on a redirect. This client keeps the token, so a redirect saves a hop. Browsers hide
+ * redirects, so this is false there.
  */
 const FOLLOWS_REDIRECTS = !("window" in globalThis || "WorkerGlobalScope" in globalThis);
 
 /**
- * Wraps `fetchFn` to send the token with every request. @throws {RangeError} for an invalid token, without revealing
- * it.
+ * Wraps `fetchFn` to send the token with every request.
+ * @throws {RangeError} for an invalid token. The message does not reveal the token.
  */
 export function withToken(fetchFn: typeof fetch, token: ClientOptions["token"]): typeof fetch {
   if (token === undefined) return fetchFn;

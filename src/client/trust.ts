@@ -3,7 +3,10 @@
  * trust.
  */
 
-/** The name is kept out of the `import()` call, so that bundlers do not include the package in browser builds. */
+/**
+ * The package name is a variable, not a literal in the `import()` call, so that bundlers leave the package out of
+ * browser builds.
+ */
 const UNDICI: string = "undici";
 
 interface Undici {

@@ -24,23 +24,25 @@ export interface ClientOptions {
   readonly ca?: string;
   /**
    * The API token, sent to every node as a bearer token. It sets the client's permissions if authentication is
-   * required, and gives the client its own quota under `--rate-limit`. A function is called before the first request,
-   * and again whenever a node rejects the token.
+   * required, and gives the client its own quota under `--rate-limit`. If this is a function, it is called before the
+   * first request, and again whenever a node rejects the token.
    */
   readonly token?: string | (() => string | Promise<string>);
   /** The timeout of a call including all retries, in ms. 10,000 by default. */
   readonly timeoutMs?: number;
   /**
-   * The timeout of the first attempt at each node, in ms; 1,500 by default. It doubles in each round, so that a paused
-   * node costs little time but a slow cluster still gets enough.
+   * The timeout of the first attempt at each node, in ms; 1,500 by default. It doubles each time all nodes have been
+   * tried, so that a paused node costs little time but a slow cluster still gets enough.
    */
   readonly attemptTimeoutMs?: number;
   /**
-   * The initial delay after a round in which no node could serve the call, in ms; 50 by default. It doubles in each
-   * round.
+   * The initial delay after all nodes have been tried without success, in ms; 50 by default. It doubles with each
+   * further round of attempts.
    */
   readonly backoffMsMin?: number;
-  /** The maximum delay between rounds, in ms; 1,000 by default. A node's `Retry-After` may exceed it. */
+  /**
+   * The maximum delay between two rounds of attempts, in ms; 1,000 by default. A node's `Retry-After` may exceed it.
+   */
   readonly backoffMsMax?: number;
   /**
    * How often the client refreshes the member list while it makes calls, in ms; 1,000 by default. It then uses added
@@ -76,13 +78,13 @@ export interface WriteOptions extends CallOptions {
    */
   readonly idempotencyKey?: string;
   /**
-   * Repeats a session write safely: pass the `place` of its `OutcomeUnknown`. Do so promptly, because the outcome is
-   * forgotten after 256 further writes or when the session expires.
+   * Safely repeats a write in a session: pass the `place` from the write's `OutcomeUnknown` error. Do so promptly,
+   * because the outcome is forgotten after 256 further writes or when the session expires.
    */
   readonly place?: Place;
 }
 
-/** Give at most one condition. Without a condition, the counter is always set. */
+/** Give at most one of `ifRevision`, `ifAbsent` and `ifExists`. Without a condition, the counter is always set. */
 export interface SetOptions extends WriteOptions {
   /**
    * The counter's expiry, as in {@link Increment}, or `keep` to retain the current one. By default the expiry is
@@ -102,7 +104,7 @@ export interface ExpireOptions extends WriteOptions {
   readonly ifRevision?: number;
 }
 
-/** Give at most one condition. */
+/** Give at most one of `ifRevision` and `ifExists`. */
 export interface DeleteOptions extends WriteOptions {
   /** Refused with REVISION_MISMATCH unless the counter's revision is this one. */
   readonly ifRevision?: number;
@@ -139,7 +141,8 @@ export interface Allocation extends Counter, Omit<wire.Allocated, "count"> {
 /** How stale the result of a read may be. */
 export interface Age {
   /**
-   * For a stale read: ms since the node last heard from a leader, `Infinity` if it has not since it started. Otherwise 0.
+   * For a stale read, the ms since the node last heard from a leader, or `Infinity` if it has heard from none since it
+   * started. 0 for a linearizable read.
    */
   readonly ageMs: number;
 }
@@ -162,7 +165,10 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface GetOptions extends ReadOptions {
-  /** Reads the counter of the current hour, day or month that increments with `per` write to. */
+  /**
+   * Reads the counter of the current hour, day or month. This is the counter that an increment with the same `per`
+   * changes.
+   */
   readonly per?: PeriodUnit;
   /** The time zone for `per`, as in {@link Increment}. */
   readonly zone?: string;
@@ -202,7 +208,7 @@ export type GroupSum = wire.GroupSum;
 /** `sum` covers all counters, even if `more` says that some groups were left out. */
 export interface Sum extends GroupSum, Omit<wire.Sum, "hint" | "ageMs">, Age {}
 
-/** A consistent snapshot of those of the requested counters that exist. */
+/** A consistent snapshot of the requested counters. Counters that do not exist are left out. */
 export interface Selection extends Omit<wire.Selection, "hint" | "ageMs">, Age {
   /** True if more counters matched than the limit of 1,000. */
   readonly more: boolean;
@@ -273,13 +279,18 @@ export type NewMember = wire.Member;
 /** A member's new addresses. Give at least one. */
 export type NewAddresses = Partial<Pick<NewMember, "peer" | "api">>;
 
-/** A member as one node sees it. While the voters change, a `joining` or `leaving` member votes in only one of the two sets. */
+/**
+ * A member as one node sees it. During a membership change, a `joining` member belongs only to the new set of voters,
+ * and a `leaving` member only to the old set.
+ */
 export interface MemberView extends Explicit<Omit<wire.MemberStatus, "catchUp">> {
   /** Set until a learner has caught up: its progress from 0 to 100, and the estimated time left in ms. */
   readonly catchUp: Explicit<wire.CatchUp> | undefined;
 }
 
-/** `seenBy` is the node whose view this is: the leader, while one is known. */
+/**
+ * The members of the cluster. `seenBy` is the node that reported the list, which is the leader whenever one is known.
+ */
 export interface Membership extends Explicit<Omit<wire.Members, "members">> {
   readonly members: readonly MemberView[];
 }
@@ -332,7 +343,10 @@ export interface CreateTokenOptions extends CallOptions {
 /** A newly created token. Its secret text cannot be retrieved again. */
 export type NewToken = wire.CreatedToken;
 
-/** `lastUsed` covers only the responding node since it started. Other nodes may have seen a later use. */
+/**
+ * An API token as it is listed. `lastUsed` is the last use that the responding node has seen since it started. Other
+ * nodes may have seen a later use.
+ */
 export type TokenView = wire.Token;
 
 export interface Tokens {
@@ -437,7 +451,10 @@ export type NodeRole = wire.NodeStatus["role"];
 
 export type PictureMember = wire.Member;
 
-/** While `outgoing` is not empty, the voters are changing, and decisions need a majority of both sets. */
+/**
+ * The members and their roles. During a membership change, `outgoing` holds the previous voters, and decisions need a
+ * majority of both `voters` and `outgoing`.
+ */
 export type PictureConfiguration = RequiredOnly<
   wire.Configuration,
   "voters" | "outgoing" | "learners" | "members"
@@ -470,8 +487,9 @@ export type PictureMessages = wire.NodePicture["messages"][number];
 export type PictureTally = wire.Tally;
 
 /**
- * A status snapshot of one node. Fields whose value the node does not know are absent. `checks` are the readiness checks.
- * `digests` are the state digests at the most recently compared indexes, newest last; it is empty if `status.digest` is absent.
+ * A status snapshot of one node. Fields whose value the node does not know are absent. `checks` lists the readiness
+ * checks. `digests` lists the state digests at the most recently compared indexes, newest last, and is empty if
+ * `status.digest` is absent.
  */
 export interface NodePicture extends Omit<wire.NodePicture, "status"> {
   readonly status: PictureStatus;

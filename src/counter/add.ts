@@ -14,11 +14,15 @@ type Parts = (number | string)[];
 interface Option<Value> {
   /** The first cluster version whose nodes understand the option. */
   readonly version: number;
-  /** An upper bound for the bytes that the value takes in a log entry. Left out if the fixed size of an item covers it. */
+  /**
+   * An upper bound for the bytes that the option's value takes in a log entry. Omitted if `ITEM_BYTES` in combiner.ts
+   * already covers the value.
+   */
   bytes?(value: Value): number;
   /**
-   * Adds the option to the parts of the request's fingerprint. It is called only if the option is set, so requests without the
-   * option keep their fingerprints. The options of the first version are always among the parts.
+   * How the option enters the request's fingerprint, the hash that identifies a retry. "always": the option is hashed
+   * even if it is not set. `wrap` is called only if the option is set, so requests without the option keep their
+   * fingerprints.
    */
   readonly fingerprint: "always" | { wrap(parts: Parts, value: Value): Parts };
 }
@@ -31,7 +35,7 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
   once: { version: FIRST_VERSION, bytes: utf8Bytes, fingerprint: "always" },
   per: {
     version: TIMED_VERSION,
-    // The text is ASCII. It appears in the add, and again in the entry's table of periods.
+    // `per` is ASCII, one byte per character. It is stored twice: in the add, and in the log entry's table of periods.
     bytes: (per) => 2 * (per.length + PERIOD_BYTES_MAX),
     fingerprint: { wrap: (parts, per) => ["in a period", ...parts, per] },
   },
@@ -50,15 +54,20 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
 };
 
 const ROWS = Object.entries(OPTIONS) as [OptionName, Option<unknown>][];
-/** `kind`, `key` and `by`. */
+/** The number of fields that every add has: `kind`, `key` and `by`. */
 const REQUIRED_FIELDS = 3;
 
-/** The rows of the options that are set. Most adds have none, and skip the table. */
+/**
+ * The rows of `OPTIONS` for the options that this add sets. Most adds set none, which the field count shows quickly.
+ */
 function optionsSet(add: Add): typeof ROWS {
   return Object.keys(add).length === REQUIRED_FIELDS ? [] : ROWS.filter(([name]) => add[name] !== undefined);
 }
 
-/** Whether this is an add that only an overflow can refuse. An add of 0 is not plain, because it gets no revision. */
+/**
+ * Whether this is a plain add: an add without options, which only an overflow can refuse. An add of 0 is not plain,
+ * because it gets no revision.
+ */
 export function isPlain(change: Change): change is Add {
   return change.kind === "add" && change.by !== 0n && optionsSet(change).length === 0;
 }
@@ -73,7 +82,7 @@ export function optionBytes(add: Add): number {
   return optionsSet(add).reduce((sum, [name, { bytes }]) => sum + (bytes?.(add[name]) ?? 0), 0);
 }
 
-/** The parts of the add's fingerprint. */
+/** The values that are hashed into the add's fingerprint (see fingerprint.ts). */
 export function addParts(add: Add): Parts {
   const { key, by, min, max, once = "", saturate } = add;
   const kind = saturate === true ? "add, saturating" : "add";
@@ -94,7 +103,10 @@ function findPeriod({ periods }: Transaction, { per }: Add): Period | undefined 
   return defined(periods?.get(per), "apply: an entry names the periods of its commands");
 }
 
-/** @param base the revision before the command. */
+/**
+ * Applies an add, or returns why it is refused.
+ * @param base the latest revision before the command.
+ */
 export function tryAdd(transaction: Transaction, add: Add, base: number): Changed | CommandRefusal {
   const counter = transaction.writeSet.at(targetKey(transaction, add));
   const id = add.strict === true ? undefined : add.once;
@@ -117,7 +129,10 @@ export function tryAdd(transaction: Transaction, add: Add, base: number): Change
   return report(changedTo(transaction, counter), applied);
 }
 
-/** The new value of the counter, or the reason why it has none. `passed` describes the limit, for the refusal. */
+/**
+ * The new value of the counter, or the reason why the add is not applied. `passed` describes the exceeded limit for the
+ * error message.
+ */
 type Resolution = bigint | "unchanged" | "overflow" | { readonly passed: string };
 
 function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["format"]): Resolution {
@@ -126,13 +141,13 @@ function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["
   const sum = value + by;
   const isAbove = max !== undefined && sum > max;
   const isBelow = min !== undefined && sum < min;
-  // A limit lies within the 64-bit range, so it is passed before the counter overflows.
+  // Check the limits before overflow: they lie within the 64-bit range, so a sum exceeds a limit before it overflows.
   if (saturate !== true && isAbove) return { passed: `above the maximum of ${max}` };
   if (saturate !== true && isBelow) return { passed: `below the minimum of ${min}` };
 
   if (strict === true) {
     const goal = isBelow ? min : isAbove ? max : sum;
-    // The reply includes the amount added, which does not fit if the counter jumps across most of the range.
+    // The response includes the amount added, which exceeds 64 bits if the counter jumps across most of its range.
     if (!isInt64(goal - value)) return "overflow";
     return exists && goal === value && add.expiry === undefined ? "unchanged" : goal;
   }
@@ -143,14 +158,14 @@ function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["
   const applied = goal - value;
   const isBackwards = by > 0n ? applied < 0n : applied > 0n;
   const isWithin = (min === undefined || goal >= min) && (max === undefined || goal <= max);
-  // If the limits leave no room, the ID is not recorded, so that it can count later.
+  // If the limits allow no change, report "unchanged". The `once` ID is then not recorded, so a later add can use it.
   const isNothing = !isWithin || isBackwards || (applied === 0n && by !== 0n);
   return isNothing || (by === 0n && add.once === undefined) ? "unchanged" : goal;
 }
 
 /**
- * An add must respect only the limit that it moves towards. An add of 0 tests the value against both limits. So does every add
- * in payload format 1, and every strict add, whose limits default to the 64-bit range.
+ * The limits that apply to an add. Normally that is only the limit that the add moves towards. Both limits apply to an
+ * add of 0, to adds in payload format 1, and to strict adds. The limits of a strict add default to the 64-bit range.
  */
 function limitsInForce(
   { by, min, max, strict }: Add,
@@ -161,7 +176,10 @@ function limitsInForce(
   return { min: by <= 0n ? min : undefined, max: by >= 0n ? max : undefined };
 }
 
-/** Whether the ID has been counted and still counts. A hold that expired before this entry is released first. */
+/**
+ * Whether this `once` ID has already been counted. If the ID has a hold that expired before this log entry, the hold is
+ * released first and the ID no longer counts.
+ */
 function isCounted(transaction: Transaction, counter: OpenCounter, id: string, base: number): boolean {
   const { isPresent, hold, storedHold } = transaction.writeSet.id(counter, id);
   if (hold === undefined || hold !== storedHold || hold.at > transaction.totals.time) return isPresent;
@@ -169,7 +187,10 @@ function isCounted(transaction: Transaction, counter: OpenCounter, id: string, b
   return false;
 }
 
-/** Repeating an ID adds nothing. But an add without a hold confirms the ID's hold, and one that renews moves its expiry. */
+/**
+ * Updates the hold of a `once` ID that is added again. An add without `holds` confirms the hold. An add with `holds`
+ * and `renews` moves the hold's expiry.
+ */
 function updateHold(transaction: Transaction, counter: OpenCounter, id: string, { expiry }: Add): void {
   const { writeSet } = transaction;
   const { hold } = writeSet.id(counter, id);

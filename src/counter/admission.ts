@@ -11,7 +11,7 @@ import { BATCH_MAX, hasLoneSurrogate, idProblem, keyProblem, utf8Bytes } from ".
 
 /** Maximum size of a list, as {@link listBytes} counts it. A larger entry would delay the leader's heartbeats. */
 export const LIST_BYTES_MAX = 700_000;
-/** Bytes that each operation counts in addition to its key. */
+/** The overhead that {@link listBytes} counts for each operation, in addition to the bytes of its key. */
 const OPERATION_BYTES = 16;
 
 /** Thrown for a command that must not enter the log. The message is fit for clients. */
@@ -39,8 +39,9 @@ function sizeProblem(operation: Operation): string | undefined {
 }
 
 /**
- * The number of operations that count towards `LIST_MAX`. Each add of a batch is one, and so is each change of a batch with
- * repeats. The batch of a Redis command (`MSETNX`, `INCREX … PERSIST`) thus counts once, as followers of the earlier release expect.
+ * The number of operations that count towards `LIST_MAX`. A batch with repeated changes counts every change. Any other
+ * batch counts its adds, and at least 1. So the batch for one Redis command (`MSETNX`, `INCREX … PERSIST`) counts as 1,
+ * which followers on the previous release expect.
  */
 export function listLength(operations: List["operations"]): number {
   let length = 0;
@@ -66,7 +67,10 @@ function keyBytes(holders: readonly { readonly key: string }[]): number {
   return bytes;
 }
 
-/** The store relies on valid keys and IDs: it uses control characters as separators. */
+/**
+ * Checks the keys, IDs and setting texts of an operation. Keys and IDs must not contain control characters, because the
+ * store uses those as separators.
+ */
 function textProblem(operation: Operation): string | undefined {
   switch (operation.kind) {
     case "openSession":

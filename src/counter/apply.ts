@@ -120,7 +120,8 @@ function applyBatch(transaction: Transaction, changes: readonly Change[]): Outco
   const base = transaction.totals.revision;
   const results: Changed[] = [];
   let refusal: CommandRefusal | undefined;
-  // Loading a counter removes it if it has expired. Do that first, because the removal must survive a refused batch.
+  // Loading an expired counter removes it. Load all counters before the batch begins, so that undoing a refused batch
+  // does not undo these removals.
   if (transaction.totals.ends > 0)
     for (const change of changes) transaction.writeSet.at(targetKey(transaction, change));
   const { revision, holdsEnded } = transaction.totals;
@@ -140,13 +141,19 @@ function applyBatch(transaction: Transaction, changes: readonly Change[]): Outco
   return refused(refusal, results.length);
 }
 
-/** The parts of a `Transaction` that a run changes. Result prediction (foresight.ts) passes its own implementation. */
+/**
+ * The subset of a `Transaction` that {@link applyRun} needs. foresight.ts passes its own implementation, to compute
+ * results before the entry is applied.
+ */
 interface RunTransaction {
   readonly writeSet: Pick<WriteSet, "at" | "write">;
   readonly totals: Pick<OpenTotals, "revision">;
 }
 
-/** Adds `by` `count` times at once. After the first add that overflows, all others are refused as well. */
+/**
+ * Applies a run: `count` adds of `by` to one counter, in one step. Once an add overflows, all later adds of the run are
+ * refused too.
+ */
 export function applyRun(transaction: RunTransaction, key: string, by: bigint, count: number): ItemOutcome {
   assert(by !== 0n && count > 0, "run: adds something at least once");
   const counter = transaction.writeSet.at(key);

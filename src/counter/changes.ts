@@ -8,7 +8,10 @@ import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts"
 import type { Change, Changed, Delete, ExpectedRevision, ResolveHold, SetExpiry, SetValue } from "./types.ts";
 import { isInt64 } from "./validate.ts";
 
-/** @param base the latest revision before the command. A command gives each counter at most one new revision. */
+/**
+ * Applies a change, or returns why it is refused.
+ * @param base the latest revision before the command. A command gives each counter at most one new revision.
+ */
 export function tryChange(transaction: Transaction, change: Change, base: number): Changed | CommandRefusal {
   switch (change.kind) {
     case "add":

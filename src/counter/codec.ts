@@ -1,5 +1,5 @@
 /**
- * Encodes log entries, bundles and remembered outcomes. All of them are MessagePack arrays.
+ * Encodes log entries, bundles of requests, and the outcomes remembered for retries. All are MessagePack arrays.
  *
  *     payload   [format, elapsed, [item ...], time?, periods?]        format 1, 2 or 3: see `Payload`
  *     periods   [per, name, until, per, name, until, ...]
@@ -24,8 +24,8 @@
  *     ifRevision  a revision, 0: must not exist, -1: must exist
  *     token     an idempotency key, or [session, seq, firstUnanswered]
  *
- * Later versions may append fields to any array except the lists. Older ones ignore such fields, so they must not
- * affect the state. Anything else needs a new format or a new kind of operation, and an older node stops at both.
+ * Later versions may append fields to any array except the lists. Older versions ignore these fields, so the fields must
+ * not affect the state. Any other change needs a new format or a new kind of operation. An older node stops if it meets either.
  *
  * A known operation with an invalid field does not stop a node: it decodes as an `InvalidItem`, which every node refuses.
  * The ranges that the decoder accepts are therefore replicated state. Never widen or narrow them within a format.
@@ -71,7 +71,7 @@ import { BATCH_MAX } from "./validate.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes, type Wire } from "./wire.ts";
 
-/** Payload formats. The last two have the same bytes, and differ in the rules by which they are applied. */
+/** The payload formats. Formats 2 and 3 have the same encoding, and differ only in the rules for applying commands. */
 const FORMAT = 1;
 const TIMED_FORMAT = 2;
 const NEWEST_FORMAT = 3;
@@ -108,8 +108,8 @@ const EXPIRY_CONDITIONS = ["none", "some", "later", "earlier", "sooner"] as cons
 /** The maximum number of operations in a list. */
 export const LIST_MAX = 10_000;
 /**
- * The maximum timestamp and TTL. The sum of the two is still a valid JavaScript date (ECMA-262, "Time Values and Time
- * Range").
+ * The maximum for both a timestamp and a TTL, ms. Their sum is still a valid JavaScript date (ECMA-262, "Time Values
+ * and Time Range").
  */
 export const EXPIRY_MS_MAX = 4_000_000_000_000_000;
 
@@ -140,8 +140,8 @@ export function encodePayload(payload: Omit<Payload, "items"> & Pick<Bundle, "it
 }
 
 /**
- * Encodes a bundle for the main thread. Commands are encoded as log items, so that only the state machine has to decode
- * them.
+ * Encodes a bundle (requests that arrived together) for the main thread. Its commands are encoded as they will be in
+ * the log, so that only the state machine has to decode them.
  */
 export function packBundle({ items }: Pick<Bundle, "items">): Uint8Array {
   return wire.pack(
@@ -166,7 +166,7 @@ export function unpackBundle(bytes: Uint8Array): Bundle["items"] {
   });
 }
 
-/** Decodes an item of a bundle if it is still encoded. */
+/** Returns an item from {@link unpackBundle} in decoded form. */
 export function unpackItem(item: Bundle["items"][number]): Item {
   return item.kind === "packed" ? decodeItem(wire.unpackArray(item.bytes)) : item;
 }
@@ -177,7 +177,7 @@ export function unpackItem(item: Bundle["items"][number]): Item {
 export function decodePayload(bytes: Uint8Array): DecodedPayload {
   const [format, elapsed, items, at, named] = wire.unpackArray(bytes);
   if (format !== FORMAT && format !== TIMED_FORMAT && format !== NEWEST_FORMAT) {
-    // Show only a numeric format: printing a deeply nested array would exhaust the stack.
+    // Print the format only if it is a number: printing a deeply nested array would exhaust the stack.
     const shown = typeof format === "number" ? `${format}` : "that is no number";
     throw new MalformedBytes(
       `payload format ${shown} is not known; this program knows ${FORMAT} to ${NEWEST_FORMAT}`,
@@ -205,7 +205,7 @@ function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | I
     return { kind: "invalid", reason: "a command has a period that the entry does not name" };
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
-    // The first fault may hide an unknown operation later in the same item.
+    // Decoding stopped at the first invalid field. An unknown operation later in the item must still stop the node.
     assertKnownItem(value);
     return { kind: "invalid", reason: error.message };
   }
@@ -226,7 +226,7 @@ function assertKnownOperation(value: unknown, kinds: readonly unknown[]): void {
     for (const part of wire.decodeArray(parts)) assertKnownOperation(part, CHANGE_KINDS);
 }
 
-/** Why the decoder would reject this command; undefined if it would accept it. The decoder itself decides. */
+/** Why the decoder would reject this command, or undefined. Finds out by encoding the command and decoding it again. */
 export function encodingProblem(command: Command): string | undefined {
   try {
     decodeItem(encodeItem({ kind: "command", command }));
@@ -379,7 +379,10 @@ function decodeExpiry(value: unknown): Expiry {
   return Array.isArray(value) ? { afterMs: wire.decodeCount(ms) } : { at: wire.decodeCount(ms) };
 }
 
-/** Encodes `ifRevision: "any"`. It is negative so that a decoder which does not know it rejects it. */
+/**
+ * Encodes `ifRevision: "any"`. The value is negative, so an older decoder rejects it instead of taking it for a
+ * revision.
+ */
 const MUST_EXIST = -1;
 
 function encodeExpected(expected: ExpectedRevision | undefined): Wire | undefined {
@@ -572,7 +575,8 @@ function encodeIdempotency(token: IdempotencyToken): Wire {
 }
 
 function decodeIdempotency(value: unknown): IdempotencyToken {
-  // An array that starts with a string is not a session: wire.ts wraps strings with a byte order mark like that.
+  // An array that starts with a string is an idempotency key, not a session: `wireString` wraps a string in an array if
+  // the string starts with a byte order mark.
   if (!Array.isArray(value) || typeof value[0] === "string")
     return { kind: "key", key: wire.decodeString(value) };
   const [session, seq, firstUnanswered] = wire.decodeArray(value);
@@ -608,7 +612,10 @@ const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
   Object.entries(CODE_NUMBERS).map(([code, number]) => [number, code as RefusalCode]),
 );
 
-/** @param operation the operation that produced the outcome. */
+/**
+ * Encodes an outcome so that it can be remembered for retries.
+ * @param operation the operation that produced the outcome.
+ */
 export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
   return wire.pack(encodeOutcomeFields(outcome, operation));
 }
@@ -641,7 +648,7 @@ function encodeOutcomeFields(outcome: Outcome, operation: Operation): Wire {
   return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, expiries, named]);
 }
 
-/** The bytes are a valid outcome, but of an operation with another shape. */
+/** Thrown if a remembered outcome is well-formed but belongs to a different operation than the one given. */
 export class OutcomeMismatch extends MalformedBytes {
   constructor() {
     super("a remembered outcome does not fit its operation");

@@ -1,10 +1,10 @@
 /**
- * Collects commands that arrive together, and combines plain adds of one key into runs. This happens twice: requests
- * become bundles, and bundles become the group that shares one log entry.
+ * Collects commands that arrive together, and combines equal plain adds (adds without options) to one key into a single
+ * item, called a run. This happens twice: requests are combined into bundles, and bundles into one log entry.
  *
- * An add joins the run of its key even if commands on other keys came between them. No caller can notice: the commands
- * of a group are concurrent, so they may be applied in any order. Any other command on a key ends its run, so that
- * commands on one key keep their order, and its revisions rise.
+ * An add joins the run of its key even if commands on other keys came in between. No caller can notice: the commands of
+ * one entry are concurrent, so they may be applied in any order. Any other command on a key closes that key's run, so
+ * that the commands on one key keep their order and get increasing revisions.
  */
 
 import { assert, defined } from "../base/index.ts";
@@ -15,11 +15,13 @@ import { resultsOf } from "./series.ts";
 import type { Batch, Bundle, Change, Command, ItemOutcome, Operation, Outcome } from "./types.ts";
 import { utf8Bytes } from "./validate.ts";
 
-/** Locates the outcome of a command: the index of its item, and its position within a run. */
+/** Locates the outcome of a command: the index of its item, and its offset if the item is a run of combined adds. */
 export interface Ticket {
   readonly item: number;
   readonly offset: number;
-  /** Set for a batch, because the results of a series are computed from the batch's changes. */
+  /**
+   * Set if the command is a batch. The results of a batch of plain adds are computed from its changes (see series.ts).
+   */
   readonly batch?: Batch;
 }
 
@@ -36,16 +38,17 @@ const ITEM_BYTES = 48;
 
 export class Combiner {
   #items: (OpenRun | Exclude<Bundle["items"][number], { readonly kind: "run" }>)[] = [];
-  /** For each key, the run that further adds can still join. */
+  /** For each key, the run (a group of equal adds) that further adds can still join. */
   readonly #open: Map<string, OpenRun> = new Map();
   readonly #periods: Set<string> = new Set();
   #bytes = 0;
   #commands = 0;
 
   /**
-   * Every command enters the log through this method.
-   * @param times how often to apply a plain add. {@link partOf} finds all of its outcomes.
-   * @throws {InvalidCommand} and leaves the combiner unchanged.
+   * Adds a command. Every command enters the log through this method.
+   * @param times how many times to apply the command, if it is a plain add. {@link partOf} returns the outcomes of all
+   * these adds.
+   * @throws {InvalidCommand} if the command must not enter the log. The combiner is then unchanged.
    */
   add(command: Command, times: number = 1): Ticket {
     const problem = commandProblem(command);
@@ -62,7 +65,7 @@ export class Combiner {
       const per = change.kind === "add" ? change.per : undefined;
       if (per === undefined) this.#open.delete(change.key);
       else {
-        // The period, and so the counter's key, is not known yet. It could be the key of any open run.
+        // The counter's key depends on the period, which is not known yet. It could be any key, so close all runs.
         this.#open.clear();
         this.#periods.add(per);
       }
@@ -73,7 +76,10 @@ export class Combiner {
     return operation.kind === "batch" ? { ...ticket, batch: operation } : ticket;
   }
 
-  /** Adds a bundle. Returns a ticket for each of its items; the ticket of a run points to its first add. */
+  /**
+   * Adds the items that another combiner has collected. Returns a ticket for each item. For a run of combined adds, the
+   * ticket points to the first add.
+   */
   join({ items, commands, bytes, periods }: Bundle): readonly Ticket[] {
     this.#commands += commands;
     this.#bytes += bytes;
@@ -92,7 +98,7 @@ export class Combiner {
     return this.#bytes;
   }
 
-  /** The number of commands. Each add of a run counts. */
+  /** The number of commands, counting each of the adds that were combined. */
   get commands(): number {
     return this.#commands;
   }
@@ -136,9 +142,9 @@ export class Combiner {
 }
 
 /**
- * The outcome of one item of a bundle, cut out of the outcomes of the whole entry.
- * @param ticket from {@link Combiner.join}.
- * @param count the number of adds, if the item is a run.
+ * Extracts the outcome of one item that was passed to {@link Combiner.join} from the outcomes of the whole log entry.
+ * @param ticket the item's ticket from `join`.
+ * @param count the number of adds, if the item is a run of combined adds.
  */
 export function partOf(
   outcomes: readonly ItemOutcome[],
@@ -206,8 +212,8 @@ function operationBytes(operation: Operation): number {
     case "list":
       return sum(operation.operations, operationBytes) + sum(operation.watched ?? [], keyBytes);
     case "batch":
-      // A repeated change takes only a byte or two, but as long to apply as any other. Counting it in full makes every limit on
-      // bytes a limit on work too.
+      // A repeated change is encoded in a byte or two, but takes as long to apply as any other change. Counting it at
+      // full size means that a limit on bytes also limits the work.
       return sum(operation.changes, changeBytes) + ITEM_BYTES * (operation.order?.length ?? 0);
     default:
       return changeBytes(operation);

@@ -1,13 +1,19 @@
 /**
- * The latest values of counters by key, in bounded memory: 100 MB hold a million of them. Those that were not used for long go first, and
- * many at once.
+ * Caches the latest values of counters by key, in bounded memory: 100 MB hold a million counters. The cache has two
+ * generations. When the recent generation is full, the earlier one is evicted as a whole.
  */
 
-/** Maps in which the keys are spread: a map that grows copies all that it has, which would hold up the thread. */
+/**
+ * The number of maps over which the keys are spread. A growing map copies all its entries, so one large map would block
+ * the thread.
+ */
 const SHARDS = 64;
-/** What an entry takes besides its key, bytes. */
+/** The bytes that a cache entry takes in addition to its key. */
 const ENTRY_BYTES = 80;
-/** Values are in columns, so that a change leaves no garbage. A power of 2. */
+/**
+ * The length of each typed array of values or revisions; a power of 2. Typed arrays let an update avoid creating
+ * garbage.
+ */
 const COLUMN_ROWS = 4_096;
 
 export class CounterCache {
@@ -16,17 +22,17 @@ export class CounterCache {
   #earlier: Generation = new Generation();
   #losses = 0;
 
-  /** @param bytesMax for those that were used recently. As much may be in use for earlier ones. */
+  /** @param bytesMax the size limit of one generation. The cache holds two, so it can use twice as much. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** Grows whenever a counter may be missing that was here, and with {@link missed}. */
+  /** Increases whenever a counter may have been dropped from the cache, and on each call of {@link missed}. */
   get losses(): number {
     return this.#losses;
   }
 
-  /** Entries; a counter may have two. */
+  /** The number of entries. A counter that is in both generations counts twice. */
   get size(): number {
     return this.#recent.size + this.#earlier.size;
   }
@@ -51,7 +57,7 @@ export class CounterCache {
     return { key, value: this.#earlier.value(earlier), revision: this.#earlier.revision(earlier) };
   }
 
-  /** @param revision 0 for those who do not ask for it. */
+  /** @param revision may be omitted by callers that never read revisions. */
   set(key: string, value: bigint, revision: number = 0): void {
     this.#recent.set(key, value, revision);
     if (this.#recent.bytes <= this.#bytesMax) return;
@@ -60,21 +66,21 @@ export class CounterCache {
     this.#losses++;
   }
 
-  /** Like {@link set}, for a counter that is here already. */
+  /** Like {@link set}, but does nothing if the counter is not cached. */
   update(key: string, value: bigint, revision: number): void {
     const slot = this.#recent.slotOf(key);
     if (slot !== undefined) this.#recent.write(slot, value, revision);
     else if (this.#earlier.slotOf(key) !== undefined) this.set(key, value, revision);
   }
 
-  /** The counter has changed, and is not known any more. */
+  /** Drops a counter that has changed to an unknown value. */
   delete(key: string): void {
     this.#recent.delete(key);
     this.#earlier.delete(key);
     this.#losses++;
   }
 
-  /** A counter has changed that was not here, and still is not. */
+  /** Records that a counter which is not cached has changed. */
   missed(): void {
     this.#losses++;
   }
@@ -87,12 +93,12 @@ export class CounterCache {
   }
 }
 
-/** What was used since some moment. */
+/** The counters that were cached during one period of time. */
 class Generation {
   readonly #slots: Map<string, number>[] = [];
   readonly #values: BigInt64Array[] = [];
   readonly #revisions: Float64Array[] = [];
-  /** Slots that were given out. Those of deleted counters are not used again. */
+  /** The number of slots allocated so far. The slots of deleted counters are not reused. */
   #used = 0;
   size = 0;
   bytes = 0;
@@ -137,12 +143,12 @@ class Generation {
   }
 
   delete(key: string): void {
-    // Its slot stays in use, and so do its bytes.
+    // The counter's slot is not reused, so `bytes` does not decrease.
     if (this.#slots[shardOf(key)]?.delete(key) === true) this.size--;
   }
 }
 
-/** Most keys differ at their ends. */
+/** Picks a shard from the last two characters of the key and its middle one, because most keys differ at the end. */
 function shardOf(key: string): number {
   const expiry = key.length - 1;
   return (

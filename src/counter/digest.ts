@@ -1,6 +1,6 @@
 /**
  * Row hashes, and the digest that is their sum. The store checks the hash of each row that it reads, and nodes compare
- * their digests. Both are part of the replicated state, so a change needs a new format.
+ * their digests. Hashes and digests are replicated state, so changing how they are computed needs a new payload format.
  */
 
 import { crc32c, HASH_MODULUS, type Hash52, hash52 } from "../base/index.ts";
@@ -13,7 +13,7 @@ import type {
   SettingRow,
 } from "./types.ts";
 
-/** The first part of each hash, so that rows of different tables have different hashes. */
+/** A tag for each kind of row. It is hashed first, so that rows of different tables have different hashes. */
 const COUNTER = 1;
 const ID = 2;
 const OUTCOME = 3;
@@ -55,7 +55,7 @@ export function sessionResponse(fingerprint: Hash52, outcome: Uint8Array): Sessi
   return { fingerprint, outcome, crc: crc32c(outcome) };
 }
 
-/** The order of the outcomes does not matter. */
+/** Hashes a session. The hash does not depend on the order of the session's remembered outcomes. */
 export function sessionRowHash(row: SessionRow): Hash52 {
   let sum = 0;
   for (const [seq, { fingerprint, outcome, crc }] of row.outcomes) {

@@ -13,8 +13,8 @@ export function expiryTime({ totals }: Transaction, expiry: Expiry): number {
 }
 
 /**
- * Removes at most `budget` expired counters and holds. The remaining expired counters are hidden from reads, and are
- * removed when a command uses them or by a later entry.
+ * Removes at most `budget` expired counters and holds. Expired counters that remain are hidden from reads. They are
+ * removed by a later log entry, or as soon as a command uses them.
  */
 export function removeExpired(transaction: Transaction, budget: number): void {
   const { table, totals, writeSet } = transaction;
@@ -33,8 +33,8 @@ export function removeExpired(transaction: Transaction, budget: number): void {
 }
 
 /**
- * Subtracts a hold's amount and removes its ID. The add's `min` and `max` do not apply; the value is clamped to 64
- * bits.
+ * Releases a hold: subtracts its amount from the counter and removes its `once` ID. The `min` and `max` of the add that
+ * created the hold do not apply, and the new value is clamped to 64 bits.
  */
 export function releaseHold(
   { writeSet, totals }: Transaction,

@@ -1,6 +1,6 @@
 /**
- * The fingerprint of an operation, which tells a retry from a different request with the same idempotency key. Fingerprints are
- * replicated state: the words in this file must never change.
+ * Hashes an operation, to tell a retry from a different request with the same idempotency key. Fingerprints are
+ * replicated state, so the string literals in this file must never change.
  */
 
 import { type Hash52, hash52 } from "../base/index.ts";
@@ -36,7 +36,10 @@ function operationParts(operation: Exclude<Operation, OpenSession>): (number | s
   return ["list", watched.length, ...revisions, ...listed];
 }
 
-/** Each kind has a fixed number of parts, so that different lists of changes never have the same parts. */
+/**
+ * The values to hash for one change. Each kind of change has a fixed number of values, so that different lists of
+ * changes never produce the same sequence.
+ */
 function changeParts(change: Change): (number | string)[] {
   switch (change.kind) {
     case "add":

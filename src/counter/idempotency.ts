@@ -19,7 +19,10 @@ import type {
   Totals,
 } from "./types.ts";
 
-/** Returns the remembered outcome of the key, or performs the operation and remembers its outcome. */
+/**
+ * Returns the outcome that is remembered for the idempotency key. If there is none, performs the operation and
+ * remembers its outcome.
+ */
 export function performKeyed(
   transaction: Transaction,
   request: { readonly key: string; readonly operation: Operation },
@@ -43,7 +46,7 @@ export function performKeyed(
   return outcome;
 }
 
-/** The remembered outcome of the key. An outcome that has expired is removed instead of returned. */
+/** The outcome that is remembered for this idempotency key. An expired outcome is removed instead of returned. */
 function remembered(transaction: Transaction, key: string): RememberedOutcome | undefined {
   const row = transaction.table.outcome(key);
   if (row === undefined || !isExpired(transaction, row)) return row;
@@ -96,10 +99,11 @@ function isExpired(transaction: Transaction, row: RememberedOutcome): boolean {
 }
 
 /**
- * How long idempotency keys are currently remembered, in ms of log time. Below capacity this is the whole window. At
- * capacity it is the age of the oldest remembered outcome, and at least `floorMs`.
- * ¶ This is exact, because outcomes are removed oldest first. Room only returns when outcomes expire, and by then all
- * outcomes that were evicted early would have expired too.
+ * How long idempotency keys are currently remembered, in ms of log time. Below capacity this is `windowMs`. At capacity
+ * it is the age of the oldest remembered outcome, and at least `floorMs`.
+ *
+ * The result is exact, because outcomes are removed oldest first. The table only drops below capacity when outcomes
+ * expire, and by then all outcomes that were evicted early would have expired too.
  */
 export function effectiveWindow(table: Table, totals: Totals, limits: Limits): number {
   if (totals.rememberedKeys < limits.capacity) return limits.windowMs;
@@ -109,13 +113,17 @@ export function effectiveWindow(table: Table, totals: Totals, limits: Limits): n
 
 /**
  * Identifies a command within a client session.
- * ¶ The client numbers its requests, and sends with each the lowest number that it is still waiting for. Outcomes below
- * that number are forgotten and all others are kept, so a number without an outcome was never executed. A late retry in
- * an expired session is refused, since session ids are never reused.
+ *
+ * The client numbers its requests. Each request also carries `firstUnanswered`, the lowest number that still awaits a
+ * response. Outcomes below `firstUnanswered` are forgotten and all others are kept, so a later request without an
+ * outcome was never executed. A late retry in an expired session is refused, since session ids are never reused.
  */
 type SessionToken = Extract<IdempotencyToken, { readonly kind: "session" }>;
 
-/** Like {@link performKeyed}, in a session. Refusals by this function are not remembered. */
+/**
+ * Like {@link performKeyed}, for a request in a client session. Refusals that concern the session itself, such as
+ * SESSION_EXPIRED, are not remembered.
+ */
 export function performInSession(
   transaction: Transaction,
   request: { readonly token: SessionToken; readonly operation: Operation },
@@ -139,7 +147,8 @@ export function performInSession(
     const outcome = replay(transaction, { known, fingerprint, operation });
     if (!mayDiffer(outcome)) return outcome;
   }
-  // The first unanswered request always runs: the client cannot acknowledge later responses before it has that one.
+  // The first unanswered request runs even in a full session. The client needs its response before it can acknowledge
+  // later responses and so free up room.
   if (token.seq > first && isFull(transaction, session)) {
     const detail =
       "This session remembers too many bytes of responses. Retry when earlier requests are answered.";
@@ -212,7 +221,7 @@ export function openSession(transaction: Transaction): Outcome {
 
 /** Removes the least recently used session if it was not used for `floorMs`. */
 function evictSession(transaction: Transaction): boolean {
-  // The table can only find the oldest session once it has the sessions that this entry has used.
+  // Write the sessions that this log entry has used first, or the table could pick one of them as the oldest.
   flushSessions(transaction);
   const oldest = transaction.table.oldestSession();
   if (oldest === undefined || transaction.now - oldest.usedAt <= transaction.limits.floorMs) return false;
@@ -268,7 +277,10 @@ interface Retry {
   readonly operation: Operation;
 }
 
-/** Returns the remembered outcome, unless the key belongs to another operation. */
+/**
+ * Returns the remembered outcome for a retry. Refuses the request if its idempotency key was first used for another
+ * operation.
+ */
 function replay({ totals }: Transaction, { known, fingerprint, operation }: Retry): Outcome {
   try {
     if (known.fingerprint === fingerprint) return decodeOutcome(known.outcome, operation, totals.time);
@@ -287,7 +299,9 @@ function mayDiffer(outcome: Outcome): boolean {
   return outcome.kind === "refused" && (outcome.limit?.expiry?.inMs ?? 1) <= 0;
 }
 
-/** A lack of room is temporary, so it is not remembered: a retry may succeed. */
+/**
+ * Whether to remember this outcome for retries. IDEMPOTENCY_CAPACITY is not remembered, because a retry may find room.
+ */
 function isRemembered(outcome: Outcome): boolean {
   return outcome.kind !== "refused" || outcome.code !== "IDEMPOTENCY_CAPACITY";
 }

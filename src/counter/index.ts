@@ -22,17 +22,17 @@
  * | types.ts | commands, outcomes, rows, the `Table` that stores them, limits |
  * | validate.ts | checks of keys, `once` IDs, settings and idempotency keys |
  * | admission.ts | which commands may enter the log, and the cluster version that each needs |
- * | combiner.ts | combines plain adds of one key into a run |
+ * | combiner.ts | combines equal adds to one key into a single log item, a run |
  * | codec.ts, wire.ts | the bytes of payloads, bundles and remembered outcomes |
  * | outcome-columns.ts | packs outcomes for other threads |
  * | apply.ts, transaction.ts | applies an entry; the state while it is applied |
  * | add.ts, changes.ts, results.ts | what an add does; what the other changes do; their results |
- * | series.ts | the fast path for batches of plain adds |
+ * | series.ts | the fast path for batches of adds without options |
  * | expiry.ts | TTLs and holds |
  * | idempotency.ts, fingerprint.ts | idempotency keys and client sessions |
  * | periods.ts | counters of an hour, a day or a month |
  * | settings.ts | cluster settings |
- * | foresight.ts, counter-cache.ts | predicts the outcomes of runs |
+ * | foresight.ts, counter-cache.ts | computes the results of runs before their log entry is applied |
  * | digest.ts | row hashes, and the digest that is their sum |
  *
  * The bytes of outcomes, the texts of remembered refusals, row hashes, fingerprints and limits are part of the

@@ -11,7 +11,10 @@ const RESULTS_MIN = 8;
 
 /* The values of the `kinds` column. */
 
-/** A run whose adds all succeeded. It takes two rows: the result of its first add, and `by` with the number of adds. */
+/**
+ * A run of combined adds that all succeeded. It takes two rows: one with the result of the first add, and one with `by`
+ * and the number of adds.
+ */
 const RUN = 0;
 /** An outcome that is kept as an object in `others`. */
 const OTHER = 1;
@@ -23,7 +26,7 @@ interface OutcomeColumns {
   readonly entries: readonly number[];
   /** The kind of each item's outcome: RUN, OTHER, or DONE and above. */
   readonly kinds: Int32Array<ArrayBuffer>;
-  /** In order, every outcome that is neither a run nor a plain success. */
+  /** The outcomes of kind OTHER, which do not fit the columns, in order. */
   readonly others: readonly ItemOutcome[];
   /** The keys of all results, concatenated. `keyEnds` has the offset at which each key ends. */
   readonly keys: string;

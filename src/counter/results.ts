@@ -3,7 +3,10 @@
 import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
 import type { Changed, ExpectedRevision } from "./types.ts";
 
-/** A command gives each counter at most one new revision. */
+/**
+ * The revision for a change to `counter`. A command gives each counter at most one new revision.
+ * @param base the latest revision before the command.
+ */
 export function nextRevision(transaction: Transaction, counter: OpenCounter, base: number): number {
   if (counter.revision > base) return counter.revision;
   transaction.totals.revision++;

@@ -1,4 +1,7 @@
-/** The fast path for a batch of plain adds. Its outcome, a series, holds one starting value per change instead of every result. */
+/**
+ * The fast path for a batch of plain adds (adds without options). The outcome of such a batch, called a series, holds
+ * one starting value per distinct change instead of every result.
+ */
 
 import { assert, defined } from "../base/index.ts";
 import { isPlain } from "./add.ts";
@@ -8,16 +11,16 @@ import type { Add, Batch, Changed, Series, SeriesOutcome } from "./types.ts";
 import { isInt64 } from "./validate.ts";
 
 /**
- * Applies a batch of plain adds in one step. If no counter can overflow, no add can be refused, so each counter is
- * written once and the results follow from the starting values. Otherwise returns undefined, and the caller must apply
- * the adds one by one.
+ * Applies a batch of plain adds in one step, writing each counter once. This works if no counter can overflow, because
+ * no add can then be refused. Returns undefined if the batch does not qualify, and the caller must then apply the
+ * changes one by one.
  */
 export function applySeries(transaction: Transaction, batch: Batch): SeriesOutcome | undefined {
   const adds = batch.changes.filter(isPlain);
   if (adds.length < batch.changes.length) return undefined;
   const counters = adds.map(({ key }) => transaction.writeSet.at(key));
   const totals = totalsOf(adds, batch.order);
-  // A series has no place for expiries in its results, so counters with a TTL take the slow path.
+  // A `SeriesOutcome` cannot carry expiries, so counters with a TTL take the slow path.
   if (!isWithinRange(counters, totals) || counters.some(({ expiry }) => expiry !== undefined))
     return undefined;
   const base = transaction.totals.revision;
@@ -52,8 +55,9 @@ function isWithinRange(counters: readonly OpenCounter[], totals: readonly bigint
 }
 
 /**
- * Calls `take` with the result of each add of a series, in order.
- * @param common builds the part that all repeats of one add share. Their results differ only in the value.
+ * Calls `take` with the result of each add in a batch of plain adds, in order.
+ * @param common builds the data that is the same for all repeats of one add. The results of repeats differ only in
+ * their value.
  */
 export function eachResult<Common>(
   { outcome: { values, revisions }, batch: { changes, order } }: Series,
@@ -79,7 +83,7 @@ export function eachResult<Common>(
       carryOut(defined(steps[index], "series: each index in the order names a change"));
 }
 
-/** The results of a series, in order. */
+/** The result of each add in a batch of plain adds, in order. */
 export function resultsOf(series: Series): Changed[] {
   const results: Changed[] = [];
   eachResult(

@@ -59,19 +59,22 @@ export interface OpenSessionRow {
 }
 
 /**
- * Separates a key from the revision of its generation in the name of an ID set. Keys cannot contain control characters.
+ * Separates the counter's key from the generation number in the name of an ID set (see {@link idSetName}). Keys cannot
+ * contain control characters.
  */
 const SEPARATOR = "\u0001";
 const REVISION_DIGITS = 16;
 
 /**
- * The due time of a generation row once all IDs of earlier generations are removed: never. Until then the row is always
- * due at the current time, so it sorts after the rows that expired earlier.
+ * A due time that never comes. A generation row (see `Generation` in types.ts) gets it once all IDs of earlier
+ * generations are removed. Until then the row's due time is the current time, so it sorts after rows that expired
+ * earlier.
  */
 const NOTHING_LEFT = Number.MAX_SAFE_INTEGER;
 
 /**
- * The name under which the table stores a counter's `once` IDs. The names of later generations sort after earlier ones.
+ * The name under which the table stores a counter's `once` IDs. If `row` names a generation (see `Generation` in
+ * types.ts), its number is appended, so that later generations sort after earlier ones.
  */
 export function idSetName(key: string, row: ExpiryRow | undefined): string {
   const since = row?.generation?.since;
@@ -89,18 +92,18 @@ function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {
 }
 
 /**
- * The state of a `once` ID: after the entry's commands so far (`isPresent`, `hold`), and in the table (the other
- * fields).
+ * The state of a `once` ID. `isPresent` and `hold` include the commands applied so far. `isStored` and `storedHold` are
+ * what the table contains.
  */
 interface IdState {
   readonly isPresent: boolean;
-  /** Set if the ID is held, so that its amount is subtracted when it expires. */
+  /** Set if the ID has a hold: when the hold expires, the amount that the ID added is subtracted again. */
   readonly hold: ExpiryRow | undefined;
   readonly isStored: boolean;
   readonly storedHold: ExpiryRow | undefined;
 }
 
-/** One counter after the commands so far. Only {@link WriteSet} changes it. */
+/** A counter as changed by the commands of the current log entry so far. Only {@link WriteSet} changes it. */
 export interface OpenCounter {
   readonly key: string;
   /** The counter as the table has it; undefined if the table does not have it. */
@@ -110,9 +113,9 @@ export interface OpenCounter {
   value: bigint;
   /** The revision of the latest change, deletions included; 0 if there was none. */
   revision: number;
-  /** Whether the counter was deleted during this entry, which voids the IDs that the table has for it. */
+  /** Whether the counter was deleted during this log entry. If so, its `once` IDs in the table no longer count. */
   cleared: boolean;
-  /** The IDs that have changed during this entry, since the counter's latest deletion. */
+  /** The `once` IDs that this log entry has changed. Reset when the counter is deleted. */
   ids: Map<string, IdState> | undefined;
   /** Whether the counter was removed because it expired. */
   expired: boolean;
@@ -134,7 +137,8 @@ type Undo =
     };
 
 /**
- * The counters of one entry. Each is read and written once, however many commands change it. Batches can be undone.
+ * Buffers the counters that one log entry uses. Each counter is read from the table once and written once, however many
+ * commands change it. The changes of a batch can be undone.
  */
 export class WriteSet {
   readonly #table: Table;
@@ -147,8 +151,8 @@ export class WriteSet {
   #haveExpiriesChanged = false;
 
   /**
-   * @param totals the entry's totals, whose time decides which counters have expired.
-   * @param idsRemovable infinity for entries of payload format 1.
+   * @param totals the totals of the log entry. `totals.time` decides which counters have expired.
+   * @param idsRemovable how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
    */
   constructor(table: Table, totals: OpenTotals, idsRemovable: number) {
     this.#table = table;
@@ -193,7 +197,7 @@ export class WriteSet {
     counter.expired = true;
   }
 
-  /** Creates the counter if it does not exist. */
+  /** Sets the value and revision of a counter, and creates the counter if it does not exist. */
   write(counter: OpenCounter, value: bigint, revision: number): void {
     assert(revision > 0, "counter: a change has a revision");
     this.#journal?.push({ kind: "row", counter, before: { ...counter } });
@@ -212,7 +216,7 @@ export class WriteSet {
     counter.expiry = undefined;
     counter.expired = false;
     counter.cleared = true;
-    // Drop the map instead of emptying it, because the journal still refers to it.
+    // Drop the map instead of emptying it, because the undo log still refers to the map.
     counter.ids = undefined;
   }
 
@@ -243,7 +247,7 @@ export class WriteSet {
     counter.ids.set(name, { isPresent, hold, isStored, storedHold });
   }
 
-  /** Undoes all changes of `act` if it returns false. */
+  /** Runs `act`, and undoes all its changes if it returns false. */
   atomically(act: () => boolean): boolean {
     assert(this.#journal === undefined, "counter: batches do not nest");
     const journal: Undo[] = [];
@@ -255,8 +259,8 @@ export class WriteSet {
   }
 
   /**
-   * Removes some of the IDs that an earlier generation of a counter has left behind.
-   * @param row the counter's generation row.
+   * Removes some of the `once` IDs that were left in the table when a counter was deleted.
+   * @param row the expiry row that tracks this cleanup (see `Generation` in types.ts).
    */
   removeEarlierIds(row: ExpiryRow): void {
     const { key } = row;
@@ -266,8 +270,8 @@ export class WriteSet {
       return;
     }
     const counter = this.at(key);
-    // If the counter exists, its IDs stay in the current set. Otherwise the generation row goes, and future IDs use the
-    // original set.
+    // All old IDs are gone. If the counter exists, keep the generation row, which names its current ID set. Otherwise
+    // delete the row, so that future IDs are stored under the plain key again.
     counter.set = undefined;
     this.#replaceExpiry(row, counter.stored === undefined ? undefined : { ...row, at: NOTHING_LEFT });
   }
@@ -276,7 +280,7 @@ export class WriteSet {
   heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
     const { id = "" } = hold ?? {};
     if (key === this.#setOf(counter)) return this.id(counter, id).hold;
-    // The row belongs to an earlier generation. Delete it, unless it has just been removed together with its ID.
+    // The hold dates from before the counter was deleted. Delete its row, unless the row was just removed with its ID.
     this.#replaceExpiry(this.#table.hold(key, id), undefined);
     return undefined;
   }
@@ -295,8 +299,8 @@ export class WriteSet {
   }
 
   /**
-   * Removes the IDs of a deleted counter. If there are too many for this entry, starts a new generation and leaves the
-   * rest for later.
+   * Removes the `once` IDs of a deleted counter. If there are too many for this log entry, later entries remove the
+   * rest, and new IDs go into a new set (see `Generation` in types.ts).
    */
   #clear(counter: OpenCounter): void {
     const { key } = counter;
@@ -310,7 +314,7 @@ export class WriteSet {
     } else if (generation?.at === NOTHING_LEFT) this.#replaceExpiry(generation, undefined);
   }
 
-  /** The current time, but at least 1, because a `nextEnd` of 0 means that nothing expires. */
+  /** A due time that means "now". It is at least 1, because `Totals.nextEnd` uses 0 to mean that nothing expires. */
   get #dueNow(): number {
     return Math.max(1, this.#totals.time);
   }
@@ -320,7 +324,7 @@ export class WriteSet {
     return Math.max(1, this.#idsRemovable);
   }
 
-  /** Returns the number of IDs removed. */
+  /** Removes at most `limit` IDs from the sets whose names are in [`from`, `to`). Returns the number removed. */
   #removeIds(from: string, to: string, limit: number): number {
     const totals = this.#totals;
     const { ids, holds, hash } = this.#table.deleteIds(from, to, limit);

@@ -18,9 +18,9 @@ export interface Add {
   /** The add is refused with LIMIT_REACHED if the result would be higher than this. */
   readonly max?: bigint;
   /**
-   * Adds as much as `min` and `max` allow, possibly nothing, instead of refusing. At least one of them must be set. A
-   * counter outside its limits changes only if the add brings it back inside. Without a limit in its direction, the add
-   * can still overflow.
+   * Adds as much as `min` and `max` allow, possibly nothing, instead of refusing. At least one of these limits must be
+   * set. A counter outside the limits changes only if the add brings it back inside. The add can still overflow if no
+   * limit is set in the direction that it moves.
    */
   readonly saturate?: true;
   /**
@@ -30,9 +30,9 @@ export interface Add {
    */
   readonly once?: string;
   /**
-   * Sets the counter's expiry if it has none, or always with `renews`. With `holds`, the expiry belongs to the `once`
-   * ID instead: when it passes, the ID is removed and its amount is subtracted again. If that ID is already held,
-   * `renews` moves its expiry.
+   * Sets the counter's expiry if it has none. With `renews`, replaces an existing expiry too. With `holds`, the expiry
+   * applies to the `once` ID instead of the counter: when the ID expires, it is removed and its amount is subtracted
+   * again. If the ID is already held, `renews` moves the hold's expiry.
    */
   readonly expiry?: Expiry & { readonly renews?: true; readonly holds?: true };
   /**
@@ -99,7 +99,7 @@ export interface ResolveHold {
   readonly confirms: boolean;
 }
 
-/** 0: the counter must not exist. "any": it must exist. */
+/** The revision that a counter must have. 0 means that the counter must not exist, and "any" that it must exist. */
 export type ExpectedRevision = number | "any";
 
 export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold;
@@ -113,7 +113,10 @@ export interface Batch {
   readonly order?: Uint16Array<ArrayBuffer>;
 }
 
-/** Opens a client session. The outcome has its id, or IDEMPOTENCY_CAPACITY if there are too many. */
+/**
+ * Opens a client session. The outcome has the session's id. Refused with IDEMPOTENCY_CAPACITY if there are too many
+ * sessions.
+ */
 export interface OpenSession {
   readonly kind: "openSession";
 }
@@ -129,8 +132,8 @@ export interface List {
   readonly kind: "list";
   readonly operations: readonly ListedOperation[];
   /**
-   * The revisions that counters must have, as with Redis's WATCH; 0 means that the counter must not exist. If one
-   * differs, the whole list is refused with REVISION_MISMATCH.
+   * The revisions that counters must have, as with Redis's WATCH; 0 means that the counter must not exist. If any
+   * revision differs, the whole list is refused with REVISION_MISMATCH.
    */
   readonly watched?: readonly Watched[];
 }
@@ -181,16 +184,16 @@ export interface Command {
 }
 
 /**
- * The contents of one log entry: a group of commands in order. Plain adds of the same `by` to one key are combined into
- * a run, with the same results as one by one.
+ * The contents of one log entry: a group of commands in order. Adds without options that add the same amount to the
+ * same key are combined into one item, a `Run`. The results are the same as for separate adds.
  */
 export interface Payload {
   /**
-   * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which a
-   * limit also refuses adds that move towards it. Format 3 enforces `Limits.sessionBytesMax`.
+   * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which `min`
+   * and `max` both apply to every add, whatever its sign. Format 3 enforces `Limits.sessionBytesMax`.
    */
   readonly format?: 2 | 3 | undefined;
-  /** Milliseconds on the leader's monotonic clock since its previous entry; 0 for the first of a term. */
+  /** The ms since the leader's previous entry, on its monotonic clock; 0 for the first entry of a term. */
   readonly elapsed: number;
   /**
    * The cluster time, ms since 1970; only from format 2 on. Cluster time never goes back, so an earlier value is
@@ -233,13 +236,13 @@ interface PackedCommand {
  */
 export interface Bundle {
   readonly items: readonly (Item | PackedCommand)[];
-  /** The number of commands. Each add of a run counts. */
+  /** The number of commands, counting each of the adds that were combined. */
   readonly commands: number;
   /** An upper bound for the bytes of the items. */
   readonly bytes: number;
   /** Every `per` that the items use; absent if they use none. */
   readonly periods?: readonly string[];
-  /** While no leader is known, the bundle is refused at once instead of waiting for one. */
+  /** If set, the bundle is refused at once while no leader is known, instead of waiting for a leader. */
   readonly failFast?: true;
 }
 
@@ -298,7 +301,7 @@ export type Outcome =
       readonly kind: "done";
       /** One per change, in order; empty for openSession and settings. */
       readonly results: readonly Changed[];
-      /** Set for a successful batch of plain adds: `results` are computed from it on access. */
+      /** Set for a successful batch of adds without options. `results` is then computed from this field on access. */
       readonly series?: Series;
       /** The id of a new session. */
       readonly session?: number;
@@ -326,7 +329,10 @@ export type ItemOutcome =
   | SeriesOutcome
   | {
       readonly kind: "run";
-      /** The result of the first add. The i-th has value + i × by and revision + i. Meaningless if `applied` is 0. */
+      /**
+       * The result of the first add. The add at offset i has the value `first.value + i × by` and the revision
+       * `first.revision + i`. Meaningless if `applied` is 0.
+       */
       readonly first: Changed;
       readonly by: bigint;
       /** How many adds succeeded. The others were refused. */
@@ -338,8 +344,8 @@ export type ItemOutcome =
 export interface SeriesOutcome {
   readonly kind: "series";
   /**
-   * For each of the batch's `changes`: the counter's value before the batch, and its revision after it. These are typed
-   * arrays because passing a thousand objects between threads takes longer than applying the batch.
+   * For each of the batch's `changes`, the counter's value before the batch and its revision after the batch. These are
+   * typed arrays because passing a thousand objects between threads takes longer than applying the batch.
    */
   readonly values: BigInt64Array<ArrayBuffer>;
   readonly revisions: Float64Array<ArrayBuffer>;
@@ -378,8 +384,9 @@ export interface ExpiryRow {
 }
 
 /**
- * A counter can be deleted with more `once` IDs than one entry may remove. It then starts a new generation: IDs added
- * later go into a new set (see `idSetName`), and each entry removes some IDs of the earlier sets.
+ * Lets the IDs of a deleted counter be removed gradually, when it has more `once` IDs than one log entry may remove.
+ * The counter starts a new generation: IDs added later go into a new set (see `idSetName`), and each log entry removes
+ * some IDs from the earlier sets.
  */
 interface Generation {
   /** The revision at which the current set of IDs began. */
@@ -421,14 +428,14 @@ export interface SessionRow {
 }
 
 export interface SessionResponse extends Pick<RememberedOutcome, "fingerprint" | "outcome"> {
-  /** CRC32C of `outcome`. It is computed once, so that hashing a session does not read its responses again. */
+  /** CRC32C of `outcome`. It is computed once, so that hashing a session need not read every outcome again. */
   readonly crc: number;
 }
 
 export interface Totals {
   /** The latest revision of any counter; 0 before the first change. */
   readonly revision: number;
-  /** The sum of `elapsed` of all entries, ms. */
+  /** The log time: the sum of `Payload.elapsed` over all entries, ms. */
   readonly logTime: number;
   /** The sum of the hashes of all rows, see digestAdd. */
   readonly digest: Hash52;
@@ -447,12 +454,14 @@ export interface Totals {
    * The number of rows in the table of expiries. The names of all fields of `Totals` are stored, and must not change.
    */
   readonly ends: number;
-  /** The number of holds released so far. A rise means that a counter may have changed without a command. */
+  /** The number of holds released so far. An increase means that a counter may have changed without a command. */
   readonly holdsEnded: number;
   /** The earliest time in the table of expiries, ms since 1970; 0 if the table is empty. */
   readonly nextEnd: number;
   readonly settings: number;
-  /** The number of changes to settings so far. Readers reload the settings when it rises. */
+  /**
+   * The number of changes to settings so far. Code that caches the settings reloads them when this number increases.
+   */
   readonly settingsChanged: number;
 }
 
@@ -472,8 +481,8 @@ export interface Table {
   counter(key: string): CounterRow | undefined;
   putCounter(row: CounterRow): void;
   /**
-   * Watchers are told the `revision` of the deletion, and whether the counter `expired`. The counter may be missing
-   * from the table, because one entry can create and delete it.
+   * Deletes a counter. `revision` (that of the deletion) and `expired` are passed on to watchers. The counter may be
+   * missing from the table, because one log entry can both create and delete it.
    */
   deleteCounter(key: string, revision: number, expired: boolean): void;
   /** @param set the name of a counter's set of `once` IDs (see `idSetName`). */
@@ -491,7 +500,10 @@ export interface Table {
   expiry(key: string): number | undefined;
   /** The expiry row of a held ID; undefined if the ID is not held. */
   hold(set: string, id: string): ExpiryRow | undefined;
-  /** Undefined unless the counter was deleted with more IDs than one entry may remove. */
+  /**
+   * The row that names the current set of a counter's `once` IDs. Undefined unless the counter was deleted with more
+   * IDs than one log entry may remove.
+   */
   generation(key: string): ExpiryRow | undefined;
   /** Replaces an existing row for the same counter, hold or generation. */
   putExpiry(row: ExpiryRow): void;
@@ -512,8 +524,8 @@ export interface Table {
   /** The least recently used session. Ties go to the lowest id, so that all replicas agree. */
   oldestSession(): SessionRow | undefined;
   /**
-   * A lower bound for `usedAt` of all sessions, ms of log time. It need not be exact, so that it is cheaper than
-   * {@link oldestSession}.
+   * A lower bound for `usedAt` of all sessions, in ms of log time. The bound need not be exact, which makes this call
+   * cheaper than {@link oldestSession}.
    */
   sessionsUsedSince(): number;
   setting(name: string): SettingRow | undefined;
@@ -526,7 +538,7 @@ export interface Table {
 
 /** Limits of the state machine, mostly on what it remembers for retries. Times are in ms of log time. */
 export interface Limits {
-  /** How long an outcome is remembered by its key, and a session after its last use. */
+  /** How long an outcome is remembered for its idempotency key, and how long a session is kept after its last use. */
   readonly windowMs: number;
   /** Outcomes and sessions younger than this are never evicted, even at full capacity. */
   readonly floorMs: number;
@@ -536,11 +548,15 @@ export interface Limits {
   /** Maximum distance of a session's `seq` from its `firstUnanswered`. */
   readonly sessionPendingMax: number;
   /**
-   * A session that remembers this many bytes of responses takes only its first unanswered request. The limit is checked before a
-   * request runs, so a response of any size fits. The largest, for a forwarded Redis transaction, has less than 2 MiB.
+   * Once a session remembers this many bytes of responses, it accepts only its first unanswered request. The limit is
+   * checked before a request runs, so a response of any size fits. The largest response, to a forwarded Redis
+   * transaction, is under 2 MiB.
    */
   readonly sessionBytesMax: number;
-  /** The maximum number of `once` IDs of deleted counters that one entry removes. The remaining IDs have no effect. */
+  /**
+   * The maximum number of `once` IDs of deleted counters that one log entry removes. IDs that await removal are
+   * ignored.
+   */
   readonly idsRemoved: number;
   /**
    * The maximum number of expired rows of each kind that one entry removes, so that the first entry after a long pause

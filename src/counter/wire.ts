@@ -4,8 +4,8 @@
  * This hides two quirks of msgpackr:
  * - Without its native reader it drops a byte order mark at the beginning of longer strings, so that replicas would
  *   differ. Such strings are wrapped in an array, behind another character.
- * - It sets a property on the bytes that it reads, and returns views of a shared buffer. So it gets a view to read, and
- *   its output is copied.
+ * - It sets a property on the bytes that it reads, and returns views of a shared buffer. So msgpackr is given a
+ *   separate view of the input, and its output is copied.
  */
 
 import { Packr } from "msgpackr";
@@ -18,7 +18,7 @@ export class MalformedBytes extends Error {
 
 export type Wire = number | bigint | string | boolean | null | undefined | Uint8Array | readonly Wire[];
 
-// Records are off, because with them the bytes of a value would depend on the values packed before it.
+// msgpackr's record extension is off, because it would make the bytes of a value depend on the values packed before it.
 const packr: Packr = new Packr({ useRecords: false, structuredClone: false });
 
 const BYTE_ORDER_MARK = 0xfeff;
@@ -49,7 +49,7 @@ export function packWithItems(
   return bytes;
 }
 
-/** The shortest form for the length of an array, as in the specification of MessagePack. */
+/** Encodes the header of a MessagePack array of this length, in the shortest form. */
 function arrayHead(length: number): Uint8Array {
   if (length < 16) return Uint8Array.of(0x90 + length);
   if (length < 65_536) return Uint8Array.of(0xdc, length >> 8, length & 255);
@@ -76,12 +76,12 @@ export function wireInt64(value: bigint): number | bigint {
   return Number.isSafeInteger(small) ? small : value;
 }
 
-/** The string must not contain lone surrogates. */
+/** Prepares a string for packing, protecting a leading byte order mark. The string must not contain lone surrogates. */
 export function wireString(value: string): Wire {
   return value.charCodeAt(0) === BYTE_ORDER_MARK ? [`=${value}`] : value;
 }
 
-/** Drops `undefined` at the end of the list, and writes others as null. */
+/** Drops trailing `undefined` values, and replaces any other `undefined` with null. */
 export function wireTuple(values: readonly Wire[]): Wire {
   let length = values.length;
   while (length > 0 && values[length - 1] === undefined) length--;

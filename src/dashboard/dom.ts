@@ -3,9 +3,10 @@
 export type Child = Node | string | number | undefined | false;
 
 /**
- * HTML attributes by name. A function is added as an event listener (`onclick`), true sets an attribute without a
- * value, and undefined or false omits it. The page's Content Security Policy forbids `style`: use {@link
- * setCssVariables}.
+ * HTML attributes by name. A function is added as an event listener (`onclick`). The value true sets an attribute
+ * without a value, and undefined or false omits the attribute.
+ *
+ * The page's Content Security Policy forbids `style`, so use {@link setCssVariables} instead.
  */
 export type Attributes = Readonly<
   Record<string, string | number | boolean | undefined | ((event: Event) => void)>

@@ -3,8 +3,8 @@
 import type { ClusterView } from "./model/view.ts";
 
 /**
- * The panels' read-only access to the view. Listeners are called at most once per animation frame, and only while the
- * page is visible. A panel that animates something requests its own frames, and stops when nothing moves.
+ * The panels' read-only access to the latest `ClusterView`. Listeners are called at most once per animation frame, and
+ * only while the page is visible. A panel with an animation requests its own frames, and stops when nothing moves.
  */
 export interface ClusterStore {
   get(): ClusterView;

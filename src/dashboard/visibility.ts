@@ -1,6 +1,6 @@
 /**
- * Detects hidden pages. A browser allows only a few connections to each node and shares them among all tabs, so a
- * hidden page should close its own.
+ * Detects when the page is hidden. A browser allows only a few connections to each node and shares them among all tabs,
+ * so a hidden page should close its connections.
  */
 
 /**

@@ -9,9 +9,9 @@ export interface LocalNode {
   readonly api: string;
   readonly state: LocalNodeState;
   readonly pid?: number;
-  /** The time until the launcher restarts the node, ms. */
+  /** The time until the local cluster's launcher restarts this stopped node, ms. */
   readonly backInMs?: number;
-  /** The node that this one replaces, and the progress of the replacement. */
+  /** For a replacement node: the ID of the node that it replaces, and a text that describes its progress. */
   readonly replaces?: string;
   readonly progress?: string;
 }
@@ -119,12 +119,12 @@ export class Control {
     this.#address = address;
   }
 
-  /** @throws {ControlError} (rejects) */
+  /** Fetches the state of the local cluster's nodes and links. Rejects with a {@link ControlError}. */
   async state(): Promise<LocalState> {
     return (await this.#request({ method: "GET", path: "/v1/local" }, STATE_TIMEOUT_MS)) as LocalState;
   }
 
-  /** @throws {ControlError} (rejects) */
+  /** Performs an action, such as killing a node. Rejects with a {@link ControlError}. */
   async act(action: ChaosAction): Promise<ActionResult> {
     const json = (await this.#request(toRequest(action), ACTION_TIMEOUT_MS)) as Readonly<
       Record<string, unknown>

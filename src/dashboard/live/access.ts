@@ -11,20 +11,17 @@ export interface AccessView {
   readonly state: "open" | "required" | "signedIn" | undefined;
   /** Whether a node has rejected a request because the token is missing or unknown. */
   readonly refused: boolean;
-  /** Whether the last token has expired or was revoked. */
+  /** Whether the token that the user entered has since expired or been revoked. */
   readonly tokenExpired: boolean;
   /** Whether the page lacks the permission to read the nodes' status. */
   readonly statusDenied: boolean;
   /** Whether some counters may be read without a token. */
   readonly canReadCounters: boolean;
-  /**
-   * Whether the node is reachable from other machines. Nodes report this only to operators, or to everyone while
-   * access is open.
-   */
+  /** Whether the node is reachable from other machines. If tokens are required, nodes report this only to operators. */
   readonly beyondLoopback: boolean;
   /**
-   * The control server that injects faults into a local cluster. Undefined if there is none, or the page may not use
-   * it.
+   * The control server that injects faults into a local cluster. Undefined if there is none, or if the page lacks the
+   * permission to use it.
    */
   readonly control: ControlAddress | undefined;
 }
@@ -81,8 +78,9 @@ export class Access {
   }
 
   /**
-   * Resolves when a rejected request should be retried. If the node did not know the page's token, that is after a
-   * short delay, because a partitioned node may not have the token yet. Otherwise it is after the next sign-in.
+   * Resolves when a rejected request should be retried. If the node did not know the page's token, resolves after a
+   * short delay, because a partitioned node may not have received the token yet. Otherwise resolves after the next
+   * sign-in.
    */
   afterRefusal({ code }: Refused): Promise<void> {
     return code === "TOKEN_REQUIRED" && this.#token !== undefined
@@ -134,8 +132,8 @@ export class Access {
   }
 
   /**
-   * Handles a 401 response. A partitioned node may not know the token yet, so the token is checked again, preferably
-   * with the leader, before it is discarded.
+   * Handles a 401 response. A partitioned node may not know the token yet, so the page checks the token again,
+   * preferably with the leader, before discarding it.
    */
   async #onUnauthorized(token: string | undefined): Promise<void> {
     if (token === undefined) {

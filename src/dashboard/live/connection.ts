@@ -8,14 +8,20 @@ import { type Access, isDenied } from "./access.ts";
 
 /** The interval at which each node sends a status snapshot, ms. */
 const SNAPSHOT_INTERVAL_MS = 250;
-/** The view is rebuilt at least this often, ms, because the ages in it change even when no event arrives. */
+/**
+ * The `ClusterView` is rebuilt at least this often, ms, because it contains ages that change even when no event
+ * arrives.
+ */
 const REFRESH_MS = 500;
-/** Events that arrive within this many ms are batched into one update of the view. This is one frame at 60 Hz. */
+/** Events that arrive within this many ms cause only one update of the page. This is one frame at 60 Hz. */
 const BATCH_DELAY_MS = 16;
 /** The delay before reconnecting a broken stream, ms. It doubles up to the maximum. */
 const RECONNECT_MS_MIN = 250;
 const RECONNECT_MS_MAX = 2_000;
-/** A stream is reopened after this many ms without an event, because the sockets of a paused process stay open. */
+/**
+ * A stream is reopened after this many ms without an event. A paused node keeps its sockets open, so silence is the
+ * only sign.
+ */
 const SILENT_MS = 5_000;
 
 /** The event stream of one node. It reconnects until it is closed. */
@@ -61,7 +67,7 @@ class NodeStream {
           silenceMs: SILENT_MS,
           // The client waits longer with each attempt. Give up and start over, so that no attempt waits indefinitely.
           giveUpMs: SILENT_MS,
-          // Ignore the disconnect that the silence timeout causes, so that a paused node is not shown as dead.
+          // Ignore a disconnect that `silenceMs` caused, so that a paused node is not shown as dead.
           onConnection: ({ kind }) => {
             if (kind === "lost" && Date.now() - this.#lastEventAtMs < SILENT_MS) this.#onDisconnect();
           },
@@ -130,7 +136,7 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
     if (paused) model.resetWait(Date.now());
     store.set(model.view(Date.now()));
   };
-  // A new stream begins with hundreds of past events, so updates of the view are batched.
+  // A new stream begins with hundreds of past events, so calls of `update` are batched.
   const changed = (): void => {
     if (timer === undefined) timer = setTimeout(update, BATCH_DELAY_MS);
   };
@@ -153,7 +159,7 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
   });
   onHiddenChange((isHidden) => {
     paused = isHidden;
-    // Browsers throttle the timers of a hidden page, so `update` may not have reset the wait recently.
+    // Browsers throttle the timers of a hidden page, so `update` may not have called `resetWait` recently.
     model.resetWait(Date.now());
     changed();
   });

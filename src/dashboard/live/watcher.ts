@@ -33,8 +33,8 @@ export interface WatchContext {
 
 /**
  * Watches a key or a prefix until the returned function is called. The watch switches to another node if its node is
- * silent or partitioned, or has lost the leadership while the leader is preferred. The connection to such a node may
- * stay open without delivering any data.
+ * silent or partitioned, because the connection to such a node may stay open without delivering data. With `prefer:
+ * "leader"`, it also switches when its node loses the leadership.
  */
 export function keepWatching(
   { store, writer, prefer }: WatchContext,
@@ -44,7 +44,9 @@ export function keepWatching(
   const stopped = new AbortController();
   let current = new AbortController();
   let nodeUrl: string | undefined;
-  /** The client of the current watch. It may not know the nodes that the page has discovered since it was created. */
+  /**
+   * The client that the current watch uses. It may lack nodes that the page discovered after the client was created.
+   */
   let client: RaftallyClient | undefined;
   /** Whether the watch has caught up with the node at `nodeUrl`. */
   let upToDate = false;
@@ -126,8 +128,8 @@ export function keepWatching(
 }
 
 /**
- * If the watch was denied, waits until it is worth retrying. Any other error means that the watch was aborted or that
- * no node could serve it, and the caller simply restarts it.
+ * If `error` is a permission error, waits until the watch is worth retrying. Any other error means that the watch was
+ * aborted or that no node could serve it, and the caller simply restarts the watch.
  */
 async function waitForToken(error: unknown, listener: WatchListener, writer: Writer): Promise<void> {
   if (!isDenied(error)) return;
@@ -139,7 +141,7 @@ function hasUsableNode(view: ClusterView, prefer: Preference): boolean {
   return view.nodes.some(({ url, fresh }) => fresh && isUsable(view, url, prefer));
 }
 
-/** Whether the node at `url` has current data. A node that is missing from the view counts as usable. */
+/** Whether the node at `url` has current data. A node that the page knows nothing about counts as usable. */
 function isUsable({ nodes, leader }: ClusterView, url: string, prefer: Preference): boolean {
   const node = nodes.find((candidate) => candidate.url === url);
   if (node === undefined) return true;

@@ -5,7 +5,7 @@ import { type ClusterView, currentClusterId } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 import type { Access } from "./access.ts";
 
-/** The outcome of a click. */
+/** The outcome of a click on an increment button. */
 export type ClickResult =
   | {
       readonly kind: "counted";
@@ -36,8 +36,8 @@ export interface ClickTotals {
   /** Retried clicks whose first attempt had counted. Without an idempotency key they would have counted twice. */
   readonly replayed: number;
   /**
-   * Responses that had the same revision as an earlier response. Each would mean a lost increment, so this must stay
-   * 0.
+   * The number of responses that had the same revision as an earlier response. Each would mean a lost increment, so
+   * this must stay 0.
    */
   readonly sameRevision: number;
 }
@@ -46,7 +46,10 @@ export interface ClickTotals {
 const CLICK_TIMEOUT_MS = 30_000;
 /** The number of retries while the outcome is unknown. */
 const RETRIES_MAX = 4;
-/** The number of recent revisions kept to detect duplicates. Duplicates would arrive close together. */
+/**
+ * How many recent revisions are kept, to detect two responses with the same revision. Such responses would arrive close
+ * together.
+ */
 const REVISIONS_MAX = 20_000;
 
 /** The attempts of one click. */
@@ -62,7 +65,8 @@ export class Writer {
   readonly #clients = new Map<Preference, { readonly order: string; readonly client: RaftallyClient }>();
   readonly #attempts = new Map<string, Attempts>();
   /**
-   * The revisions of recent responses, each combined with the cluster ID, because another cluster reuses the numbers.
+   * The revisions of recent responses. Each is stored with the cluster ID, because a new cluster at the same URLs would
+   * reuse the same revisions.
    */
   readonly #revisions = new Set<string>();
   readonly #listeners = new Set<(result: ClickResult) => void>();
@@ -97,9 +101,9 @@ export class Writer {
   }
 
   /**
-   * Returns a client that tries the leader or a follower first. A client's order of nodes is fixed, so a new client
-   * is created when the roles change. The page cannot rely on redirects, because it cannot follow them to another
-   * origin.
+   * Returns a client that tries the leader or a follower first. A client's order of nodes is fixed, so a new client is
+   * created when the roles change. The order matters because a browser cannot follow a node's redirect to the leader,
+   * which is another origin.
    */
   client(prefer: Preference = "leader"): RaftallyClient {
     const urls = rankUrls(this.#store.get(), prefer);
@@ -155,7 +159,7 @@ export class Writer {
       attempts,
     }: { readonly key: string; readonly by: bigint; readonly ms: number; readonly attempts: Attempts },
   ): ClickResult {
-    // A node that forwards the write may have retried it too. The page sees that only in `replayed`.
+    // A node that forwards the write to the leader may have retried it too. Only `replayed` reveals such a retry.
     const retries = Math.max(attempts.count - 1, done.replayed ? 1 : 0);
     const change = `${done.revision} ${currentClusterId(this.#store.get())}`;
     const isDuplicate = this.#revisions.has(change);

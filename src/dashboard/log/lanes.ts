@@ -1,9 +1,9 @@
-/** Aligns the latest log entries of all nodes by index. */
+/** Builds the data for the log panel: one lane (row) per node, with the latest log entries aligned by index. */
 
 import { formatInteger } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";
 
-/** The progress of an entry on a node. Each state includes the previous ones. */
+/** The progress of a log entry on a node. `stable` means written to disk. Each state implies the previous ones. */
 type EntryState = "appended" | "stable" | "committed" | "applied";
 
 export interface LogCell {
@@ -41,7 +41,9 @@ export interface Lane {
    * The last column that the newest Raft snapshot covers. Undefined if that column is outside the displayed range.
    */
   readonly snapshotColumn: number | undefined;
-  /** How many entries before the displayed range this log ends. It is 0 if any part of the log is displayed. */
+  /**
+   * How many entries lie between the end of this log and the displayed range. 0 if any part of the log is displayed.
+   */
   readonly offLeft: number;
   /** The number of entries that the longest log has and this one lacks. */
   readonly behind: number;

@@ -34,7 +34,7 @@ interface Connection {
   readonly brokeAtMs: number | undefined;
 }
 
-/** An fsync duration is kept for this many ms, which is how long the page reports a slow fsync. */
+/** An fsync duration is kept for this many ms, so a warning about a slow fsync stays visible for that long. */
 const FSYNC_MEMORY_MS = 5_000;
 /** A node that is no longer a member is forgotten after it has been silent for this many ms. */
 const FORMER_NODE_MS = 60_000;
@@ -51,7 +51,7 @@ export class ClusterModel {
   readonly #known = new Map<string, KnownNode>();
   readonly #connections = new Map<string, Connection>();
   #configuration: PictureConfiguration | undefined;
-  /** The commit indexes seen in the last {@link BEHIND_MS}, and the last index before that. The newest comes last. */
+  /** The commit indexes seen within the last {@link BEHIND_MS}, preceded by the latest older one. Newest last. */
   #commits: { readonly atMs: number; readonly commit: number }[] = [];
   #promiseTracker: PromiseTracker = new PromiseTracker();
   #events: readonly FeedEvent[] = [];
@@ -78,8 +78,8 @@ export class ClusterModel {
   }
 
   /**
-   * Restarts the wait for a first response. Call it while the streams are closed, when silence does not mean that
-   * nodes are down.
+   * Restarts the grace period before the page reports that no node responds. Call this while the streams are closed,
+   * because silence then does not mean that nodes are down.
    */
   resetWait(nowMs: number): void {
     this.#listeningSinceMs = nowMs;

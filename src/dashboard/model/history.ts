@@ -41,8 +41,8 @@ export class History {
   readonly #seen = new Map<string, number>();
 
   /**
-   * Records latencies and leader changes. Call this for every view, because each status snapshot covers only its own
-   * interval.
+   * Records latencies and leader changes. Call this on every update of the `ClusterView`, because each status snapshot
+   * has only the latencies since the previous snapshot.
    */
   observe({ nodes, leader, nowMs }: ClusterView): void {
     for (const { id, statusSnapshot, snapshotCount, fresh } of nodes) {

@@ -14,7 +14,7 @@ export interface Note {
 type NotedView = Pick<ClusterView, "nodes" | "configuration" | "leader">;
 
 /**
- * A node has this many ms for its first response before it is reported as down, unless a peer cannot reach it either.
+ * A node that has never responded is reported as down after this many ms, or sooner if a peer cannot reach it either.
  */
 const FIRST_RESPONSE_MS = 4_000;
 /** A disk is slow if its recent fsyncs took longer than this, ms. */
@@ -52,7 +52,7 @@ function absenceNotes(node: ViewedNode, nodes: readonly ViewedNode[]): readonly 
     servedPage && rest.length > 0
       ? `${id}, which served this page, does not answer${since}. The page continues with ${formatList(rest)}.`
       : `${id} does not answer${since}.`;
-  // A node that is being removed may shut down as soon as it learns of that, so its absence is not serious.
+  // A node may shut down as soon as it learns that it is being removed, so its absence is not serious.
   return [{ text, serious: membership !== "leaving", concerns }];
 }
 
@@ -66,7 +66,7 @@ function isStillConnecting({
 }: ViewedNode): boolean {
   if (statusSnapshot !== undefined || sinceFirstAttemptMs >= FIRST_RESPONSE_MS || link === "blocked")
     return false;
-  // Peers list a new learner before they have connected to it, so their reports that it is unreachable are ignored.
+  // A new learner is listed as unreachable until its peers have connected to it, so ignore such reports for learners.
   return missedBy.length === 0 || membership === "learner";
 }
 
@@ -223,8 +223,7 @@ function membershipNotes({ nodes, configuration, leader }: NotedView): readonly 
 }
 
 /**
- * The number of entries that a learner is behind, according to the learner, or to the leader if the learner is
- * silent.
+ * How many entries a learner is behind. Uses the learner's own status, or the leader's if the learner does not respond.
  */
 function learnerLag(
   id: string,

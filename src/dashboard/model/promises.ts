@@ -10,8 +10,8 @@ interface NodeTotals {
   /** The changes that were acknowledged long enough ago that the node must have applied them. */
   readonly settled: number;
   /**
-   * How far the node's revision has advanced. It advances by one for each change of a counter, whichever node
-   * acknowledged it.
+   * How far the node's revision has advanced since its process started. Each change to a counter advances the revision
+   * by one, no matter which node acknowledged the change.
    */
   readonly applied: number;
 }
@@ -33,8 +33,8 @@ export interface Promises {
 }
 
 /**
- * The grace period for applying an acknowledged change, ms. Plain adds are acknowledged just before they are applied,
- * and a new leader first has to apply its log.
+ * The grace period for applying an acknowledged change, ms. It is needed because simple increments are acknowledged
+ * just before they are applied, and because a new leader first has to apply its log.
  */
 const SETTLE_MS = 3_000;
 
@@ -134,8 +134,8 @@ export class PromiseTracker {
   }
 
   /**
-   * The number of acknowledged changes that the leader's revision does not account for. They count only after being
-   * missing for `SETTLE_MS`, because the status snapshots of different nodes are not taken at the same time.
+   * The number of acknowledged changes that the leader's revision does not account for. A shortfall is reported only
+   * once it has lasted for `SETTLE_MS`, because the status snapshots of different nodes are not taken at the same time.
    */
   #missing(acknowledged: number, leaderRevision: number | undefined, nowMs: number): number {
     const missing =
@@ -165,9 +165,9 @@ function isSameProcess(
 }
 
 /**
- * The number of changes that the process must have applied by now, because it had already acknowledged them in the
- * earlier snapshot `before`. Returns 0 if the process went silent in between. Its changes are then checked only
- * against the leader's revision.
+ * The number of changes that a node process must have applied by now: those that it had acknowledged by the earlier
+ * status snapshot `before`. Returns 0 if the process stopped reporting soon after `before`. Its changes are then
+ * checked only against the leader's revision.
  */
 function settledChanges(counts: ProcessCounts, before: ProcessCounts | undefined): number {
   if (before === undefined || counts.uptimeMs - before.uptimeMs < SETTLE_MS / 2) return 0;

@@ -30,7 +30,7 @@ export function judge(facts: Facts): Verdict {
   }
 }
 
-/** A verdict under construction, in which each note still lists the nodes that it is about. */
+/** A health summary under construction, in which each note still lists the nodes that it is about. */
 interface Draft {
   readonly kind: VerdictKind;
   readonly tone: Tone;

@@ -27,7 +27,8 @@ export interface ViewedNode extends ObservedNode {
   /** The URL that the page uses for this node, without a trailing slash. */
   readonly url: string;
   /**
-   * `joining` and `leaving`: the node votes in only one half of a joint configuration. `outside`: it is not a member.
+   * The node's role in the configuration. During a membership change, a `joining` node is only among the new voters,
+   * and a `leaving` node only among the old voters. An `outside` node is not a member.
    */
   readonly membership: MemberRole;
   readonly link: LinkState;

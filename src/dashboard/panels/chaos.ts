@@ -22,8 +22,8 @@ const POLL_MS = 1_000;
 const HISTORY_MAX = 8;
 
 /**
- * Shows the chaos card while the page may inject faults. That needs a local cluster, and an operator token if tokens
- * are required.
+ * Shows the fault injection panel while the page may use it. This needs a local cluster and, if tokens are required, an
+ * operator token.
  */
 export function mountChaos(root: HTMLElement, store: ClusterStore, access: Access): void {
   let shown: ControlAddress | undefined;

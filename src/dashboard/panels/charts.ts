@@ -250,7 +250,7 @@ function labelFits(x: number, { bbox }: uPlot): boolean {
   return x >= 0 && x <= bbox.width / devicePixelRatio - CLOCK_WIDTH / 2;
 }
 
-/** The upper end of the axis: slightly above the highest value, with a minimum so that noise does not look large. */
+/** The upper end of the y axis: slightly above the highest value, and at least 1 so that noise does not look large. */
 function ceiling(max: number | null): number {
   return Math.max((max ?? 0) * 1.15, 1);
 }

@@ -11,21 +11,21 @@ import type { ClusterStore } from "../store.ts";
 const DEFAULT_KEY = "visits";
 const STORAGE_KEY = "raftally-counter";
 /**
- * The number of concurrent writes in "Hammer" mode. A browser opens at most six connections to a node, and streams
- * use three.
+ * The number of concurrent writes in "Hammer" mode, which increments continuously. A browser opens at most six
+ * connections to a node, and the page's event streams use three.
  */
 const HAMMERS = 3;
 /** "Hammer" mode, which increments continuously, stops automatically after this many ms. */
 const HAMMER_MS = 120_000;
 /** The number of bars in the chart of recent click latencies. */
 const BARS = 48;
-/** The latencies at the lowest and the highest bar, ms. The scale between them is logarithmic. */
+/** The latencies that the shortest and the tallest bar represent, ms. The scale between them is logarithmic. */
 const BAR_MS_MIN = 0.5;
 const BAR_MS_MAX = 5_000;
 const RATE_MS = 3_000;
 /**
- * The value is shown as stale after this many ms without a live watch. The delay hides a quick switch to another
- * node.
+ * The counter's value is shown as stale after this many ms without a live watch. The delay avoids a flicker when the
+ * watch switches to another node.
  */
 const STALE_MS = 800;
 
@@ -66,7 +66,7 @@ class Panel implements CounterPanel {
   #nextBar = 0;
   #last: ClickResult | undefined;
   #frame = 0;
-  /** The values of the last seconds, from which the rate is computed. */
+  /** The counter's values over the last few seconds, from which its rate of change is computed. */
   #history: { readonly atMs: number; readonly value: bigint }[] = [];
   readonly close: () => void;
 
@@ -185,7 +185,7 @@ class Panel implements CounterPanel {
     const incrementLoop = async (): Promise<void> => {
       while (on) {
         const result = await this.#writer.increment(this.#key, 1n);
-        // An immediate failure must not be retried thousands of times a second.
+        // Pause after a failure, or an immediate error would be retried thousands of times a second.
         if (result.kind === "failed") await new Promise((resolve) => setTimeout(resolve, 500));
       }
     };
@@ -287,9 +287,7 @@ class Panel implements CounterPanel {
     );
   }
 
-  /**
-   * Returns false if the page may not read the nodes' status, because it then cannot know whether there is a leader.
-   */
+  /** Whether the cluster is known to have no leader. False if the page may not read the nodes' status. */
   #isLeaderless(): boolean {
     const { nodes, leader } = this.#store.get();
     return nodes.length > 0 && leader === undefined;

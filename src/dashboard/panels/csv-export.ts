@@ -5,7 +5,7 @@ import type { Counter, ListOptions, RaftallyClient } from "../../client/index.ts
 import { h, setText } from "../dom.ts";
 import { formatInteger } from "../format.ts";
 
-/** A larger export would need too much memory in the browser. */
+/** The maximum number of rows to export. More would need too much memory in the browser. */
 const ROWS_MAX = 100_000;
 const READ_TIMEOUT_MS = 10_000;
 

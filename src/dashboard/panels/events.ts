@@ -5,7 +5,7 @@ import { formatTime, nodeHue } from "../format.ts";
 import type { ClusterView, FeedEvent } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
-/** Groups of kinds that are filtered together. */
+/** The filter buttons, and the kinds of events that each one shows or hides. */
 const GROUPS: readonly { readonly name: string; readonly kinds: readonly string[] }[] = [
   { name: "Elections", kinds: ["election", "role", "leader"] },
   { name: "Membership", kinds: ["configuration", "started", "stopping"] },

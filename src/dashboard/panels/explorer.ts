@@ -1,6 +1,6 @@
 /**
- * Lists the counters as a tree with sums, sorted by value, or filtered by a pattern. Values update live, and each
- * counter can be incremented.
+ * Lists the counters in one of three ways: as a tree with sums, sorted by value, or filtered by a pattern. Values
+ * update live, and each counter can be incremented.
  */
 
 import { visible } from "../../base/index.ts";
@@ -17,7 +17,7 @@ import { saveButton } from "./csv-export.ts";
 /** While counters change, the list and its sums are reloaded at most once in this many ms. */
 const REFRESH_MS = 2_000;
 const ROWS_MAX = 50;
-/** The maximum number of values from the watch that are kept until the next reload. */
+/** The maximum number of counter values from the watch stream that are kept between two reloads of the list. */
 const LIVE_MAX = 2_000;
 const READ_TIMEOUT_MS = 4_000;
 
@@ -174,13 +174,15 @@ class Explorer {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     clearTimeout(this.#countdownTimer);
-    // Close the watch while the panel is off screen. It costs the node some work, and the browser one of its few
+    // Close the watch while the panel is off screen. A watch puts load on the node, and uses one of the browser's few
     // connections.
     this.#stopWatch?.();
     this.#stopWatch = undefined;
   }
 
-  /** Records a change of a counter. Its own value is shown immediately, and the sums are read again later. */
+  /**
+   * Records a change to a counter. The counter's new value is shown immediately, and the group sums are reloaded later.
+   */
   change(key: string, value: bigint | undefined): void {
     if (value === undefined) this.#live.delete(key);
     else this.#live.set(key, value);
@@ -307,8 +309,8 @@ class Explorer {
   }
 
   /**
-   * Whether all ancestors of this group are expanded. Ancestors above a permitted prefix are not displayed, and do
-   * not count.
+   * Whether all ancestors of this group are expanded. If the token may read only certain prefixes, ancestors above
+   * those prefixes are not displayed and are ignored.
    */
   #isShown(prefix: string): boolean {
     const root = this.#roots.find((start) => prefix.startsWith(start));

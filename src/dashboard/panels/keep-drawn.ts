@@ -4,8 +4,8 @@ import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
 /**
- * Calls `draw` whenever the view or the size of `root` changes.
- * @returns a function that stops this and empties `root`.
+ * Calls `draw` whenever the cluster's state or the size of `root` changes.
+ * @returns a function that stops the redrawing and empties `root`.
  */
 export function keepDrawn(
   root: HTMLElement,

@@ -15,7 +15,7 @@ const COLUMN_WIDTH_MAX = 34;
 const CELL_HEIGHT = 24;
 /** The height of the term labels below the cells, px. */
 const RUN_HEIGHT = 17;
-/** A term that spans fewer columns than this is labelled "7" instead of "term 7". */
+/** A term that spans fewer columns than this gets a short label, such as "7" instead of "term 7". */
 const RUN_LABEL_COLUMNS = 4;
 /** The number of colours that successive terms cycle through. */
 const TINTS = 6;
@@ -139,7 +139,10 @@ function drawCells(parent: Element, lane: Lane, { step }: Grid): void {
   });
 }
 
-/** A line at the bottom marks a committed entry, and a tick an applied one. */
+/**
+ * The SVG path for an entry's state: a line if it is committed, a tick if it is applied, and a cross if it will be
+ * overwritten.
+ */
 function markPath(cell: LogCell, step: number): string {
   const x = step / 2;
   if (cell.conflict) return `M${x - 3},8 l6,8 M${x + 3},8 l-6,8`;

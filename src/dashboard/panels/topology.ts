@@ -21,7 +21,10 @@ import { keepDrawn } from "./keep-drawn.ts";
 
 /** In a cluster with more nodes than this, only the leader's links and cut links have labels. */
 const LABELLED_NODES_MAX = 4;
-/** Dots travel this many px to the right of a link, so that the two directions do not overlap. */
+/**
+ * The dots that represent messages travel this many px to the right of a link, so that the two directions do not
+ * overlap.
+ */
 const DIRECTION_OFFSET = 5;
 
 /** Mounts the cluster diagram in `root`. @returns a function that unmounts it. */
@@ -53,8 +56,8 @@ class TopologyDiagram {
   });
   readonly #edges = svg("g", { "aria-hidden": "true" });
   /**
-   * The dots are on a canvas behind the SVG, because an animation inside an SVG repaints the whole SVG in every
-   * frame.
+   * The message dots are drawn on a canvas behind the SVG, because an animation inside an SVG repaints the whole SVG in
+   * every frame.
    */
   readonly #dots = new DotCanvas();
   readonly #labels = svg("g", { "aria-hidden": "true" });
@@ -83,7 +86,10 @@ class TopologyDiagram {
     );
   }
 
-  /** @param rates messages per second by "from to", which are shown as numbers if animations are off. */
+  /**
+   * @param rates messages per second, keyed by "sender recipient". Given only if animations are off, and shown as
+   * numbers.
+   */
   draw(scene: Scene, rates: ReadonlyMap<string, number> | undefined): void {
     const layout = layOut(scene.nodes.length, this.#root.clientWidth);
     this.#layout = layout;

@@ -5,7 +5,7 @@ import { formatList } from "../format.ts";
 import type { ClusterView, Tone } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
-/** An icon for each tone, so that colour is never the only distinction. The paths use a 24 by 24 grid. */
+/** An icon for each severity, so that colour is never the only distinction. The SVG paths use a 24 by 24 grid. */
 const SHAPES: Readonly<Record<Tone, string>> = {
   good: "M5 12.5 10 17.5 19.5 7",
   busy: "M12 3.5a8.5 8.5 0 1 1-8.5 8.5",
@@ -91,8 +91,8 @@ function showMeter(
 }
 
 /**
- * The screen reader announcement for when the node that served the page goes down. Unlike the visible note, it omits
- * the elapsed time, which would be announced every second.
+ * The text that screen readers announce when the node that served the page goes down. Unlike the visible note, it omits
+ * the elapsed time, because a changing text would be announced again every second.
  */
 function awayText({ home, nodes }: ClusterView): string {
   const others = nodes.filter(({ fresh, servedPage }) => fresh && !servedPage).map(({ id }) => id);

@@ -31,8 +31,8 @@ export class DotAnimation {
   #dots: readonly (DotRoute & { readonly startMs: number })[] = [];
 
   /**
-   * Adds dots up to {@link DOTS_MAX}. The earliest dots are taken first, so that one node's messages do not crowd out
-   * the others.
+   * Adds dots until there are {@link DOTS_MAX}. Dots with the shortest delay are added first, so that one node's
+   * messages do not crowd out those of other nodes.
    */
   add(routes: readonly DotRoute[], nowMs: number): void {
     const sorted = routes.toSorted((a, b) => a.delayMs - b.delayMs);

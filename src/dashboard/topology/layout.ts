@@ -8,13 +8,13 @@ export interface Point {
 export interface Layout {
   readonly width: number;
   readonly height: number;
-  /** The radius of a node's shape, without its ring. */
+  /** The radius of a node's shape, without the ring that shows its election timer. */
   readonly radius: number;
   readonly positions: readonly NodePosition[];
 }
 
 export interface NodePosition extends Point {
-  /** Whether the label goes above the node, to keep it clear of the edges. */
+  /** Whether the label goes above the node, to keep it clear of the lines between nodes. */
   readonly labelAbove: boolean;
 }
 
@@ -38,7 +38,7 @@ export function layOut(count: number, available: number): Layout {
   const angles = Array.from({ length: count }, (_, index) =>
     count === 2 ? Math.PI * (1 + index) : (2 * Math.PI * index) / count - Math.PI / 2,
   );
-  // Stretch the ring so that the nodes use the full height, for example in a triangle of three.
+  // Stretch the layout vertically so that the nodes use the full height. Three nodes on a circle would not.
   const heights = angles.map((angle) => (count <= 2 ? 0 : Math.sin(angle)));
   const [highest, lowest] = [Math.min(0, ...heights), Math.max(0, ...heights)];
   const down = Math.max(0, height / 2 - room);
@@ -67,8 +67,8 @@ export function labelPosition(from: number, to: number, count: number): number {
 }
 
 /**
- * The visible part of an edge, which ends `gap` pixels from the centre of each node. It is shifted `offset` pixels to
- * the right of its direction, so that the two directions do not overlap.
+ * The visible part of the line between two nodes, which ends `gap` pixels from the centre of each. The line is shifted
+ * `offset` pixels to the right, looking from `from` to `to`, so that opposite directions do not overlap.
  */
 export function edgeSegment(from: Point, to: Point, gap: number, offset = 0): readonly [Point, Point] {
   const [dx, dy] = [to.x - from.x, to.y - from.y];

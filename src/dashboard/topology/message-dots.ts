@@ -21,7 +21,7 @@ export type Rates = ReadonlyMap<string, number>;
 
 /** The maximum number of dots for each message kind and direction in one status snapshot. */
 const PER_KIND_MAX = 3;
-/** The dots of one status snapshot start evenly over this many ms. */
+/** The start times of the dots from one status snapshot are spread evenly over this many ms. */
 const WINDOW_MS = 250;
 
 const CATEGORIES: Readonly<Record<string, MessageCategory>> = {
@@ -48,7 +48,7 @@ interface SeenSnapshot {
   readonly atMs: number;
 }
 
-/** Finds the messages that are new since the last call. */
+/** Turns the messages in each new status snapshot into dots and message rates. */
 export class MessageTraffic {
   readonly #seen = new Map<string, SeenSnapshot>();
   readonly #rates = new Map<string, number>();
@@ -93,8 +93,9 @@ export class MessageTraffic {
 }
 
 /**
- * Creates at most {@link PER_KIND_MAX} dots, spread evenly over {@link WINDOW_MS}. Responses start half a step later.
- * So do heartbeats, which would otherwise hide the appends sent at the same time.
+ * Creates at most {@link PER_KIND_MAX} dots, spread evenly over {@link WINDOW_MS}. Dots for responses and heartbeats
+ * are delayed by half the interval between dots. Without the delay, heartbeats would hide the appends sent at the same
+ * time.
  */
 function sample(
   route: Pick<MessageDot, "from" | "to" | "lost">,
