@@ -267,7 +267,7 @@ function decodeItem(value: unknown): Item {
   if (tag !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
   const by = wire.decodeInt64(second);
   const count = wire.decodeCount(third);
-  if (by === 0n || count === 0) throw new MalformedBytes("a run adds something at least idempotency");
+  if (by === 0n || count === 0) throw new MalformedBytes("a run adds something at least once");
   return { kind: "run", key: wire.decodeString(first), by, count };
 }
 
@@ -523,12 +523,12 @@ function decodeSet([key, value, expected]: readonly unknown[]): SetValue {
 
 function decodeSetWithExpiry(fields: readonly unknown[]): SetValue {
   const expiry = wire.decodeOptional(fields[3], decodeExpiry);
-  const confirms = fields[4] === true;
-  if (expiry === undefined && !confirms) throw new MalformedBytes("a set that gives an end has one");
+  const keepsExpiry = fields[4] === true;
+  if (expiry === undefined && !keepsExpiry) throw new MalformedBytes("a set that gives an end has one");
   return {
     ...decodeSet(fields),
     ...(expiry === undefined ? {} : { expiry }),
-    ...(confirms ? { keepExpiry: true } : {}),
+    ...(keepsExpiry ? { keepExpiry: true } : {}),
   };
 }
 

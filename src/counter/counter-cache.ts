@@ -150,8 +150,6 @@ class Generation {
 
 /** Picks a shard from the last two characters of the key and its middle one, because most keys differ at the end. */
 function shardOf(key: string): number {
-  const expiry = key.length - 1;
-  return (
-    (key.charCodeAt(expiry) + 10 * key.charCodeAt(expiry - 1) + 7 * key.charCodeAt(expiry >> 1)) % SHARDS
-  );
+  const last = key.length - 1;
+  return (key.charCodeAt(last) + 10 * key.charCodeAt(last - 1) + 7 * key.charCodeAt(last >> 1)) % SHARDS;
 }

@@ -83,8 +83,8 @@ export function idSetName(key: string, row: ExpiryRow | undefined): string {
 
 /** The key of the counter that owns this set of IDs. */
 export function ownerOf(set: string): string {
-  const expiry = set.indexOf(SEPARATOR);
-  return expiry === -1 ? set : set.slice(0, expiry);
+  const separator = set.indexOf(SEPARATOR);
+  return separator === -1 ? set : set.slice(0, separator);
 }
 
 function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {

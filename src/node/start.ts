@@ -413,11 +413,13 @@ export const LATE_MS = 30_000;
 
 /**
  * The bootstrap of a new cluster. No node votes before it has connected to every initial member once.
- * ¶ A majority is not enough, because a vote is safe only as long as the disk that stores it survives. Each node
+ *
+ * A majority is not enough, because a vote is safe only as long as the disk that stores it survives. Each node
  * records a peer's incarnation (the random ID of the peer's data directory) before completing the handshake, and then
  * accepts no other incarnation under the same node ID. A member whose disk is wiped later is thus refused by all peers,
  * and cannot vote twice in one term.
- * ¶ The node also listens for `listenMs`, in case the cluster already exists. If all initial members were wiped, they
+ *
+ * The node also listens for `listenMs`, in case the cluster already exists. If all initial members were wiped, they
  * would accept each other as new. Members that joined later would still be running, and would reject the wiped nodes on
  * connecting to them.
  */

@@ -1,6 +1,7 @@
 /**
  * Pure functions for the quorums of a configuration, and for the steps from one configuration to the next (§6).
- * ¶ A change of voters takes two steps. The first creates a joint configuration with two halves: the new `voters` and
+ *
+ * A change of voters takes two steps. The first creates a joint configuration with two halves: the new `voters` and
  * the old, `outgoing` voters. Decisions then need a majority of each half. The second step, `leaveJoint`, drops the old
  * voters.
  */

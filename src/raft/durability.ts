@@ -31,7 +31,8 @@ interface Outstanding {
 /**
  * Turns changes in memory into numbered disk writes, and tracks which writes are durable. Writes become durable in
  * order (P1).
- * ¶ An index counts as durable only when the write that contains its current entry has completed. An older write proves
+ *
+ * An index counts as durable only when the write that contains its current entry has completed. An older write proves
  * nothing if its entries have since been truncated and replaced (T20).
  */
 export class DurabilityTracker {

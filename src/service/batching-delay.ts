@@ -1,11 +1,13 @@
 /**
  * Group commit under load: decides when the waiting writes are sent as the next bundle (batch of writes).
- * ¶ A bundle usually becomes one log entry, and an entry with sixty increments costs a node about as much as an entry
+ *
+ * A bundle usually becomes one log entry, and an entry with sixty increments costs a node about as much as an entry
  * with one. Without a delay, concurrent callers split into two groups: one group's entry is in flight while the other
  * group's writes queue up. So after a large bundle, the next bundle waits for the previous results, and then until it
  * is about as large as the previous bundle. With 64 callers on two CPUs, the delay produces one entry instead of two,
  * and saves 20% of the work per increment.
- * ¶ There is no delay after a small bundle, or when the previous entry is slow to commit, as on a slow network.
+ *
+ * There is no delay after a small bundle, or when the previous entry is slow to commit, as on a slow network.
  */
 
 /** The next batch of writes is delayed only if the previous batch had at least this many writes. */

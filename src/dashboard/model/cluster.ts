@@ -163,10 +163,10 @@ export class ClusterModel {
     const url = this.#nodeUrl(id) ?? known?.url ?? "";
     const fresh = known !== undefined && this.#isFresh(known, nowMs);
     const others = present.filter((other) => other.id !== id);
-    const setLinkState = this.#connections.get(url);
+    const connection = this.#connections.get(url);
     // A peer's report that this node is reachable is ignored if the page lost its own connection to the node after
     // that report.
-    const lostAtMs = fresh ? 0 : (setLinkState?.brokeAtMs ?? 0);
+    const lostAtMs = fresh ? 0 : (connection?.brokeAtMs ?? 0);
     const reportsReachable = (other: KnownNode): boolean | undefined => {
       const reachable = other.statusSnapshot.status.peers.find((peer) => peer.id === id)?.reachable;
       return reachable === true && other.receivedAtMs < lostAtMs ? undefined : reachable;
@@ -182,7 +182,7 @@ export class ClusterModel {
       link: this.#linkState(url, fresh),
       statusSnapshot: known?.statusSnapshot,
       snapshotCount: known?.snapshotCount ?? 0,
-      sinceFirstAttemptMs: setLinkState === undefined ? 0 : nowMs - setLinkState.firstAttemptAtMs,
+      sinceFirstAttemptMs: connection === undefined ? 0 : nowMs - connection.firstAttemptAtMs,
       ageMs: known === undefined ? undefined : Math.max(0, nowMs - known.receivedAtMs),
       fresh,
       report: fresh ? status : undefined,

@@ -1,9 +1,11 @@
 /**
  * Tracks the batches of entries that the state machine has been given and has not applied yet. The queue limits the
  * number of such batches, and measures how long they wait so that a stall can be detected.
- * ¶ If no request is waiting for the state, as on most followers, all entries committed within one tick are applied as
+ *
+ * If no request is waiting for the state, as on most followers, all entries committed within one tick are applied as
  * one batch. Applying each entry separately would cost about as much as writing the log.
- * ¶ A leader predicts the outcomes of plain adds: it computes them from cached counter values, and responds before the
+ *
+ * A leader predicts the outcomes of plain adds: it computes them from cached counter values, and responds before the
  * state machine has applied the entry (foretelling.ts). Such entries are also applied once per tick.
  */
 

@@ -1,10 +1,12 @@
 /**
  * The cluster time, against which counters expire. The leader writes this time, in Unix ms, into each entry.
- * ¶ The time advances from the previous entry by this node's monotonic clock. It is corrected only when the wall clocks
+ *
+ * The time advances from the previous entry by this node's monotonic clock. It is corrected only when the wall clocks
  * of a majority of all voters agree: the cluster time jumps forward if it is behind those clocks, and runs at half
  * speed if it is ahead. With three or more voters, no single wrong clock, not even the leader's, can expire a counter
  * early or keep a counter alive.
- * ¶ The clocks of unreachable voters count as unknown. If only a bare majority is reachable, the cluster time follows
+ *
+ * The clocks of unreachable voters count as unknown. If only a bare majority is reachable, the cluster time follows
  * the slowest clock in that majority, so counters may expire late but never early.
  */
 
@@ -56,7 +58,8 @@ export class ClusterClock {
 
   /**
    * Returns how far a node's wall clock is ahead of the cluster time, in ms; undefined if either is unknown.
-   * ¶ A node that was down applies entries long after they were written, so the cluster time derived from those entries
+   *
+   * A node that was down applies entries long after they were written, so the cluster time derived from those entries
    * may be too early. The comparison therefore uses at least the time that a majority of the voters' clocks has
    * reached.
    */

@@ -557,7 +557,8 @@ function notYet(heldMs: number): MembershipRefusal {
 /**
  * Selects the silent members that a leader removes automatically, if `autoremoveMs` is set. Members are removed one at
  * a time, and at least `wantedVoters` voters remain. `judge` in membership-plan.ts ensures that the quorum is not lost.
- * ¶ Silence is measured from this node's election at the earliest, because until then the member was talking to another
+ *
+ * Silence is measured from this node's election at the earliest, because until then the member was talking to another
  * leader. A new member's silence is measured from when it was added, because the member needs time to start.
  */
 class Autoremove {

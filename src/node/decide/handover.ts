@@ -1,6 +1,7 @@
 /**
  * Decides when a leader transfers leadership without being asked, which voter it chooses, and when a voter declines.
- * ¶ The successor checks its own health, and ignores the leader's `timeoutNow` message if it is unfit to lead. The
+ *
+ * The successor checks its own health, and ignores the leader's `timeoutNow` message if it is unfit to lead. The
  * leader therefore needs no health reports from its peers. Members on older releases always accept, so they can still
  * replace a stuck leader.
  */

@@ -1,6 +1,7 @@
 /**
  * Tracks leadership transfers from request to response.
- * ¶ Raft aborts a transfer after an election timeout, but cannot take back a `timeoutNow` message, which tells the
+ *
+ * Raft aborts a transfer after an election timeout, but cannot take back a `timeoutNow` message, which tells the
  * successor to campaign. The successor may act on that message however late it arrives. A transfer is therefore
  * reported as failed only if no `timeoutNow` was sent.
  */

@@ -2,7 +2,8 @@
  * Manages the cluster version, which determines what the log may contain. The leader raises the version with a
  * configuration entry, once every member is connected and supports the next version. A member that is down blocks the
  * upgrade until it returns or is removed.
- * ¶ From then on, the log is sent only to members that support the new version. A member that is downgraded during the
+ *
+ * From then on, the log is sent only to members that support the new version. A member that is downgraded during the
  * upgrade gets no messages from any leader or candidate whose log has the new version. If a majority is downgraded,
  * those members elect their own leader, whose log overwrites the uncommitted version change.
  */

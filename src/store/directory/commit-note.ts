@@ -2,7 +2,8 @@
  * `committed.json` is written when a failing log entry stops the node. It names the last entry that the node knew to be
  * committed, because an operator may skip only committed entries. The log cannot be relied on for this: it stores the
  * commit index only with the next write, which a stopping node never makes.
- * ¶ The file is not synced. If it is lost, the node writes it again the next time that it stops at the failing entry.
+ *
+ * The file is not synced. If it is lost, the node writes it again the next time that it stops at the failing entry.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";

@@ -1,9 +1,11 @@
 /**
  * Examines a data directory without changing it, whether or not its node is running.
- * ¶ The log, the snapshots and state.db are checked against each other, as they are when a node starts. Two further
+ *
+ * The log, the snapshots and state.db are checked against each other, as they are when a node starts. Two further
  * checks are made. The content of each snapshot is verified, because snapshots are needed when state.db or another
  * node's disk is lost. The members in identity.json are compared with those in the log.
- * ¶ state.db is examined only if the node is stopped, because a running node checks that file itself. The examination
+ *
+ * state.db is examined only if the node is stopped, because a running node checks that file itself. The examination
  * uses a copy of the file, and replays the log on the copy to find entries that would stop the node.
  */
 

@@ -16,7 +16,8 @@ export interface DirectoryLock {
 
 /**
  * Locks a data directory until this process releases the lock or exits. Creates the directory if it is missing.
- * ¶ The lock is an exclusive transaction on an empty SQLite file. The kernel releases the lock even if the process
+ *
+ * The lock is an exclusive transaction on an empty SQLite file. The kernel releases the lock even if the process
  * crashes, so there are no stale locks. No other code may open the lock file, because closing any descriptor of a file
  * releases its POSIX locks.
  * ¶

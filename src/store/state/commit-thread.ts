@@ -1,6 +1,7 @@
 /**
  * The apply thread's handle on the commit thread. The commit thread is started by the first request.
- * ¶ Only one of the two threads may write to state.db at a time. Before the apply thread writes, it waits until the
+ *
+ * Only one of the two threads may write to state.db at a time. Before the apply thread writes, it waits until the
  * commit thread is idle. Otherwise the new writes could overtake rows that were handed over earlier.
  */
 
