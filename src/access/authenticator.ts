@@ -81,8 +81,8 @@ export class Authenticator {
   readonly refusals: Refusals;
 
   /**
-   * @param operators the operator tokens that are derived from the cluster's secrets.
-   * @param others returns when each token was last used in the node's other threads.
+   * @param operators - the operator tokens that are derived from the cluster's secrets.
+   * @param others - returns when each token was last used in the node's other threads.
    */
   constructor(
     service: Pick<NodeService, "cluster" | "status" | "read">,

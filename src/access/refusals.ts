@@ -15,7 +15,7 @@ export class Refusals {
   #counts: RefusalCounts = NONE;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param report is called at once for the first refusal, and then once a minute for as long as refusals continue. */
+  /** @param report - is called at once for the first refusal, and then once a minute for as long as refusals continue. */
   constructor(report: (counts: RefusalCounts) => void = () => undefined) {
     this.#report = report;
   }

@@ -233,7 +233,7 @@ function checkRoutePermission(caller: Caller, need: RoutePermission): void {
 /**
  * Checks that the caller has all permissions in `needs`. Call this before reading or changing anything, so that a
  * refusal does not reveal whether a counter exists.
- * @param positions true if each need belongs to one operation of a batch. The error then reports the index of the
+ * @param positions - true if each need belongs to one operation of a batch. The error then reports the index of the
  * refused operation.
  * @throws {ProblemError} NOT_ALLOWED, TOKEN_REQUIRED, or the reason why the node cannot identify the caller.
  */

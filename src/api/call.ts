@@ -87,7 +87,7 @@ export class Call {
 
   /**
    * Returns a header's value. Repeated headers are joined by commas.
-   * @param name must be in lower case.
+   * @param name - must be in lower case.
    */
   header(name: string): string | undefined {
     if (this.#incoming === undefined) return this.#request.headers.get(name) ?? undefined;
@@ -98,7 +98,7 @@ export class Call {
   /**
    * Whether a header was sent more than once. Node keeps only the first value of some headers, such as Content-Type.
    * Always false for an in-process call, where repeated headers are already joined by commas.
-   * @param name must be in lower case.
+   * @param name - must be in lower case.
    */
   isRepeated(name: string): boolean {
     const raw = this.#incoming?.rawHeaders ?? [];

@@ -177,7 +177,7 @@ interface ForwardProgress {
 
 /**
  * Returns a function that serves requests at this node if it is the leader, and otherwise forwards them.
- * @param orRedirect see {@link ForwardOptions.orRedirect}.
+ * @param orRedirect - see {@link ForwardOptions.orRedirect}.
  */
 export function forwarding(
   service: NodeService,

@@ -127,7 +127,7 @@ export class Origins {
   /** The cluster view (leader and members) from which `#allowed` was computed. */
   #view: ClusterView | undefined;
 
-  /** @param others the URLs of further origins that the operator allows. */
+  /** @param others - the URLs of further origins that the operator allows. */
   constructor(service: NodeService, others: readonly string[] = []) {
     this.#service = service;
     this.#others = others;

@@ -6,7 +6,7 @@ import { ProblemError } from "./problem.ts";
 
 /**
  * Parses the `Idempotency-Key` or `Raftally-Session` header of a write.
- * @param sessions whether this route accepts `Raftally-Session`.
+ * @param sessions - whether this route accepts `Raftally-Session`.
  * @throws {ProblemError} INVALID_HEADER.
  */
 export function parseIdempotencyToken(call: Call, sessions: boolean): IdempotencyToken | undefined {
@@ -48,7 +48,7 @@ const ETAG = /^"([1-9][0-9]{0,15})"$/;
 
 /**
  * Returns the revision that `If-Match` or `If-None-Match` requires the counter to have.
- * @param creates whether the write can create the counter, so that `If-None-Match: *` is allowed.
+ * @param creates - whether the write can create the counter, so that `If-None-Match: *` is allowed.
  * @throws {ProblemError} INVALID_HEADER for any condition that cannot be checked exactly.
  */
 export function expectedRevision(call: Call, creates: boolean): ExpectedRevision | undefined {

@@ -5,7 +5,7 @@ import { pathTemplate, type RouteDeclaration } from "./route.ts";
 /** The width of the column with the method and the path. */
 const REQUEST_WIDTH = 35;
 
-/** @param base the URL of the node, for the example commands. */
+/** @param base - the URL of the node, for the example commands. */
 export function helpText(routes: readonly RouteDeclaration[], base: string): string {
   return `Raftally: counters that do not lose a count.
 

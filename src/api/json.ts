@@ -66,7 +66,7 @@ const CLOSE = 0x7d;
 /**
  * Returns the first field name that occurs twice in one object, or undefined if there is none. JSON.parse silently
  * keeps the last value of a duplicate field, so this function scans the text itself.
- * @param text must be valid JSON. A string that is followed by a colon is then a field name of the innermost object.
+ * @param text - must be valid JSON. A string that is followed by a colon is then a field name of the innermost object.
  */
 function duplicateName(text: string): string | undefined {
   // The names seen so far in each open object, outermost first. The sets are reused.

@@ -26,7 +26,7 @@ export class MetricsRegistry {
   readonly #prefix: string;
   #scrape: Scrape | undefined;
 
-  /** @param prefix is prepended to every metric name, except to the names of the library's default process metrics. */
+  /** @param prefix - is prepended to every metric name, except to the names of the library's default process metrics. */
   constructor(prefix: string, histograms: readonly HistogramMetric[]) {
     this.#prefix = prefix;
     for (const metric of NODE_METRICS) this.#register(metric);

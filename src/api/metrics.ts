@@ -91,7 +91,7 @@ export class Metrics {
 
   /**
    * Renders all metrics in the Prometheus text format 0.0.4.
-   * @param withCounters whether the caller may read every counter. If not, counter values are not exported.
+   * @param withCounters - whether the caller may read every counter. If not, counter values are not exported.
    */
   async text(withCounters: boolean): Promise<string> {
     if (this.#elsewhere !== undefined) return await this.#elsewhere(withCounters);

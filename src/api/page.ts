@@ -86,7 +86,7 @@ function readAssets(directory: string): ReadonlyMap<string, Asset> | undefined {
 }
 
 /**
- * @param made the compressed copies that the build has written. If a copy is missing, this function compresses `bytes`
+ * @param made - the compressed copies that the build has written. If a copy is missing, this function compresses `bytes`
  * itself.
  */
 function createAsset(

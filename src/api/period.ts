@@ -14,7 +14,7 @@ const LONGEST = { name: "0".repeat(PERIOD_BYTES_MAX - 1) };
 
 /**
  * Returns the `per` field of a command or query.
- * @param key the counter's key before the period is appended.
+ * @param key - the counter's key before the period is appended.
  * @throws {ProblemError} INVALID_KEY if the key would be too long with the period appended.
  */
 export function encodePeriod(

@@ -21,7 +21,7 @@ export class RateLimiter {
   readonly #access: Pick<Authenticator, "identify">;
   readonly #charges = new WeakMap<ApiContext, Charge>();
 
-  /** @param limits keeps the request counts of the whole node. */
+  /** @param limits - keeps the request counts of the whole node. */
   constructor(
     limit: RateLimit,
     limits: NodeLimits,

@@ -90,7 +90,7 @@ function formatValue(value: bigint): string {
   return Number.isSafeInteger(small) ? `${small}` : `${value}`;
 }
 
-/** The response to a read of one counter. @param ageMs set only for a stale read whose age is known. */
+/** The response to a read of one counter. @param ageMs - set only for a stale read whose age is known. */
 export function counterText(row: CounterRow, at: Position, ageMs: number | undefined): string {
   return `{${counterFields(row)},${positionFields(at)}${ageField(ageMs)}}`;
 }

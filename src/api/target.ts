@@ -63,7 +63,7 @@ export function decodeStrictly(text: string): string | { readonly problem: strin
 
 /**
  * The parameters of a query, decoded as forms are (`+` is a space).
- * @param known the names that this route takes.
+ * @param known - the names that this route takes.
  * @throws {ProblemError} INVALID_QUERY for an unknown name, a repeated name, or an encoding error.
  */
 export function parseQuery<Name extends string>(

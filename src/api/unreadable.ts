@@ -10,7 +10,7 @@ import { encodingOf, visible } from "../base/index.ts";
 /** How many characters of the body an error message quotes. */
 const SHOWN_MAX = 80;
 
-/** @param bytes a body that is not valid UTF-8. */
+/** @param bytes - a body that is not valid UTF-8. */
 export function whyNotUtf8(bytes: Buffer): string {
   if (encodingOf(bytes) !== "utf-8") {
     return "it is UTF-16, as > and Out-File of Windows PowerShell write it; save it as UTF-8, there with -Encoding utf8";
@@ -32,7 +32,7 @@ export function whyNotUtf8(bytes: Buffer): string {
 /** Matches the copy of a short input that V8 appends to its JSON error message. */
 const WHOLE_BODY = /, ".*" is not valid JSON$/s;
 
-/** @param reason the message of the parser. */
+/** @param reason - the message of the parser. */
 export function whyNotJson(text: string, reason: string): string {
   // Skip only the white space that JSON allows, because any other white space may be the cause of the error.
   const from = text.search(/[^ \t\r\n]/);

@@ -7,7 +7,7 @@ export class InvariantViolation extends Error {
 
 /**
  * Throws an {@link InvariantViolation} unless `condition` holds.
- * @param rule a string literal that states the invariant. Building a message from values would take five times as long
+ * @param rule - a string literal that states the invariant. Building a message from values would take five times as long
  * as testing the condition.
  */
 export function assert(condition: boolean, rule: string): asserts condition {

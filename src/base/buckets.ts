@@ -18,7 +18,7 @@ export class Buckets {
   #sum = 0;
   #count = 0;
 
-  /** @param bounds the upper bounds of the buckets, in ascending order. */
+  /** @param bounds - the upper bounds of the buckets, in ascending order. */
   constructor(bounds: readonly number[]) {
     this.#bounds = bounds;
     this.#counts = new Float64Array(bounds.length + 1);

@@ -35,7 +35,7 @@ function buildCrcTables(): Uint32Array[] {
 
 /**
  * CRC32C (Castagnoli, RFC 3720 appendix B.4) of `bytes`.
- * @param previous the CRC of the preceding bytes.
+ * @param previous - the CRC of the preceding bytes.
  */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
   const [t0, t1, t2, t3, t4, t5, t6, t7] = CRC_TABLES as unknown as readonly Uint32Array[] & { length: 8 };

@@ -49,7 +49,7 @@ export interface ClusterHealth {
   readonly quorum: Quorum;
 }
 
-/** @param electorate the voters of the newest known configuration. */
+/** @param electorate - the voters of the newest known configuration. */
 export function judgeHealth(
   nodes: readonly ObservedNode[],
   electorate: Electorate | undefined,

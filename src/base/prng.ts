@@ -41,7 +41,7 @@ export class Prng {
     return this.real() < probability;
   }
 
-  /** @param list must not be empty. */
+  /** @param list - must not be empty. */
   pick<T>(list: readonly T[]): T {
     return list[this.between(0, list.length - 1)] as T;
   }

@@ -30,8 +30,8 @@ export class LogWriter {
   #unreported = 0;
 
   /**
-   * @param fd 1 for standard output, 2 for standard error.
-   * @param gap returns the message that is written in place of the given number of dropped lines.
+   * @param fd - 1 for standard output, 2 for standard error.
+   * @param gap - returns the message that is written in place of the given number of dropped lines.
    */
   constructor(fd: 1 | 2, gap: (lines: number) => string) {
     this.#fd = openNonBlocking(fd);
@@ -44,7 +44,7 @@ export class LogWriter {
     return this.#dropped;
   }
 
-  /** @param text one or more whole lines. */
+  /** @param text - one or more whole lines. */
   write(text: string): void {
     this.#buffer.push(text);
     this.#bufferBytes += Buffer.byteLength(text);

@@ -122,8 +122,8 @@ export function shellWord(text: string): string {
 
 /**
  * Turns a `RaftallyError` into an explanation for the user. Rethrows any other error.
- * @param operation what the command tried to do, as in `increment "visits"`.
- * @param advise may return command-specific advice, which replaces the general advice.
+ * @param operation - what the command tried to do, as in `increment "visits"`.
+ * @param advise - may return command-specific advice, which replaces the general advice.
  */
 export function explain(
   operation: string,

@@ -21,9 +21,9 @@ function vitePath(root: string): string {
 
 /**
  * Returns the options with which the HTTP API serves the dashboard.
- * @param environment the process environment, in which `raftally cluster --chaos` passes the URL and token of its
+ * @param environment - the process environment, in which `raftally cluster --chaos` passes the URL and token of its
  * control server.
- * @param host the host on which the node listens for clients.
+ * @param host - the host on which the node listens for clients.
  */
 export function pageOptions(environment: NodeJS.ProcessEnv, host: string): PageOptions {
   const control = readControlVariables(environment);
@@ -50,8 +50,8 @@ export function hasPage(root: string = ROOT): boolean {
 /**
  * Builds the dashboard if it has not been built and `root` is a clone of the repository. An outdated build is not
  * detected.
- * @param warn receives a message if the dashboard cannot be built.
- * @param root the root of the repository or of the installed package.
+ * @param warn - receives a message if the dashboard cannot be built.
+ * @param root - the root of the repository or of the installed package.
  */
 export async function buildPageIfMissing(
   warn: (message: string) => void,

@@ -27,7 +27,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 const GLOBAL_OPTIONS: Options = { help: SHARED.help, version: SHARED.version };
 
 /**
- * @param argv the arguments after the program name.
+ * @param argv - the arguments after the program name.
  * @throws {UsageError} for the first mistake that is found.
  */
 export function parseCommandLine(argv: readonly string[], environment: Environment): Request {
@@ -439,7 +439,7 @@ function corrected(args: readonly string[], at: number, value: string): readonly
 
 /**
  * Returns the value of an option that was not given.
- * @param own the command's override of the option's default, as text.
+ * @param own - the command's override of the option's default, as text.
  */
 function defaultValue<T>(option: Option<T>, own: string | undefined): T {
   const read = own === undefined ? undefined : option.read(own);

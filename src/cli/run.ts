@@ -14,8 +14,8 @@ import { version } from "./version.ts";
 
 /**
  * Runs one command line.
- * @param argv the arguments after the program name.
- * @param adapt lets the caller change the options of the node that `serve` starts.
+ * @param argv - the arguments after the program name.
+ * @param adapt - lets the caller change the options of the node that `serve` starts.
  * @returns the exit code.
  */
 export async function runCommandLine(

@@ -106,7 +106,7 @@ export function serveConfig(values: ServeValues, host: string = hostname()): Ser
 
 /**
  * Checks the TLS options. Returns undefined if TLS is off.
- * @param own the URL of this node.
+ * @param own - the URL of this node.
  */
 function resolveTls(
   { tlsCert: cert, tlsKey: key, tlsOnly: only }: ServeValues,

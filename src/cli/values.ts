@@ -54,7 +54,7 @@ export function readValue<T>(read: (text: string) => ValueResult<T>, text: strin
 
 /**
  * Returns the error message for an invalid value.
- * @param called the name of the option, variable or argument.
+ * @param called - the name of the option, variable or argument.
  */
 export function describeInvalid(
   called: string,
@@ -283,7 +283,7 @@ function splitList(text: string): readonly string[] {
 
 /**
  * Parses each item of a list with `read`.
- * @param expected describes a valid list, for the error message.
+ * @param expected - describes a valid list, for the error message.
  */
 function list<T>(
   text: string,
@@ -363,7 +363,7 @@ export function url(text: string): ValueResult<string> {
 
 /**
  * Parses a URL that includes its scheme.
- * @param corrections the common mistakes for which a fix is suggested.
+ * @param corrections - the common mistakes for which a fix is suggested.
  */
 function webAddress(text: string, corrections: Corrections): ValueResult<string> {
   const found = parseBaseUrl(text);

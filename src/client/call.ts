@@ -252,7 +252,7 @@ export class Caller {
 
 /**
  * Decides from the result of one attempt whether the call is done, refused, redirected or to be retried.
- * @param decode decodes a successful response, and throws {@link Malformed} if the response has the wrong shape.
+ * @param decode - decodes a successful response, and throws {@link Malformed} if the response has the wrong shape.
  */
 export function classify<T>(result: AttemptResult, decode: (response: HttpResponse) => T): Verdict<T> {
   switch (result.kind) {

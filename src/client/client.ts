@@ -120,7 +120,7 @@ export class RaftallyClient {
 
   /**
    * Adds to a counter, exactly once despite retries. A counter that does not exist counts as 0.
-   * @param change the amount, or an object with `by` and other fields; 1 by default.
+   * @param change - the amount, or an object with `by` and other fields; 1 by default.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async increment(
@@ -272,7 +272,7 @@ export class RaftallyClient {
 
   /**
    * Reads several counters from a consistent snapshot. Counters that do not exist are left out.
-   * @param names up to 100 keys or globs, with the syntax of the `match` option of {@link list}. Use {@link escapeGlob}
+   * @param names - up to 100 keys or globs, with the syntax of the `match` option of {@link list}. Use {@link escapeGlob}
    * for keys that contain `*`, `?`, `[` or a backslash.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */

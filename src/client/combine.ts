@@ -114,7 +114,7 @@ const GRACE_MS = 1_000;
 
 /**
  * Sends a batch with the retries of a normal write.
- * @param operations the number of results that the response must have.
+ * @param operations - the number of results that the response must have.
  */
 export type SendBatch = (
   request: HttpRequest,
@@ -182,8 +182,8 @@ export class Combining {
    * applied; or with the signal's reason. The promise need not be awaited: its rejection does not crash the process,
    * and `onFailure`, `flush` and `close` report the failure. An invalid `by` or third argument is reported only to the
    * caller.
-   * @param by 1 by default; negative to decrement.
-   * @param options is refused, because a sum cannot honour the limits, TTL or idempotency key of one call.
+   * @param by - 1 by default; negative to decrement.
+   * @param options - is refused, because a sum cannot honour the limits, TTL or idempotency key of one call.
    */
   increment(key: string, by: Int64 = 1, options?: never): Promise<Combined> {
     if (options !== undefined) {
@@ -541,7 +541,7 @@ class PendingSum {
   #resolve: (combined: Combined) => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
 
-  /** @param key a validated key. @param by a safe integer, or a bigint within 64 bits. */
+  /** @param key - a validated key. @param by - a safe integer, or a bigint within 64 bits. */
   constructor(key: string, by: number | bigint) {
     this.key = key;
     this.#total = by;
@@ -585,7 +585,7 @@ class PendingSum {
     return { key: this.key, by: BigInt(this.#total), calls: this.calls };
   }
 
-  /** Resolves the callers' promise. @param at the position of this sum in the batch. */
+  /** Resolves the callers' promise. @param at - the position of this sum in the batch. */
   succeed({ results, index, term, replayed }: BatchDone, at: number): void {
     const result = results[at];
     // This cannot happen, because `batchDecoder` has checked the number of results.

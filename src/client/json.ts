@@ -54,7 +54,7 @@ export function printExact(value: Json, indent = 0): string {
   return print(value, " ".repeat(indent), indent === 0 ? "" : "\n");
 }
 
-/** @param newline the line break and indentation of the enclosing level, or "" for compact output. */
+/** @param newline - the line break and indentation of the enclosing level, or "" for compact output. */
 function print(value: Json, indent: string, newline: string): string {
   if (typeof value === "bigint") return value.toString();
   if (typeof value !== "object" || value === null) return JSON.stringify(value);

@@ -45,7 +45,7 @@ export class NodeClient {
   readonly url: string;
   readonly #token: string | undefined;
 
-  /** @param url the node's base URL, without a trailing slash. */
+  /** @param url - the node's base URL, without a trailing slash. */
   constructor(url: string, { token }: { readonly token?: string | undefined } = {}) {
     this.url = url;
     this.#token = token;
@@ -85,7 +85,7 @@ export class NodeClient {
   /**
    * Tells the cluster when the next backup is due, so that an alert fires if that backup is missed. This is a write, so
    * it follows a redirect to the leader.
-   * @param next a duration such as `90m`.
+   * @param next - a duration such as `90m`.
    */
   async announceBackup(next: string, options: NodeRequestOptions = {}): Promise<void> {
     const headers = { ...this.#authorization(), "content-type": "application/json" };

@@ -65,7 +65,7 @@ export class Nodes {
     this.#preferred ??= url;
   }
 
-  /** Records that `url` could not serve a request. @param silent true if it sent no response at all. */
+  /** Records that `url` could not serve a request. @param silent - true if it sent no response at all. */
   failed(url: string, silent: boolean): void {
     if (silent) this.#failing.add(url);
     else this.#failing.delete(url);

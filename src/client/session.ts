@@ -41,7 +41,7 @@ export class Sessions {
   readonly #timeoutMs: number;
   #current: Opening | undefined;
 
-  /** @param timeoutMs the default timeout of a call. */
+  /** @param timeoutMs - the default timeout of a call. */
   constructor(caller: Caller, timeoutMs: number) {
     this.#caller = caller;
     this.#timeoutMs = timeoutMs;

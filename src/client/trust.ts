@@ -14,7 +14,7 @@ interface Undici {
   readonly Agent: new (options: { readonly connect: { readonly ca: string } }) => object;
 }
 
-/** @param ca the certificates of the only authorities to trust, in PEM format. */
+/** @param ca - the certificates of the only authorities to trust, in PEM format. */
 export function fetchTrusting(ca: string): typeof fetch {
   if (!ca.includes("BEGIN CERTIFICATE"))
     throw new RangeError("ca must be the text of a certificate in PEM form, not the name of a file");

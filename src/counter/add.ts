@@ -105,7 +105,7 @@ function findPeriod({ periods }: Transaction, { per }: Add): Period | undefined 
 
 /**
  * Applies an add, or returns why it is refused.
- * @param base the latest revision before the command.
+ * @param base - the latest revision before the command.
  */
 export function tryAdd(transaction: Transaction, add: Add, base: number): Changed | CommandRefusal {
   const counter = transaction.writeSet.at(targetKey(transaction, add));

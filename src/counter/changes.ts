@@ -10,7 +10,7 @@ import { isInt64 } from "./validate.ts";
 
 /**
  * Applies a change, or returns why it is refused.
- * @param base the latest revision before the command. A command gives each counter at most one new revision.
+ * @param base - the latest revision before the command. A command gives each counter at most one new revision.
  */
 export function tryChange(transaction: Transaction, change: Change, base: number): Changed | CommandRefusal {
   switch (change.kind) {

@@ -614,7 +614,7 @@ const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
 
 /**
  * Encodes an outcome so that it can be remembered for retries.
- * @param operation the operation that produced the outcome.
+ * @param operation - the operation that produced the outcome.
  */
 export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
   return wire.pack(encodeOutcomeFields(outcome, operation));
@@ -657,8 +657,8 @@ export class OutcomeMismatch extends MalformedBytes {
 
 /**
  * Decodes an outcome and marks it as replayed.
- * @param operation the operation that produced it.
- * @param time the current cluster time, ms since 1970.
+ * @param operation - the operation that produced it.
+ * @param time - the current cluster time, ms since 1970.
  * @throws {MalformedBytes} if the bytes are not an outcome of this operation, or have a newer format.
  */
 export function decodeOutcome(bytes: Uint8Array, operation: Operation, time = 0): Outcome {

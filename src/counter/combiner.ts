@@ -46,7 +46,7 @@ export class Combiner {
 
   /**
    * Adds a command. Every command enters the log through this method.
-   * @param times how many times to apply the command, if it is a plain add. {@link partOf} returns the outcomes of all
+   * @param times - how many times to apply the command, if it is a plain add. {@link partOf} returns the outcomes of all
    * these adds.
    * @throws {InvalidCommand} if the command must not enter the log. The combiner is then unchanged.
    */
@@ -143,8 +143,8 @@ export class Combiner {
 
 /**
  * Extracts the outcome of one item that was passed to {@link Combiner.join} from the outcomes of the whole log entry.
- * @param ticket the item's ticket from `join`.
- * @param count the number of adds, if the item is a run of combined adds.
+ * @param ticket - the item's ticket from `join`.
+ * @param count - the number of adds, if the item is a run of combined adds.
  */
 export function partOf(
   outcomes: readonly ItemOutcome[],

@@ -22,7 +22,7 @@ export class CounterCache {
   #earlier: Generation = new Generation();
   #losses = 0;
 
-  /** @param bytesMax the size limit of one generation. The cache holds two, so it can use twice as much. */
+  /** @param bytesMax - the size limit of one generation. The cache holds two, so it can use twice as much. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
@@ -57,7 +57,7 @@ export class CounterCache {
     return { key, value: this.#earlier.value(earlier), revision: this.#earlier.revision(earlier) };
   }
 
-  /** @param revision may be omitted by callers that never read revisions. */
+  /** @param revision - may be omitted by callers that never read revisions. */
   set(key: string, value: bigint, revision: number = 0): void {
     this.#recent.set(key, value, revision);
     if (this.#recent.bytes <= this.#bytesMax) return;

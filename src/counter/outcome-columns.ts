@@ -38,7 +38,7 @@ interface OutcomeColumns {
 
 export type PackedOutcomes = OutcomeColumns | { readonly plain: readonly (readonly ItemOutcome[])[] };
 
-/** @param outcomes for each entry, the outcome of each of its items. */
+/** @param outcomes - for each entry, the outcome of each of its items. */
 export function packOutcomes(outcomes: readonly (readonly ItemOutcome[])[]): PackedOutcomes {
   const results = outcomes.reduce(
     (sum, items) => sum + items.reduce((count, item) => count + rowsOf(item), 0),

@@ -5,7 +5,7 @@ import type { Changed, ExpectedRevision } from "./types.ts";
 
 /**
  * The revision for a change to `counter`. A command gives each counter at most one new revision.
- * @param base the latest revision before the command.
+ * @param base - the latest revision before the command.
  */
 export function nextRevision(transaction: Transaction, counter: OpenCounter, base: number): number {
   if (counter.revision > base) return counter.revision;

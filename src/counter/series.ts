@@ -56,7 +56,7 @@ function isWithinRange(counters: readonly OpenCounter[], totals: readonly bigint
 
 /**
  * Calls `take` with the result of each add in a batch of plain adds, in order.
- * @param common builds the data that is the same for all repeats of one add. The results of repeats differ only in
+ * @param common - builds the data that is the same for all repeats of one add. The results of repeats differ only in
  * their value.
  */
 export function eachResult<Common>(

@@ -151,8 +151,8 @@ export class WriteSet {
   #haveExpiriesChanged = false;
 
   /**
-   * @param totals the totals of the log entry. `totals.time` decides which counters have expired.
-   * @param idsRemovable how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
+   * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
+   * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
    */
   constructor(table: Table, totals: OpenTotals, idsRemovable: number) {
     this.#table = table;
@@ -260,7 +260,7 @@ export class WriteSet {
 
   /**
    * Removes some of the `once` IDs that were left in the table when a counter was deleted.
-   * @param row the expiry row that tracks this cleanup (see `Generation` in types.ts).
+   * @param row - the expiry row that tracks this cleanup (see `Generation` in types.ts).
    */
   removeEarlierIds(row: ExpiryRow): void {
     const { key } = row;

@@ -485,7 +485,7 @@ export interface Table {
    * missing from the table, because one log entry can both create and delete it.
    */
   deleteCounter(key: string, revision: number, expired: boolean): void;
-  /** @param set the name of a counter's set of `once` IDs (see `idSetName`). */
+  /** @param set - the name of a counter's set of `once` IDs (see `idSetName`). */
   hasId(set: string, id: string): boolean;
   /** The ID must not be in the set yet. */
   addId(set: string, id: string): void;
@@ -516,7 +516,7 @@ export interface Table {
   putOutcome(row: RememberedOutcome): void;
   /** The remembered outcome with the lowest serial. */
   oldestOutcome(): RememberedOutcome | undefined;
-  /** @param row must be a row that this table returned. */
+  /** @param row - must be a row that this table returned. */
   deleteOutcome(row: RememberedOutcome): void;
   session(id: number): SessionRow | undefined;
   putSession(row: SessionRow): void;

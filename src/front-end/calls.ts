@@ -151,7 +151,7 @@ export function packResult(result: BundleResult): PackedResult {
 
 /**
  * Reverses {@link packResult}.
- * @param items the items of the batch of writes that the result belongs to.
+ * @param items - the items of the batch of writes that the result belongs to.
  */
 export function unpackResult(packed: PackedResult, items: Bundle["items"]): BundleResult {
   if ("kind" in packed) return packed;

@@ -22,7 +22,7 @@ export class GetBatcher {
   readonly #defer: (send: () => void) => void;
   #pending: PendingGet[] = [];
 
-  /** @param defer schedules a function to run after all reads of the current event loop turn have arrived. */
+  /** @param defer - schedules a function to run after all reads of the current event loop turn have arrived. */
   constructor(runQuery: RunQuery, defer: (send: () => void) => void) {
     this.#runQuery = runQuery;
     this.#defer = defer;

@@ -479,7 +479,7 @@ export class NodeDriver {
     this.#await(this.#keeper.retake(suspect, peer), () => undefined);
   }
 
-  /** Handles a new link to a peer. @param version the protocol version of the link. */
+  /** Handles a new link to a peer. @param version - the protocol version of the link. */
   linked(peer: NodeId, version: number): void {
     this.#tickIfIdle();
     this.#reachable.set(peer, version);

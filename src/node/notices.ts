@@ -25,7 +25,7 @@ export class NoticeFilter {
   /**
    * Returns the notice to log, or undefined if it is suppressed. Changes of role or leader always pass, because
    * `TraceFilter` has already filtered them.
-   * @param nowMs the time on a monotonic clock.
+   * @param nowMs - the time on a monotonic clock.
    */
   filter(notice: NodeNotice, nowMs: number): NodeNotice | undefined {
     if (notice.term !== undefined) return notice;

@@ -61,7 +61,7 @@ export interface NodeOptions extends NodeInfo {
 
 /** The disk and the network of a node, so that tests can wrap them. */
 export interface NodeParts {
-  /** @param onFailure is called if the disk fails while no store call is in progress. */
+  /** @param onFailure - is called if the disk fails while no store call is in progress. */
   readonly openStore: (directory: DataDirectory, onFailure: (failure: Error) => void) => Promise<NodeStore>;
   /** Listens for peers and dials them. @throws {TransportError} (rejects) */
   readonly openTransport: (options: TransportOptions) => Promise<Transport>;

@@ -432,8 +432,8 @@ export class Formation {
   #reject: (refused: Error) => void = () => undefined;
 
   /**
-   * @param members all initial members except this node.
-   * @param listenMs the minimum time to listen for members that have recorded another data directory for this node.
+   * @param members - all initial members except this node.
+   * @param listenMs - the minimum time to listen for members that have recorded another data directory for this node.
    */
   constructor(members: Iterable<NodeId>, listenMs = 0) {
     this.#awaited = new Set(members);
@@ -471,7 +471,7 @@ export class Formation {
   /**
    * Resolves when all members have completed a handshake and `listenMs` has passed. Rejects with the error passed to
    * {@link fail}, or when `signal` is aborted.
-   * @param onLate receives advice for the operator every {@link LATE_MS}.
+   * @param onLate - receives advice for the operator every {@link LATE_MS}.
    */
   async complete(signal: AbortSignal, onLate: (advice: string) => void = () => undefined): Promise<void> {
     const late = setInterval(() => onLate(formatAdvice(this.awaited)), LATE_MS);

@@ -210,7 +210,7 @@ export class Raft {
   /**
    * Returns the work that has accumulated since the last call. The caller must do all of it, in the order of the fields
    * of `Ready`. Work caused by several events is combined into one log write and one heartbeat round for reads.
-   * @param applyBytesMax limits the size of the entries in `apply`, for a state machine that is slower than the log.
+   * @param applyBytesMax - limits the size of the entries in `apply`, for a state machine that is slower than the log.
    * Unless the limit is 0, one entry is returned even if it is larger. Later calls return the remaining entries.
    */
   ready(applyBytesMax: number = Number.POSITIVE_INFINITY): Ready {

@@ -55,7 +55,7 @@ export class RequestParser {
 
   /**
    * Returns the next request, or undefined if it is incomplete. Empty requests are skipped.
-   * @param needsAuth applies the limits for unauthenticated clients.
+   * @param needsAuth - applies the limits for unauthenticated clients.
    * @throws {ProtocolError}
    */
   next(needsAuth: boolean = false): readonly string[] | undefined {

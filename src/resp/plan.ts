@@ -19,8 +19,8 @@ export interface OperationPlan {
   readonly operations: readonly ListedOperation[];
   /**
    * Builds the reply.
-   * @param outcomes one for each operation.
-   * @param time the cluster's time when the operations ran, ms since 1970.
+   * @param outcomes - one for each operation.
+   * @param time - the cluster's time when the operations ran, ms since 1970.
    */
   readonly reply: (outcomes: readonly Outcome[], time: number) => string;
   /** Whether `reply` uses its `time` argument. */
@@ -62,7 +62,7 @@ export class CommandError extends Error {
   /** Whether the command is unknown or has the wrong number of arguments. Such an error aborts a transaction. */
   readonly isUnknown: boolean;
 
-  /** @param text starts with the error code, as in `ERR syntax error`. */
+  /** @param text - starts with the error code, as in `ERR syntax error`. */
   constructor(text: string, isUnknown: boolean = false) {
     super(text);
     this.isUnknown = isUnknown;

@@ -19,7 +19,7 @@ export function simple(text: string): string {
   return `+${text}\r\n`;
 }
 
-/** @param text starts with the error code, as in `ERR syntax error`. */
+/** @param text - starts with the error code, as in `ERR syntax error`. */
 export function error(text: string): string {
   return `-${text.replace(/[\r\n]+/g, " ")}\r\n`;
 }
@@ -48,7 +48,7 @@ function isSafe(value: bigint): boolean {
 
 /**
  * Encodes a bulk string.
- * @param bytes a latin1 string with one character per byte, as {@link bytesOf} returns it.
+ * @param bytes - a latin1 string with one character per byte, as {@link bytesOf} returns it.
  */
 export function bulk(bytes: string): string {
   return `$${bytes.length}\r\n${bytes}\r\n`;
@@ -62,12 +62,12 @@ export function nilArray(protocol: Protocol): string {
   return protocol === 3 ? "_\r\n" : "*-1\r\n";
 }
 
-/** @param items replies that are already encoded. */
+/** @param items - replies that are already encoded. */
 export function array(items: readonly string[]): string {
   return `*${items.length}\r\n${items.join("")}`;
 }
 
-/** @param entries pairs of a plain name and an encoded value. */
+/** @param entries - pairs of a plain name and an encoded value. */
 export function map(protocol: Protocol, entries: readonly (readonly [string, string])[]): string {
   const head = protocol === 3 ? `%${entries.length}` : `*${2 * entries.length}`;
   return `${head}\r\n${entries.map(([name, value]) => bulk(name) + value).join("")}`;

@@ -82,7 +82,7 @@ export class Runner {
   readonly #leadership: Leadership;
   readonly #identity: Pick<Identity, "restrictions">;
 
-  /** @param isGone returns whether the client has disconnected. */
+  /** @param isGone - returns whether the client has disconnected. */
   constructor(
     { service, toLeader, leadership }: RunnerParts,
     identity: Pick<Identity, "restrictions">,
@@ -298,7 +298,7 @@ export class Runner {
 
   /**
    * Submits a group of merged increments to this node.
-   * @param tickets one for each plan. A ticket locates the plan's outcome in the result.
+   * @param tickets - one for each plan. A ticket locates the plan's outcome in the result.
    */
   async #addBundle(
     plans: readonly OperationPlan[],
@@ -333,7 +333,7 @@ export class Runner {
   }
 
   /**
-   * @param after must resolve before the write is retried or forwarded, to keep the commands in order.
+   * @param after - must resolve before the write is retried or forwarded, to keep the commands in order.
    * @throws {CommandError} if the write was not applied or its outcome is unknown.
    */
   async #write(
@@ -433,7 +433,7 @@ export function isPlainAdd(plan: Plan): plan is OperationPlan {
 
 /**
  * Concatenates the replies to the repetitions of each command, so that there is one string per plan.
- * @param replies one for each repetition of each plan.
+ * @param replies - one for each repetition of each plan.
  */
 function joinRepeats(plans: readonly OperationPlan[], replies: readonly string[]): readonly string[] {
   if (plans.length === replies.length) return replies;

@@ -93,14 +93,14 @@ export function isScript(sha: string): boolean {
   return SCRIPT_HASHES.includes(sha.toLowerCase());
 }
 
-/** @param text a latin1 string, with one character per byte. */
+/** @param text - a latin1 string, with one character per byte. */
 export function sha1(text: string): string {
   return createHash("sha1").update(text, "latin1").digest("hex");
 }
 
 /**
  * Runs the native implementation of the script with the hash `sha`.
- * @param args the number of keys, then the keys, then the other arguments.
+ * @param args - the number of keys, then the keys, then the other arguments.
  * @throws {CommandError} with the message `context.unknown` if the script is not known. EVALSHA and EVAL need different
  * messages, because clients fall back to EVAL after NOSCRIPT.
  */

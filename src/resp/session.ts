@@ -105,7 +105,7 @@ export class Session {
   /**
    * Refuses a request without executing it. If a transaction is open, the transaction is aborted. A refused MULTI still
    * opens a transaction and makes EXEC fail, because the commands after the MULTI would otherwise run individually.
-   * @param reply the error to send.
+   * @param reply - the error to send.
    */
   refuse([name = ""]: readonly string[], reply: string): Plan {
     const word = name.toLowerCase();

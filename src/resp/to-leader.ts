@@ -31,8 +31,8 @@ export class ToLeader {
   #waiting: PendingWrite[] = [];
 
   /**
-   * @param self the ID of this node.
-   * @param client returns a client that uses sessions and knows all members.
+   * @param self - the ID of this node.
+   * @param client - returns a client that uses sessions and knows all members.
    */
   constructor(self: string, client: () => RaftallyClient) {
     this.#self = self;

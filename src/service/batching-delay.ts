@@ -33,7 +33,7 @@ export class BatchingDelay {
 
   /**
    * Records that a batch was sent.
-   * @param writes the number of writes in the batch. Pass 0 for a full batch, so that the writes that did not fit are
+   * @param writes - the number of writes in the batch. Pass 0 for a full batch, so that the writes that did not fit are
    * not delayed.
    */
   sent(writes: number, nowMs: number): void {
@@ -44,7 +44,7 @@ export class BatchingDelay {
 
   /**
    * Whether the waiting writes should be sent now.
-   * @param inFlight whether an earlier bundle has no result yet.
+   * @param inFlight - whether an earlier bundle has no result yet.
    */
   isOver(
     { waiting, inFlight }: { readonly waiting: number; readonly inFlight: boolean },

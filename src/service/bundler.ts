@@ -85,7 +85,7 @@ export class Bundler {
     });
   }
 
-  /** @param size the size of the bundle that is being filled, which is compared with `COMMANDS_MAX`. */
+  /** @param size - the size of the bundle that is being filled, which is compared with `COMMANDS_MAX`. */
   #enqueue(callback: ResultCallback, size: number): void {
     this.#callbacks.push(callback);
     if (size >= COMMANDS_MAX || this.#combiner.bytes >= BYTES_MAX) this.#full.push(this.#closeBundle());

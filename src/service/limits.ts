@@ -27,7 +27,7 @@ export type StreamKind = "watch" | "events";
 export interface NodeLimits {
   /**
    * Counts one request against the rate limit of its token or, if it has no valid token, of its client address.
-   * @param token the name of a token that has been verified.
+   * @param token - the name of a token that has been verified.
    */
   charge(address: string, token: string | undefined): Charge | Promise<Charge>;
   /**

@@ -53,8 +53,8 @@ export type PeriodAt = (per: string, time: number) => Period;
 
 /**
  * Returns the period that contains `time`.
- * @param per the unit and the time zone, separated by a space.
- * @param time ms since 1970.
+ * @param per - the unit and the time zone, separated by a space.
+ * @param time - ms since 1970.
  * @throws {RangeError} if there is no such time zone.
  */
 export function periodAt(per: string, time: number): Period {

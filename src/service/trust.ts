@@ -5,7 +5,7 @@ import tls from "node:tls";
 /**
  * Trusts the authorities in `certificates` and no others, for all connections of this thread from now on. Needs Node.js
  * 22.19 or 24.5.
- * @param certificates one or more certificates in PEM format.
+ * @param certificates - one or more certificates in PEM format.
  * @throws if a certificate cannot be parsed.
  */
 export function trustOnly(certificates: string): void {

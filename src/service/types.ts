@@ -29,7 +29,7 @@ export interface NodeService {
   writeNow(bundle: Bundle): Promise<BundleResult>;
   /**
    * Resolves at the latest after the read timeout (3 s by default).
-   * @param minIndex the read waits until this log index has been applied. A client that passes the `index` from a
+   * @param minIndex - the read waits until this log index has been applied. A client that passes the `index` from a
    * write's result can read its own write from any node.
    */
   read(query: Query, consistency: Consistency, minIndex?: number): Promise<ReadResult>;
@@ -39,7 +39,7 @@ export interface NodeService {
   planMembership(request: MembershipRequest): Promise<PlanResult>;
   /**
    * Transfers leadership to `to`, or to the voter with the longest log. Resolves when the target is the leader.
-   * @param from used without `to`: transfer only if `from` is the leader, and otherwise return the current leader. A retry after a
+   * @param from - used without `to`: transfer only if `from` is the leader, and otherwise return the current leader. A retry after a
    *   lost response then does not transfer twice.
    */
   transferLeadership(to: NodeId | undefined, from?: NodeId): Promise<TransferResult>;

@@ -15,7 +15,7 @@ const UPGRADE_MS = 1_000;
  * Wraps `write` so that a command is refused until the cluster has the version that the command needs. An older node
  * could not decode the command's log entry, and would stop. The version is checked before commands are batched, so a
  * refusal never affects other commands.
- * @param electionMs how long a command waits for a leader; 0 for callers that do their own waiting.
+ * @param electionMs - how long a command waits for a leader; 0 for callers that do their own waiting.
  */
 export function withUpgradeGate(
   cluster: ClusterWatch,

@@ -62,7 +62,7 @@ class RealFile implements DiskFile {
   readonly #fd: number;
   readonly #syncsWrites: boolean;
 
-  /** @param syncsWrites whether each write is to be followed by a sync. */
+  /** @param syncsWrites - whether each write is to be followed by a sync. */
   constructor(fd: number, syncsWrites = false) {
     this.#fd = fd;
     this.#syncsWrites = syncsWrites;

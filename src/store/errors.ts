@@ -55,7 +55,7 @@ export class NewerFormatError extends Error {
   override readonly name: string = "NewerFormatError";
   readonly file: string;
 
-  /** @param found describes the newer format. The text is embedded in the error message, so it has no full stop. */
+  /** @param found - describes the newer format. The text is embedded in the error message, so it has no full stop. */
   constructor(file: string, found: string) {
     super(
       `${file}: ${found}; it was written by a newer version of Raftally, so start that version ` +
@@ -91,7 +91,7 @@ export interface Room {
 export class StorageFailure extends Error {
   override readonly name: string = "StorageFailure";
 
-  /** @param action the operation that failed, such as "write log/00000000000000000001.wal". */
+  /** @param action - the operation that failed, such as "write log/00000000000000000001.wal". */
   constructor(action: string, cause: unknown) {
     const reason = cause instanceof Error ? cause.message : String(cause);
     super(`could not ${action} (${reason}); the process must exit, and a restart reads what is on disk.`, {

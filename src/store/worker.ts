@@ -48,7 +48,7 @@ interface WorkerClientOptions {
   readonly onFailure?: (failure: Error) => void;
 }
 
-/** @param module a path relative to this folder, without the extension. */
+/** @param module - a path relative to this folder, without the extension. */
 export function startThread(module: string, options: WorkerOptions): Worker {
   // The module is a `.ts` file in the repository, and a `.js` file in an installed package.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
@@ -92,7 +92,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
 
   /**
    * Calls the worker.
-   * @param transfer buffers that are handed over instead of copied.
+   * @param transfer - buffers that are handed over instead of copied.
    */
   call<Name extends keyof WorkerCalls & string>(
     name: Name,
@@ -137,9 +137,9 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
 
 /**
  * Serves the calls of the parent thread.
- * @param begin creates the handlers when the first call arrives. Its argument `fail` reports errors that occur outside
+ * @param begin - creates the handlers when the first call arrives. Its argument `fail` reports errors that occur outside
  * a call.
- * @param explain converts a thrown value to a store error, and cancels any scheduled work.
+ * @param explain - converts a thrown value to a store error, and cancels any scheduled work.
  */
 export function serveCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closable>(
   begin: (fail: (name: string, error: unknown) => void) => WorkerCalls,

@@ -51,7 +51,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
   #hasFailed = false;
 
   /**
-   * @param defer schedules the sending of a message. All calls and replies that are queued before the message is sent
+   * @param defer - schedules the sending of a message. All calls and replies that are queued before the message is sent
    * become part of it.
    */
   constructor(port: MessagePort | Worker, defer: (send: () => void) => void) {
@@ -67,7 +67,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
 
   /**
    * Passes the calls of the other thread to `dispatch`, and starts to receive replies.
-   * @param onError receives whatever a call throws or rejects with, and that call gets no reply. Without `onError`, a
+   * @param onError - receives whatever a call throws or rejects with, and that call gets no reply. Without `onError`, a
    * rejected promise is reported to the caller, and a synchronous exception is left uncaught.
    */
   listen(dispatch: Dispatch, onError?: OnError): void {
@@ -96,7 +96,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
     return this.callWithTransfer(name, args, NO_BUFFERS);
   }
 
-  /** @param transfer buffers within `args` that are moved to the other thread instead of copied. */
+  /** @param transfer - buffers within `args` that are moved to the other thread instead of copied. */
   callWithTransfer<Name extends keyof Peer & string>(
     name: Name,
     args: Parameters<Peer[Name]>,

@@ -33,8 +33,8 @@ export class HandshakeChannel {
   #waiting: { resolve(payload: Buffer): void; reject(failure: HandshakeFailure): void } | undefined;
 
   /**
-   * @param head bytes that were received together with the HTTP upgrade.
-   * @param bytesMax the maximum payload size.
+   * @param head - bytes that were received together with the HTTP upgrade.
+   * @param bytesMax - the maximum payload size.
    */
   constructor(socket: Socket, head: Buffer, millisecondsMax: number, bytesMax: number = HANDSHAKE_BYTES_MAX) {
     this.#socket = socket;

@@ -448,7 +448,7 @@ class WireFields {
   #at = 0;
 
   /**
-   * @param what names the array in error messages.
+   * @param what - names the array in error messages.
    * @throws {MalformedPacket} unless `value` is an array. The methods throw the same error for an invalid field.
    */
   constructor(value: unknown, what: string) {

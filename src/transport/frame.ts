@@ -46,7 +46,7 @@ export class FrameReader {
   #held = 0;
   #stopped = false;
 
-  /** @param limit the longest payload that is accepted, in bytes. */
+  /** @param limit - the longest payload that is accepted, in bytes. */
   constructor(limit: number) {
     this.#limit = limit;
   }

@@ -416,7 +416,7 @@ export class InboundLink {
   #silentIntervals = 0;
   #unknownReported = false;
 
-  /** @param onClosed called once, when the link has ended for any reason. */
+  /** @param onClosed - called once, when the link has ended for any reason. */
   constructor(accepted: Accepted, context: Context, onClosed: (link: InboundLink) => void) {
     const { socket } = accepted;
     this.peer = accepted.peer;
@@ -512,7 +512,7 @@ export class InboundLink {
     this.#abort("linkSilent", `nothing came for ${SILENT_INTERVALS_MAX} keepalive intervals`);
   }
 
-  /** @param sequence the ping's sequence number, or 0 for an unsolicited pong. */
+  /** @param sequence - the ping's sequence number, or 0 for an unsolicited pong. */
   #pong(sequence: number): void {
     this.#isPongSent = true;
     if (this.#socket.writableLength < PONG_BYTES_MAX)

@@ -28,8 +28,8 @@ export class Roster {
   #mayLag: boolean;
 
   /**
-   * @param learn persists a peer's incarnation at the first contact; see {@link Pins}.
-   * @param mayLag whether nodes that are not in `peers` are admitted from the start.
+   * @param learn - persists a peer's incarnation at the first contact; see {@link Pins}.
+   * @param mayLag - whether nodes that are not in `peers` are admitted from the start.
    */
   constructor(
     peers: readonly Peer[],
@@ -145,7 +145,7 @@ class Pins {
   readonly #learning = new Map<NodeId, Promise<void>>();
   readonly #learn: (peer: NodeId, incarnation: string) => Promise<void>;
 
-  /** @param learn persists a peer's incarnation, or rejects. This is `TransportHandlers.onFirstContact`. */
+  /** @param learn - persists a peer's incarnation, or rejects. This is `TransportHandlers.onFirstContact`. */
   constructor(peers: readonly Peer[], learn: (peer: NodeId, incarnation: string) => Promise<void>) {
     this.#learn = learn;
     for (const { id, incarnation, met = true } of peers) {

@@ -29,7 +29,7 @@ export class SnapshotOffers {
   readonly #serving = new Set<Promise<void>>();
   readonly #chunkBytes: number;
 
-  /** @param chunkBytes the number of bytes read from a snapshot file at a time. */
+  /** @param chunkBytes - the number of bytes read from a snapshot file at a time. */
   constructor(chunkBytes: number) {
     this.#chunkBytes = chunkBytes;
   }
@@ -67,7 +67,7 @@ export class SnapshotOffers {
   /**
    * Serves one request. The stream pipeline applies backpressure, so each reader holds only one
    * chunk in memory.
-   * @param onFailure called with the reason if the transfer ends early, unless the offer was
+   * @param onFailure - called with the reason if the transfer ends early, unless the offer was
    *   withdrawn.
    */
   serve(request: IncomingMessage, response: ServerResponse, onFailure: (why: string) => void): void {
@@ -131,7 +131,7 @@ interface Fetch {
 
 /**
  * Runs {@link fetchInto} on a new connection.
- * @param connect opens an encrypted connection. Undefined if the peer does not support encryption.
+ * @param connect - opens an encrypted connection. Undefined if the peer does not support encryption.
  */
 export async function fetchSnapshot(
   fetch: Fetch,

@@ -152,7 +152,7 @@ export interface TransportHandlers {
   /**
    * This node's link to a peer is up, so packets can be sent. Links that the peer dials are not
    * reported.
-   * @param version the protocol version of this link.
+   * @param version - the protocol version of this link.
    */
   onReachable(peer: NodeId, version: number): void;
   /**
@@ -258,7 +258,7 @@ export interface Transport {
    * up, so that a leader that this node does not know can send it the newer configuration.
    * Handlers treat unknown peers like other peers.
    *
-   * @param version the cluster version; defaults to the first version. Links with an older version
+   * @param version - the cluster version; defaults to the first version. Links with an older version
    *   are closed, and refused from now on.
    */
   setPeers(peers: readonly Peer[], removed: readonly RemovedMember[], version?: number): void;

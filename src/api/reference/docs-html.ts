@@ -33,7 +33,7 @@ type ContentsEntry = readonly [id: string, text: string];
 /**
  * Renders a whole page. The first heading becomes the title. A heading that ends with `{#id}` gets that id, and any other
  * heading gets the id that GitHub would give it.
- * @param path where the page is served.
+ * @param path - where the page is served.
  */
 export function renderPage(path: string, markdown: string): string {
   const [, title = "", text = ""] = /^# (.*)\n([\s\S]*)$/.exec(markdown) ?? [];
@@ -75,7 +75,7 @@ ${main}
 const off = (): undefined => undefined;
 const DISABLED_SYNTAX = { html: off, tag: off, url: off, autolink: off, del: off };
 
-/** @param contents receives the headings that belong in the table of contents. */
+/** @param contents - receives the headings that belong in the table of contents. */
 function createRenderer(contents: ContentsEntry[]): Marked {
   const marked = new Marked({ tokenizer: DISABLED_SYNTAX });
   return marked.use({

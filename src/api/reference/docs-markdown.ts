@@ -23,7 +23,7 @@ import { ANY_HEADERS } from "./response-headers.ts";
 
 /**
  * The API reference without its title. Both /docs and docs/api.md are made from it.
- * @param base the URL of the node in the example commands.
+ * @param base - the URL of the node in the example commands.
  */
 export function apiMarkdown(document: OpenApiDocument, base: string): string {
   const { tags, components } = document;

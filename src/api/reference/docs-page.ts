@@ -5,7 +5,7 @@ import { renderPage } from "./docs-html.ts";
 import { apiMarkdown, errorsMarkdown } from "./docs-markdown.ts";
 import type { OpenApiDocument } from "./openapi-document.ts";
 
-/** @param base the URL of the node in the example commands. */
+/** @param base - the URL of the node in the example commands. */
 export function apiPage(document: OpenApiDocument, base: string): string {
   const { title, version, summary } = document.info;
   return renderPage(

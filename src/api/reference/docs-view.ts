@@ -166,7 +166,7 @@ export function listErrorCodes(
 
 /**
  * Returns an example curl command for the operation.
- * @param base the URL of a node.
+ * @param base - the URL of a node.
  */
 export function curlLine(method: string, operation: OperationObject, base: string): string {
   const { options, target } = operation["x-curl"];

@@ -90,7 +90,7 @@ that do not lead forward such requests, because curl and browsers do not send a 
 const json = "application/json";
 const PROBLEM = "application/problem+json";
 
-/** @param version the version of Raftally. */
+/** @param version - the version of Raftally. */
 export function openApiDocument(version: string, routes: readonly RouteDeclaration[]): OpenApiDocument {
   const operations = routes.map(describeRoute);
   const { paths, responses } = shareResponses(pathsOf(operations));

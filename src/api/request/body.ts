@@ -46,7 +46,7 @@ export function customBody<T>(options: BodyOptions<T>, parse: (text: string) => 
 
 /**
  * For routes that take no body. Checks the size and Content-Type of a body, and then refuses it.
- * @param action names the request in the error message, such as "opening a session".
+ * @param action - names the request in the error message, such as "opening a session".
  */
 export function noJsonBody(action: string): BodyInput<void> {
   return {
@@ -60,7 +60,7 @@ export function noJsonBody(action: string): BodyInput<void> {
 
 /**
  * For routes that take no body. Refuses any body, whatever its Content-Type.
- * @param action names the request in the error message, such as "deleting a counter".
+ * @param action - names the request in the error message, such as "deleting a counter".
  */
 export function noBody(action: string): BodyInput<void> {
   return {

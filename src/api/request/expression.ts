@@ -19,7 +19,7 @@ interface Names {
 /**
  * Splits an expression into keys and globs. Splitting comes before percent-decoding, so that an encoded comma (%2C)
  * stays part of a key. An item is a glob if it contains an unescaped wildcard.
- * @param raw the parameter's value, still percent-encoded.
+ * @param raw - the parameter's value, still percent-encoded.
  * @throws {ProblemError} INVALID_QUERY, INVALID_KEY.
  */
 export function parseExpression(raw: string | undefined): Names {

@@ -39,7 +39,7 @@ export const int64 = integer(INT64_MIN, INT64_MAX).meta({ type: "integer", forma
 
 /**
  * A string that is valid if `problemOf` returns undefined.
- * @param code the error code for an invalid string.
+ * @param code - the error code for an invalid string.
  */
 export function checkedString(
   problemOf: (text: string) => string | undefined,
@@ -75,7 +75,7 @@ export const onceId = checkedString(idProblem, "INVALID_BODY").meta({
 
 /**
  * An expiry, given as a duration or a timestamp.
- * @param word a keyword that is also accepted, such as "never".
+ * @param word - a keyword that is also accepted, such as "never".
  */
 export function expiry<const Word extends string = never>(
   word?: Word,
@@ -88,7 +88,7 @@ export function expiry<const Word extends string = never>(
 
 /**
  * A schema for a string that `read` converts to a value. The string is invalid if `read` returns undefined.
- * @param wanted describes a valid value in the error message, after "must be".
+ * @param wanted - describes a valid value in the error message, after "must be".
  */
 export function parsedString<T>(read: (text: string) => T | undefined, wanted: string): z.ZodType<T> {
   return z.string().transform((text, context): T => {

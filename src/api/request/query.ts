@@ -50,13 +50,13 @@ export const ANY_QUERY: Input<undefined> = { parse: () => undefined };
 
 /**
  * A query parameter that must be one of `words`.
- * @param expected the list of valid words as the error message shows it.
+ * @param expected - the list of valid words as the error message shows it.
  */
 export function choice<const Word extends string>(words: readonly Word[], expected = words.join(" or ")) {
   return z.enum(words, { error: ({ input }) => `must be ${expected}; got ${quote(String(input))}` });
 }
 
-/** A parameter that is a whole number in decimal digits. @param message replaces the error message. */
+/** A parameter that is a whole number in decimal digits. @param message - replaces the error message. */
 export function wholeNumber(min: number, max: number, message?: string) {
   const range = z.int().min(min).max(max);
   return z

@@ -17,7 +17,7 @@ export const BARE_NUMBER: ContentByType = {
   "text/plain": { schema: z.string().meta({ pattern: "^-?[0-9]+\\n$" }), examples: { number: "5\n" } },
 };
 
-/** @param schema a zod schema, or the name of a shared response schema. */
+/** @param schema - a zod schema, or the name of a shared response schema. */
 export function jsonContent(schema: z.ZodType | string, examples: Examples): ContentByType {
   return { "application/json": { schema, examples } };
 }

@@ -11,7 +11,7 @@ export function uncached(call: Call, body: string, type = "application/json", st
 
 const HOST = /^[A-Za-z0-9.:[\]-]{1,255}$/;
 
-/** The node's URL as the client used it. @param fallback replaces a Host header that is missing or malformed. */
+/** The node's URL as the client used it. @param fallback - replaces a Host header that is missing or malformed. */
 export function requestBaseUrl(call: Call, fallback: string): string {
   const host = call.header("host");
   const scheme = call.header(SCHEME) === "https" ? "https" : "http";

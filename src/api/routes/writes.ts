@@ -129,7 +129,7 @@ type HoldRequest = ParsedRequest<string, undefined, IdempotencyToken | undefined
 
 /**
  * Confirms or releases a hold, which is a temporary increment.
- * @param confirms true keeps the held amount in the counter, and false takes it back.
+ * @param confirms - true keeps the held amount in the counter, and false takes it back.
  */
 function resolveHold(
   { call, param: key, headers: idempotency, body }: HoldRequest,

@@ -120,7 +120,7 @@ const OPEN_ACCESS_NOTE = "everything is allowed without a token, until raftally 
 
 /**
  * Converts the grants of --may or --anyone-may to the permissions of the API.
- * @param prefixes the key prefixes for grants that have no prefix of their own.
+ * @param prefixes - the key prefixes for grants that have no prefix of their own.
  * @throws {UsageError} if `prefixes` would apply to the operate permission.
  */
 function buildPermissions(

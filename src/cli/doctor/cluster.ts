@@ -16,7 +16,7 @@ const CLOCK_MS_MAX = 2_000;
 
 /**
  * Returns the findings about a cluster, in the order in which the operator should address them.
- * @param urls the URLs that the user gave.
+ * @param urls - the URLs that the user gave.
  */
 export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]): readonly Finding[] {
   const nodes = polls.filter((poll): poll is RespondingNode => poll.status !== undefined);
@@ -132,7 +132,7 @@ function digests(seen: readonly ObservedNode[]): readonly Finding[] {
 
 /**
  * Reports a node that is not running yet, or that fails its readiness checks.
- * @param voters the cluster's voters. Empty if the cluster has not formed yet.
+ * @param voters - the cluster's voters. Empty if the cluster has not formed yet.
  */
 function readiness({ status, failing, url }: RespondingNode, voters: readonly string[]): readonly Finding[] {
   if (status.state !== "running") {

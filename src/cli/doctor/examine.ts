@@ -22,7 +22,7 @@ export const NOTHING: Examined = { findings: [], seen: [], blind: [] };
 
 /**
  * Examines the data directory `data`.
- * @param polls the polled nodes of the cluster that the directory should belong to. Empty if no node was polled.
+ * @param polls - the polled nodes of the cluster that the directory should belong to. Empty if no node was polled.
  */
 export async function examineDirectory(data: string, polls: readonly NodePoll[]): Promise<Examined> {
   if (!existsSync(data)) return { ...NOTHING, blind: [`There is no directory ${data}.`] };

@@ -89,7 +89,7 @@ export interface Syncs {
 
 /**
  * Reports a disk whose fsync latency is too high.
- * @param how describes the source of the measurement, such as "measured just now".
+ * @param how - describes the source of the measurement, such as "measured just now".
  */
 export function syncFinding(about: string, { p50, p99, count }: Syncs, how: string): readonly Finding[] {
   if (count === 0 || (p50 <= SYNC_P50_MS_MAX && (p99 <= SYNC_P99_MS_MAX || count < 20))) return [];
@@ -114,7 +114,7 @@ const SYNC_TIMEOUTS = 3;
 const DEFAULT_MS = RAFT_SETTINGS.electionTicks * TICK_MS;
 const STEP_MS = 100;
 
-/** Recommends an election timeout for a slow disk. @param syncMs the disk's 99th percentile fsync latency. */
+/** Recommends an election timeout for a slow disk. @param syncMs - the disk's 99th percentile fsync latency. */
 export function timeoutAdvice(syncMs: number): string {
   const neededMs = Math.ceil(syncMs / SYNC_TIMEOUTS / STEP_MS) * STEP_MS;
   if (neededMs <= DEFAULT_MS)

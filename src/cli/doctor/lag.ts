@@ -8,7 +8,7 @@ const CANNOT_CATCH_UP = /^catchup failed: this node cannot catch up: (.*)$/;
 
 /**
  * Reports that `node` is behind, and why.
- * @param nodes all nodes of the cluster that answered, including `node`.
+ * @param nodes - all nodes of the cluster that answered, including `node`.
  */
 export function lagFindings(node: RespondingNode, nodes: readonly RespondingNode[]): readonly Finding[] {
   const { id, state, applied } = node.status;

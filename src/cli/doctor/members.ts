@@ -4,7 +4,7 @@ import { areLinked, type ClusterHealth, type MemberFields, type ObservedNode } f
 import { type Finding, listed } from "./finding.ts";
 import type { NodePoll, PolledStatus } from "./poll.ts";
 
-/** Reports a missing quorum or leader. @param reference the status of the most up-to-date node. */
+/** Reports a missing quorum or leader. @param reference - the status of the most up-to-date node. */
 export function quorum(
   { state, quorum: { best, halves, voters } }: ClusterHealth,
   reference: PolledStatus,

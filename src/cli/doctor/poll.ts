@@ -97,7 +97,7 @@ export function bestInformed(statuses: readonly PolledStatus[]): PolledStatus | 
 
 /**
  * Builds the input of `judgeHealth`: one item for each responding node, and for each member that did not respond.
- * @param members the members of the newest known configuration.
+ * @param members - the members of the newest known configuration.
  */
 export function observe(
   responses: readonly { readonly status: PolledStatus; readonly snapshot?: NodePicture | undefined }[],

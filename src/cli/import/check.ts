@@ -31,7 +31,7 @@ const SUM = /^(?:grand )?(?:total|sum|summe|gesamt|insgesamt|somme|suma|totale)(
 
 /**
  * Validates every row of the file.
- * @param given the decimal mark, if the user has specified it.
+ * @param given - the decimal mark, if the user has specified it.
  * @throws {ImportError} with the number of the invalid line and the reason.
  */
 export async function check(layout: Layout, given: DecimalMark | undefined): Promise<Checked> {

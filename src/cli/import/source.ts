@@ -20,7 +20,7 @@ export interface Source {
 
 /**
  * Opens the file to import, and detects its encoding.
- * @param file a path, or `-` for standard input.
+ * @param file - a path, or `-` for standard input.
  */
 export async function openSource(file: string): Promise<Source> {
   if (file !== "-") return { ...(await examine(file)), close: () => undefined };

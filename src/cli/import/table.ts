@@ -121,7 +121,7 @@ async function tableLayout(source: Source, beginning: string, choice: ColumnChoi
 
 /**
  * Converts the cells of one line to a row. Returns undefined for an empty row, or for the footer of `psql`.
- * @param isTrimmed whether the CSV parser has already trimmed the cells. If so, any remaining spaces were quoted and
+ * @param isTrimmed - whether the CSV parser has already trimmed the cells. If so, any remaining spaces were quoted and
  * belong to the key.
  */
 function rowIn({ cells, line }: Found, { indexes, width }: Header, isTrimmed: boolean): Row | undefined {
@@ -333,7 +333,7 @@ function findColumns(names: readonly string[], choice: ColumnChoice): ColumnInde
 
 /**
  * The index of the column that the user specified, or else of one with a usual name; -1 if there is none.
- * @param names the header's cells in lower case.
+ * @param names - the header's cells in lower case.
  */
 function findColumn(names: readonly string[], chosen: string | undefined, usual: readonly string[]): number {
   if (chosen !== undefined) return names.indexOf(chosen.trim().toLowerCase());

@@ -61,7 +61,7 @@ export class Chaos {
 
   /**
    * Applies an action, such as kill or pause, to one node.
-   * @param named the id of the node, or `leader`.
+   * @param named - the id of the node, or `leader`.
    */
   async act(named: string, action: Action): Promise<LocalResult> {
     const command = this.#line(`${action} ${named}`);
@@ -297,7 +297,7 @@ export type LocalResult = LocalDone | LocalRefusal;
 /**
  * The links between nodes of different groups. Nodes that are in no group keep all their links. A single group is cut
  * off from all other nodes.
- * @param oneWay include only the direction from earlier groups to later ones.
+ * @param oneWay - include only the direction from earlier groups to later ones.
  * @returns an error message instead if the groups are invalid.
  */
 export function waysBetween(

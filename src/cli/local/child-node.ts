@@ -75,7 +75,7 @@ export function failedByItself({ code, signal }: Death): boolean {
 /**
  * How long to wait before restarting a node, ms. Only a node that failed by itself is likely to fail again. A node that
  * was killed from outside is healthy, and its cluster needs it back soon.
- * @param failures the number of consecutive failures, including this one.
+ * @param failures - the number of consecutive failures, including this one.
  */
 export function restartPause(death: Death, failures: number): number {
   if (!failedByItself(death)) return RESTART_MS_MIN;

@@ -322,7 +322,7 @@ const FORM = 'the body must be {"groups":[["n1"],["n2","n3"]]}, with "oneWay":tr
 
 /**
  * Parses the body of PUT /v1/local/links. Returns an error message as a string if the body is invalid.
- * @param body undefined if the body was too long.
+ * @param body - undefined if the body was too long.
  */
 export function readLinks(body: string | undefined): Links | string {
   if (body === undefined) return `The body is too long: ${FORM}.`;

@@ -115,7 +115,7 @@ export class LinkProxies {
 
   /**
    * Opens a proxy for each ordered pair of members. No link is cut at first.
-   * @param peers the peer address of each member.
+   * @param peers - the peer address of each member.
    * @throws {StartRefusal} if a proxy cannot listen.
    */
   static async open(peers: readonly string[]): Promise<LinkProxies> {

@@ -120,7 +120,7 @@ function memberIds(statuses: readonly PolledStatus[]): ReadonlySet<string> {
 /**
  * Waits until the cluster is healthy, and prints the reason for a long wait. Gives up only if a node does not come
  * back.
- * @param lack an extra condition to wait for. It returns a description of what is still missing, or undefined once the
+ * @param lack - an extra condition to wait for. It returns a description of what is still missing, or undefined once the
  * condition is met. A changed description counts as progress and resets the timeout.
  */
 async function settled(
@@ -175,7 +175,7 @@ class Poller {
 
   /**
    * Polls the cluster once.
-   * @param leftMs the time until the caller gives up.
+   * @param leftMs - the time until the caller gives up.
    */
   async next(leftMs: number): Promise<Survey> {
     const pollMs = Math.min(this.#pollMs, Math.max(POLL_TIMEOUT_MS, Math.ceil(leftMs)));

@@ -57,8 +57,8 @@ export class Access {
   };
 
   /**
-   * @param urls returns the URLs of the nodes, in the order in which to try them.
-   * @param send replaces the browser's `fetch` in tests.
+   * @param urls - returns the URLs of the nodes, in the order in which to try them.
+   * @param send - replaces the browser's `fetch` in tests.
    */
   constructor(urls: () => readonly string[], send: typeof fetch = (input, init) => fetch(input, init)) {
     this.#urls = urls;

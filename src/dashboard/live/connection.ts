@@ -122,7 +122,7 @@ class NodeStream {
 
 /**
  * Opens the event streams, and returns the store that they update.
- * @param homeUrl the origin that served the page.
+ * @param homeUrl - the origin that served the page.
  */
 export function listen(homeUrl: string, access: Access): ClusterStore {
   const model = new ClusterModel(homeUrl, Date.now());

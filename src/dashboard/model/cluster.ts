@@ -157,7 +157,7 @@ export class ClusterModel {
     };
   }
 
-  /** @param present the nodes with current data. */
+  /** @param present - the nodes with current data. */
   #nodeView(id: string, nowMs: number, present: readonly KnownNode[]): ViewedNode {
     const known = this.#known.get(id);
     const url = this.#nodeUrl(id) ?? known?.url ?? "";

@@ -94,7 +94,7 @@ function isolationNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   }));
 }
 
-/** @param othersRespond whether any other node responds to the page. */
+/** @param othersRespond - whether any other node responds to the page. */
 function describeIsolation(node: ViewedNode, nodes: readonly ViewedNode[], othersRespond: boolean): string {
   const { id, servedPage } = node;
   if (servedPage && !othersRespond) {

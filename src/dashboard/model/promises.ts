@@ -96,7 +96,7 @@ export class PromiseTracker {
     this.#startRevision = Math.min(this.#startRevision ?? tally.revisionAtStart, tally.revisionAtStart);
   }
 
-  /** @param leaderRevision the current revision of the leader; undefined if there is no leader. */
+  /** @param leaderRevision - the current revision of the leader; undefined if there is no leader. */
   promises(leaderRevision: number | undefined, nowMs: number): Promises {
     const latest = [...this.#latest].sort(([a], [b]) => (a < b ? -1 : 1));
     const sum = (select: (tally: NodePicture["tally"]) => number): number =>

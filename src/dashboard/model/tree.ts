@@ -36,8 +36,8 @@ export interface TreeRow {
 /**
  * Returns the visible rows, in order. A counter with the same name as a group (`items` beside `items:acme`) gets its
  * own row.
- * @param levels the loaded groups by prefix; "" is the top level.
- * @param live counter values from the watch, which are newer than the values in `levels`.
+ * @param levels - the loaded groups by prefix; "" is the top level.
+ * @param live - counter values from the watch, which are newer than the values in `levels`.
  */
 export function treeRows(
   levels: ReadonlyMap<string, Level>,

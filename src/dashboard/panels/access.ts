@@ -6,8 +6,8 @@ import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 
 /**
- * @param root the container at the top of the page.
- * @param button the sign-in and sign-out button. It is hidden while no token is needed.
+ * @param root - the container at the top of the page.
+ * @param button - the sign-in and sign-out button. It is hidden while no token is needed.
  */
 export function mountAccess(
   root: HTMLElement,

@@ -17,7 +17,7 @@ export class CutForm {
   #local: LocalState | undefined;
   #busy = false;
 
-  /** @param act cuts the links, or restores them if there are no groups. */
+  /** @param act - cuts the links, or restores them if there are no groups. */
   constructor(act: (cut: Cut) => void) {
     this.#direction = h(
       "select",

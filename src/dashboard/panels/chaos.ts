@@ -186,7 +186,7 @@ class ChaosPanel {
     }
   }
 
-  /** @param busy the group of controls to disable until the action has finished: a node ID, "leader" or "links". */
+  /** @param busy - the group of controls to disable until the action has finished: a node ID, "leader" or "links". */
   #perform(action: ChaosAction, busy: string): void {
     if (this.#busy.has(busy)) return;
     this.#busy.add(busy);

@@ -23,7 +23,7 @@ const READ_TIMEOUT_MS = 4_000;
 
 type Mode = "tree" | "top";
 
-/** @param choose shows a counter in the main counter panel. */
+/** @param choose - shows a counter in the main counter panel. */
 export function mountExplorer(
   root: HTMLElement,
   {

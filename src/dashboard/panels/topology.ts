@@ -87,7 +87,7 @@ class TopologyDiagram {
   }
 
   /**
-   * @param rates messages per second, keyed by "sender recipient". Given only if animations are off, and shown as
+   * @param rates - messages per second, keyed by "sender recipient". Given only if animations are off, and shown as
    * numbers.
    */
   draw(scene: Scene, rates: ReadonlyMap<string, number> | undefined): void {

@@ -56,7 +56,7 @@ export class DotCanvas {
     onThemeChange(() => this.#pens.clear());
   }
 
-  /** @param size in CSS pixels. The canvas is scaled to device pixels. */
+  /** @param size - in CSS pixels. The canvas is scaled to device pixels. */
   resize(size: { readonly width: number; readonly height: number }): void {
     setAttribute(this.element, "width", Math.round(size.width * devicePixelRatio));
     setAttribute(this.element, "height", Math.round(size.height * devicePixelRatio));

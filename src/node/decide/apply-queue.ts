@@ -45,8 +45,8 @@ export class ApplyQueue {
   readonly #foretelling: Foretelling;
 
   /**
-   * @param applied the state machine's applied index at startup.
-   * @param foresight the cache of counter values from which write results are predicted. Tests pass a smaller cache.
+   * @param applied - the state machine's applied index at startup.
+   * @param foresight - the cache of counter values from which write results are predicted. Tests pass a smaller cache.
    */
   constructor(applied: number, writes: WaitingWrites, foresight?: Foresight) {
     this.#handedOut = applied;
@@ -112,7 +112,7 @@ export class ApplyQueue {
 
   /**
    * Whether another batch may be handed to the state machine now.
-   * @param awaited whether any request is waiting for the state.
+   * @param awaited - whether any request is waiting for the state.
    */
   hasRoom(awaited: boolean): boolean {
     return this.#inFlight.length < IN_FLIGHT_MAX && (awaited || this.#due);

@@ -574,7 +574,7 @@ class Autoremove {
 
   /**
    * Call this on every tick, after `LastContact.tick`.
-   * @param configuration undefined if this node is not the leader.
+   * @param configuration - undefined if this node is not the leader.
    */
   tick(configuration: Configuration | undefined): void {
     const now = this.#lastContact.nowMs;
@@ -616,7 +616,7 @@ class LastContact {
   #ms = 0;
   #tickedMs: number | undefined;
 
-  /** @param reachableTicks a peer counts as unreachable after more than this many ticks of silence. */
+  /** @param reachableTicks - a peer counts as unreachable after more than this many ticks of silence. */
   constructor(reachableTicks: number) {
     this.#reachableTicks = reachableTicks;
   }

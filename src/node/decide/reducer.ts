@@ -113,7 +113,7 @@ export class NodeReducer {
 
   /**
    * Processes one event.
-   * @param nowMs this node's monotonic clock, in ms. It must never decrease.
+   * @param nowMs - this node's monotonic clock, in ms. It must never decrease.
    * @throws {InvariantViolation} if an invariant is broken. The process must then exit.
    */
   step(event: NodeEvent, nowMs: number): void {

@@ -208,7 +208,7 @@ function roleEvent({ role, term, why }: EventOfKind<"role">, before: EventContex
   }
 }
 
-/** @param headings the words that introduce the voters, the outgoing voters and the learners. */
+/** @param headings - the words that introduce the voters, the outgoing voters and the learners. */
 function formatMembers(
   { voters, outgoing, learners }: Configuration,
   headings: readonly [string, string, string],

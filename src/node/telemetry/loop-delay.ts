@@ -99,7 +99,7 @@ export class LoopDelay {
    * Records a timer that fired late. The timers that should have fired during a long delay are recorded too, each with
    * the time from when it was due to the end of the delay. This corrects for coordinated omission: the histogram shows
    * what requests arriving at a steady rate would see.
-   * @param lateMs a negative value counts as 0, since a timer can fire slightly early.
+   * @param lateMs - a negative value counts as 0, since a timer can fire slightly early.
    */
   observe(lateMs: number): void {
     for (let left = Math.min(Math.max(0, lateMs), STALL_MS_MAX); ; left -= PROBE_MS) {

@@ -11,7 +11,7 @@ const REPEAT_MS = 60_000;
 export class TraceFilter {
   #last: { readonly term: Term; readonly atMs: number } | undefined;
 
-  /** Returns false for a repeated pre-vote. @param nowMs the time on a monotonic clock. */
+  /** Returns false for a repeated pre-vote. @param nowMs - the time on a monotonic clock. */
   accepts(event: TelemetryEvent, nowMs: number): boolean {
     if (event.kind === "leader" && event.leader !== undefined) this.#last = undefined;
     if (event.kind !== "role") return true;

@@ -25,7 +25,7 @@ export class Viewer {
   readonly #onClose: (viewer: Viewer) => void;
   #reported: Map<NodeId, Map<string, number>>;
 
-  /** @param sent the current message counts, which are the baseline for the first snapshot. */
+  /** @param sent - the current message counts, which are the baseline for the first snapshot. */
   constructor(sent: Sent, onClose: (viewer: Viewer) => void) {
     this.#reported = copySent(sent);
     this.#onClose = onClose;

@@ -193,7 +193,7 @@ export interface JoiningDirectory {
    * Call this once a cluster's committed configuration includes this node. Creates the log, which
    * starts at index 0 without a configuration, and then updates identity.json. Safe to repeat after
    * a crash.
-   * @param members the cluster's members, including this node.
+   * @param members - the cluster's members, including this node.
    */
   joined(clusterId: string, members: readonly Member[]): Promise<DataDirectory>;
   /** Releases the lock. Idempotent, and does nothing after {@link joined}. */

@@ -250,7 +250,7 @@ export async function syncParent(disk: Disk, directory: string): Promise<void> {
 
 /**
  * Refuses a directory that contains data. Leftovers of an interrupted initialisation are accepted.
- * @param ignorable additional file names to accept.
+ * @param ignorable - additional file names to accept.
  * @throws {IdentityError}
  */
 export async function refuseData(
@@ -396,7 +396,7 @@ export async function replaceIdentity(
 /**
  * Decodes identity.json. Unknown fields stay in the result, so that rewriting the file preserves
  * them.
- * @param path used in error messages.
+ * @param path - used in error messages.
  * @throws {IdentityError} if the file is damaged or has a newer format.
  */
 export function decodeIdentity(bytes: Uint8Array, path: string): Identity | JoiningIdentity {

@@ -549,7 +549,7 @@ function soleBase(at: EntryId & { readonly chain: number }, configuration: Confi
 /**
  * Durably creates the log and the snapshots for a state.db that was copied into `directory`. Does not write
  * identity.json. The directory must contain no other data.
- * @param termAtLeast the highest term that this node has seen.
+ * @param termAtLeast - the highest term that this node has seen.
  * @returns the totals of the state, read while verifying the new store.
  * @throws {CorruptionError | StorageFailure} (rejects) like `openStore`.
  */

@@ -115,7 +115,7 @@ export class LogReader {
   #last: Pick<LogOnDisk, "seed" | "lastAppend" | "tailBytes" | "tornBytes"> | undefined;
 
   /**
-   * @param numbers the numbers of all existing segments, in ascending order.
+   * @param numbers - the numbers of all existing segments, in ascending order.
    * @throws {CorruptionError} if there is no segment, or the numbers have a gap.
    */
   constructor(owner: WalOwner, numbers: readonly number[]) {

@@ -61,7 +61,7 @@ const PAUSE_AFTER_BYTES = 256 * 1024;
 
 /**
  * Decodes the entries `from` to `through` of a segment, and yields wherever the caller may pause.
- * @param content the segment up to the end of its last durable append.
+ * @param content - the segment up to the end of its last durable append.
  * @returns all of these entries, or an empty list if the segment is damaged.
  */
 export function* readEntries(

@@ -36,7 +36,7 @@ export class LogShape {
   /**
    * Updates the shape with a record. If the record is invalid, returns a description of the
    * problem, and the shape must not be used again.
-   * @param segment the segment that contains the record.
+   * @param segment - the segment that contains the record.
    */
   take(record: LogRecord, segment: number): string | undefined {
     switch (record.kind) {

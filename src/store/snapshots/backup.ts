@@ -44,8 +44,8 @@ import { SNAPSHOT_ADVICE } from "./snapshot-manifest.ts";
  * Streams a snapshot as a backup. The snapshot's file must exist until the last chunk has been
  * read. If the file does not match its manifest, the stream throws a {@link CorruptionError} before
  * the trailer, which leaves the backup truncated.
- * @param path the snapshot's file.
- * @param createdBy this program's version.
+ * @param path - the snapshot's file.
+ * @param createdBy - this program's version.
  * @throws {CorruptionError} if the file is not a snapshot of this cluster.
  */
 export function writeBackup(manifest: SnapshotManifest, path: string, createdBy: string): BackupStream {
@@ -101,7 +101,7 @@ async function* backupChunks(
 /**
  * Verifies a backup's length, its checksums, and the digest of its rows. The backup is unpacked into a temporary folder
  * next to the file or, failing that, in the system's temporary directory.
- * @param folder the temporary folder to use instead. A caller that may be interrupted can then remove the folder
+ * @param folder - the temporary folder to use instead. A caller that may be interrupted can then remove the folder
  * itself.
  * @throws {BackupError} (rejects) if the file is unreadable, not a backup, of a newer format, truncated or damaged, or
  * if there is no room to unpack it.
@@ -409,7 +409,7 @@ const EVIDENCE_MIN = 4;
 /**
  * Detects whether a damaged backup was copied in text mode, in which case the original may still be intact. Returns
  * what the copy changed, or undefined if there is no sign of text mode. Usually reads only the start of the file.
- * @param isShort whether the file is shorter than expected.
+ * @param isShort - whether the file is shorter than expected.
  */
 async function detectTextConversion(
   path: string,
@@ -506,7 +506,7 @@ export function encodeTrailer(sha256: Buffer): Buffer {
 
 /**
  * Reads the header length in bytes from the first {@link PREFIX_BYTES} of a file.
- * @param path used in error messages.
+ * @param path - used in error messages.
  * @throws {BackupError} if the file is not a backup, or ends within the prefix.
  */
 export function headerLength(prefix: Buffer, path: string): number {
@@ -526,7 +526,7 @@ export function headerLength(prefix: Buffer, path: string): number {
 
 /**
  * Decodes a complete header.
- * @param path used in error messages.
+ * @param path - used in error messages.
  * @throws {BackupError} if the header is damaged or has a newer format.
  */
 export function decodeHeader(header: Buffer, path: string): BackupManifest {

@@ -10,7 +10,7 @@ import type { SnapshotManifest } from "../types.ts";
 
 /**
  * Verifies every row of a copy of state.db, and returns its position and totals.
- * @param name the file name to use in error messages.
+ * @param name - the file name to use in error messages.
  */
 export function inspect(file: string, name: string): StateMeta {
   const database = openToRead(file);

@@ -13,7 +13,7 @@ const SPARE_BYTES: number = 16 * 2 ** 20;
 
 /**
  * Copies state.db from `source` to the new file `target`, fsyncs the copy, and returns the copy's manifest.
- * @param spareBytes the disk space that must remain free.
+ * @param spareBytes - the disk space that must remain free.
  * @throws {NoRoom} if less space would remain.
  * @throws {CorruptionError} if the rows do not match the state's digest.
  */

@@ -78,7 +78,7 @@ function readCrc(fields: object): number {
 }
 
 /**
- * @param file the manifest's path, used in error messages.
+ * @param file - the manifest's path, used in error messages.
  * @throws {CorruptionError} if the manifest is invalid.
  * @throws {NewerFormatError} if a newer version of Raftally wrote it.
  */

@@ -20,7 +20,7 @@ export class ChangeHistory {
   #since: number;
   #pending: CounterChange[] = [];
 
-  /** @param since the state's revision when the history starts. */
+  /** @param since - the state's revision when the history starts. */
   constructor(since: number, max: number = CHANGES_MAX) {
     this.#since = since;
     this.#max = max;

@@ -34,7 +34,7 @@ export class CommitSchedule {
   #sinceMs: number | undefined;
   #isStopped = false;
 
-  /** @param onFailure called if a background commit fails. */
+  /** @param onFailure - called if a background commit fails. */
   constructor(state: StateDatabase, thread: CommitThread, onFailure: (error: unknown) => void) {
     this.#state = state;
     this.#thread = thread;

@@ -71,7 +71,7 @@ export class CommitThread {
   }
 
   /**
-   * @param done called in this thread when the reply arrives, possibly from within
+   * @param done - called in this thread when the reply arrives, possibly from within
    *   {@link waitUntilIdle}.
    */
   send(request: CommitRequest, done: () => void = () => undefined): void {

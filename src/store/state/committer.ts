@@ -38,8 +38,8 @@ export class Committer {
   #checkpointAt: number;
 
   /**
-   * @param walBytesMax the size of SQLite's WAL that triggers a checkpoint.
-   * @param checkpointWaitMs how long a checkpoint waits for readers.
+   * @param walBytesMax - the size of SQLite's WAL that triggers a checkpoint.
+   * @param checkpointWaitMs - how long a checkpoint waits for readers.
    */
   constructor(database: Database, walBytesMax: number, checkpointWaitMs = 0) {
     this.#database = database;
@@ -63,7 +63,7 @@ export class Committer {
 
   /**
    * Whether SQLite's WAL is large enough to need a checkpoint.
-   * @param isDeferred whether a reader that blocked the last checkpoint has finished.
+   * @param isDeferred - whether a reader that blocked the last checkpoint has finished.
    */
   isDue(isDeferred: boolean = false): boolean {
     if (isDeferred) this.#checkpointAt = Math.min(this.#checkpointAt, this.#walBytesMax);

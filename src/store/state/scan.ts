@@ -32,7 +32,7 @@ export function isScanQuery(query: Query): query is ScanQuery {
 
 /**
  * Runs a scan. Returns `tooMuch` if it times out.
- * @param isTimedOut polled periodically during the scan.
+ * @param isTimedOut - polled periodically during the scan.
  */
 export function runScan(query: ScanQuery, source: RowSource, isTimedOut: () => boolean): QueryAnswer {
   const { limit } = query;
@@ -219,7 +219,7 @@ class TopRows {
   readonly #heap: { readonly row: CounterRow; readonly at: number }[] = [];
   #added = 0;
 
-  /** @param limit rows to keep, at least 1. */
+  /** @param limit - rows to keep, at least 1. */
   constructor(limit: number, best: "lowest" | "highest") {
     this.#limit = limit;
     this.#sign = best === "lowest" ? 1 : -1;

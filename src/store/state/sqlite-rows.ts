@@ -35,13 +35,13 @@ export const GENERATION = "\u0001";
 export class RowReader {
   readonly #file: string;
 
-  /** @param file the path of the database, used in error messages. */
+  /** @param file - the path of the database, used in error messages. */
   constructor(file: string) {
     this.#file = file;
   }
 
   /**
-   * @param columns key, value, revision, hash, and optionally the expiry time and the expiry row's
+   * @param columns - key, value, revision, hash, and optionally the expiry time and the expiry row's
    *   hash. Must be read with `safeIntegers`.
    */
   counter(columns: Columns): CounterRow {
@@ -54,7 +54,7 @@ export class RowReader {
     return { ...row, expiresAt: this.expiry([key, "", 0n, at, expiryHash]).at };
   }
 
-  /** @param columns key, member, amount, at, hash. Must be read with `safeIntegers`. */
+  /** @param columns - key, member, amount, at, hash. Must be read with `safeIntegers`. */
   expiry(columns: Columns): ExpiryRow {
     const [key, id, by, at, hash] = columns;
     const typed = typeof key === "string" && typeof id === "string";
@@ -69,7 +69,7 @@ export class RowReader {
 
   /**
    * Verifies a row that stores one `once` ID of a counter. Returns the row's hash, since the row has no other data.
-   * @param columns key, member, hash.
+   * @param columns - key, member, hash.
    */
   id(columns: Columns): Hash52 {
     const [key, id, hash] = columns;
@@ -79,7 +79,7 @@ export class RowReader {
     return own;
   }
 
-  /** @param columns serial, key, fingerprint, at, outcome, hash. */
+  /** @param columns - serial, key, fingerprint, at, outcome, hash. */
   outcome(columns: Columns): RememberedOutcome {
     const [serial, key, fingerprint, at, outcome, hash] = columns;
     if (typeof key !== "string" || !(outcome instanceof Uint8Array)) throw this.#damage("outcomes", key);
@@ -94,7 +94,7 @@ export class RowReader {
     return row;
   }
 
-  /** @param columns id, used_at, first_unanswered, outcomes, hash. */
+  /** @param columns - id, used_at, first_unanswered, outcomes, hash. */
   session(columns: Columns): SessionRow {
     const [id, usedAt, firstUnanswered, packed, hash] = columns;
     const outcomes = packed instanceof Uint8Array ? unpackSessionOutcomes(packed) : undefined;
@@ -109,7 +109,7 @@ export class RowReader {
     return row;
   }
 
-  /** @param columns name, value, hash. */
+  /** @param columns - name, value, hash. */
   setting(columns: Columns): SettingRow {
     const [name, value, hash] = columns;
     if (typeof name !== "string" || typeof value !== "string") throw this.#damage("settings", name);
@@ -204,7 +204,7 @@ const PAGE_ROWS = 200;
 
 /**
  * Yields the columns for `RowReader.counter`, in key order.
- * @param expected the expected number of rows. At most one more is returned, because a damaged file
+ * @param expected - the expected number of rows. At most one more is returned, because a damaged file
  *   could yield rows forever.
  */
 export function counterRows(database: Database, expected: number): Iterable<Columns> {
@@ -214,7 +214,7 @@ export function counterRows(database: Database, expected: number): Iterable<Colu
 
 /**
  * Yields the columns for `RowReader.outcome`, sorted by serial number.
- * @param expected the expected number of rows, as in {@link counterRows}.
+ * @param expected - the expected number of rows, as in {@link counterRows}.
  */
 export function outcomeRows(database: Database, expected: number): Iterable<Columns> {
   // Select NULL unless `outcome` is a blob. A text value is corruption, but hex() would return the same digits for it.

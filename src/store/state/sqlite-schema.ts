@@ -124,7 +124,7 @@ function expiryRows(database: Database): Iterable<Columns> {
 
 /**
  * Returns the columns for `RowReader.setting`, sorted by name.
- * @param expected the expected number of rows. At most one more is returned, because a damaged file
+ * @param expected - the expected number of rows. At most one more is returned, because a damaged file
  *   could yield rows forever.
  */
 export function settingRows(database: Database, expected: number): readonly Columns[] {
@@ -324,7 +324,7 @@ export class MetaWriter {
 
 /**
  * Returns the stored digests, oldest first.
- * @param file the name to use in error messages, if the database is a copy.
+ * @param file - the name to use in error messages, if the database is a copy.
  * @throws {CorruptionError} if a digest is damaged.
  */
 export function readDigests(database: Database, file: string = database.name): StateDigest[] {
@@ -339,7 +339,7 @@ export function readDigests(database: Database, file: string = database.name): S
 
 /**
  * Reads every row, and compares the row counts and the digest with the totals.
- * @param file the name to use in error messages, if the database is a copy.
+ * @param file - the name to use in error messages, if the database is a copy.
  * @throws {CorruptionError} if a row is damaged, missing or unexpected.
  */
 export function verifyRows(database: Database, totals: Totals, file: string = database.name): void {

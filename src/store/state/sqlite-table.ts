@@ -440,7 +440,7 @@ export class SqliteTable implements Table {
 
   /**
    * Returns the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order.
-   * @param limit the maximum number of rows; at least 1.
+   * @param limit - the maximum number of rows; at least 1.
    */
   list(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
     const changed = this.#changedKeys(prefix, after).values();
@@ -578,7 +578,7 @@ export class OutcomeIndex {
     return this.#size;
   }
 
-  /** @param serial must be at least 1 and not in the index yet. */
+  /** @param serial - must be at least 1 and not in the index yet. */
   add(key: string, serial: number): void {
     assert(Number.isSafeInteger(serial) && serial > 0, "outcomes: serials begin at 1");
     if (this.#size >= this.#serials.length * LOAD_MAX) this.#grow();
@@ -586,7 +586,7 @@ export class OutcomeIndex {
     this.#size++;
   }
 
-  /** @param serial must be in the index under this key. */
+  /** @param serial - must be in the index under this key. */
   remove(key: string, serial: number): void {
     let slot = this.#homeSlot(this.#hash(key));
     while (this.#serials[slot] !== serial) {

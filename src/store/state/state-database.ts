@@ -91,7 +91,7 @@ export class StateDatabase {
   /**
    * Applies entries that follow the last applied one. Changes that were not yet committed to state.db at a crash are
    * replayed from the log.
-   * @param skip the index of an entry to treat as empty: neither its commands nor its timestamp take effect.
+   * @param skip - the index of an entry to treat as empty: neither its commands nor its timestamp take effect.
    * @throws {EntryFailure} if decoding or applying a payload throws.
    */
   apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Applied {
@@ -260,7 +260,7 @@ export class StateDatabase {
 
   /**
    * Checkpoints SQLite's WAL if it is too large, even if a reader blocked the previous attempt.
-   * @param done called afterwards, whether or not a checkpoint ran.
+   * @param done - called afterwards, whether or not a checkpoint ran.
    */
   checkpoint(done: () => void = () => undefined): void {
     if (this.hasOpenWrite) this.commit();

@@ -99,7 +99,7 @@ export class StateStore {
 
   /**
    * Applies entries that follow the last applied one.
-   * @param skip the index of an entry to treat as empty.
+   * @param skip - the index of an entry to treat as empty.
    */
   async apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Promise<Applied> {
     const packed = packEntries(entries);
@@ -155,7 +155,7 @@ export class StateStore {
 
   /**
    * Replaces the state with a copy of a snapshot. The snapshot must not be older than the current state.
-   * @param file the snapshot's file. The caller must protect it from deletion until the promise settles.
+   * @param file - the snapshot's file. The caller must protect it from deletion until the promise settles.
    * @throws {CorruptionError} if the file does not match the manifest.
    */
   restore(file: string, manifest: SnapshotManifest): Promise<Applied> {
