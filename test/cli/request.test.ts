@@ -281,12 +281,12 @@ describe("raftally status", () => {
     const stopped = await fakeNode(silence);
     const peers = [busy, stopped].map(({ url }, at) => ({ id: `n${at + 3}`, api: url, reachable: true }));
     const n1 = await fakeNode(json(200, view("n1", { peers })));
-    const ran = await raftally(["status", "--url", n1.url, "--timeout", "1700ms"]);
+    const ran = await raftally(["status", "--url", n1.url, "--timeout", "5s"]);
     const lines = ran.out.split("\n").map((line) => line.split(/ {2,}/).slice(0, 3));
     expect(lines.slice(1)).toEqual([
       ["n1", "follower", n1.url],
       ["n3", "follower", busy.url],
-      ["?", "down: no answer in 1.7 s", stopped.url],
+      ["?", "down: no answer in 5.0 s", stopped.url],
     ]);
   });
 

@@ -2,8 +2,9 @@
 
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
+import { Session } from "../../src/resp/session.ts";
 import type { NodeRefusal } from "../../src/service/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { IS_QUICK } from "../support/cases.ts";
@@ -307,13 +308,14 @@ describe.concurrent("bytes", () => {
 describe("much at once", () => {
   it("reads on, and refuses what exceeds its limit", async () => {
     const { service, server, client } = await start();
+    const refuse = vi.spyOn(Session.prototype, "refuse");
+    onTestFinished(() => refuse.mockRestore());
     service.refusal = NO_LEADER;
     client.write(request(...INCR).repeat(40_000));
     await until(() => client.socket.writableLength === 0, "all was sent");
     const taken = () => [...server.use().commands.values()].reduce((sum, times) => sum + times, 0);
     await until(() => taken() >= 20_000, "it takes no more");
-    // Long enough to read on.
-    await sleep(20);
+    await until(() => refuse.mock.calls.length > 0, "it has read past its limit");
     service.refusal = undefined;
     const replies: string[] = [];
     for (let at = 0; at < 40_000; at++) replies.push(await client.reply());
