@@ -44,7 +44,10 @@ const FRESH_MS = 250;
  * within a second.
  */
 const STALE_MS = 750;
-/** The cache may lag behind the cluster by this many ms. A node that lags more, as in a partition, must query the cluster. */
+/**
+ * The token cache may lag behind the cluster by this many ms. If it lags more, as during a network partition, a request
+ * that needs a current token list waits for a query to the cluster.
+ */
 const LAG_MS_MAX = 1_000;
 /**
  * The minimum time between two queries to the cluster for the token list, in ms. An unknown token causes such a query,
@@ -59,7 +62,10 @@ export type TokenUses = ReadonlyMap<string, number>;
 
 export class Authenticator {
   readonly #service: Pick<NodeService, "cluster" | "status" | "read">;
-  /** The operator and member tokens that are derived from the cluster's secrets, by hash. */
+  /**
+   * The tokens that are derived from the cluster's secrets, keyed by hash: one kind for operators, and one with which
+   * nodes forward requests.
+   */
   #derived: ReadonlyMap<string, Caller>;
   #list: AccessList = { anyone: undefined, tokens: new Map() };
   #anonymous: Caller = makeCaller({}, this.#list);
@@ -72,7 +78,10 @@ export class Authenticator {
   /** The token list includes every change that the cluster made before this time. */
   #completeMs = Number.NEGATIVE_INFINITY;
   #queriedMs = Number.NEGATIVE_INFINITY;
-  /** The next query to the cluster. It has not been sent yet, so new callers can share it. */
+  /**
+   * The next query to the cluster for the token list. The query has not been sent yet, so further requests can still
+   * share its result.
+   */
   #nextQuery: Promise<NodeRefusal | undefined> | undefined;
   readonly #uses: Map<string, LastUse> = new Map();
   readonly #others: () => Promise<readonly TokenUses[]>;
@@ -102,8 +111,7 @@ export class Authenticator {
   }
 
   /**
-   * Replaces the operator and member tokens, which are derived from the cluster's secrets, after those secrets have
-   * changed.
+   * Replaces the tokens that are derived from the cluster's secrets. Call this method after those secrets have changed.
    */
   trust(operators: readonly string[]): void {
     this.#derived = derivedTokens(operators);
@@ -123,7 +131,10 @@ export class Authenticator {
     return new Map([...this.#uses].map(([name, { atMs }]) => [name, atMs]));
   }
 
-  /** Makes the next request refresh the cache. Called after a request has changed the settings through this node. */
+  /**
+   * Makes the next request refresh the token cache. Called after a request to this node may have changed tokens or
+   * permissions.
+   */
   renew(): void {
     this.#refreshedMs = Number.NEGATIVE_INFINITY;
   }
@@ -228,11 +239,11 @@ export class Authenticator {
 
   async #refreshOnce(): Promise<NodeRefusal | undefined> {
     const beganMs = performance.now();
-    // `ageMs` says how far the node's state may lag behind the cluster. It changes constantly, so it is fetched with
-    // `status()` instead of being published in `cluster.view`.
+    // `ageMs` says how far the node's state may lag behind the cluster. The value changes constantly, so it is not part
+    // of the cached `cluster.view` and has to be fetched with `status()`.
     const { settingsChanged, ageMs = Number.POSITIVE_INFINITY } = await this.#service.status();
     const refusal = settingsChanged === this.#settingsRevision ? undefined : await this.#read("stale");
-    // A node that cannot read its state keeps using the cached list.
+    // If the read failed, keep using the cached token list. The refusal is returned only if no list has ever been read.
     if (refusal !== undefined) return this.#settingsRevision === undefined ? refusal : undefined;
     this.#settingsRevision = settingsChanged;
     this.#refreshedMs = performance.now();
@@ -271,7 +282,10 @@ const OPERATOR: Caller = {
   expiresMs: Number.POSITIVE_INFINITY,
 };
 
-/** The caller for requests that another node forwards. That node has already checked its client's permissions. */
+/**
+ * The identity of another node that forwards requests. That node has already checked its own client's permissions, so
+ * it may access all counters.
+ */
 const MEMBER: Caller = {
   permissions: { read: [""], count: [""], write: [""] },
   token: MEMBER_NAME,

@@ -5,8 +5,9 @@ import type { Change, ListedOperation, Operation } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 
 /**
- * `read` allows reading values, sums, lists and changes. `count` allows increments, decrements, holds and sessions.
- * `write` allows every change to counters. `operate` allows membership changes, leadership transfers and backups.
+ * `read` allows reading values, sums, lists and changes. `count` allows increments, decrements, holds (temporary
+ * increments) and client sessions. `write` allows every change to counters. `operate` allows membership changes,
+ * leadership transfers and backups.
  */
 export type Permission = "read" | "count" | "write" | "operate";
 
@@ -129,7 +130,8 @@ function queryPrefixes(query: Query): readonly string[] {
       return [...query.keys, ...query.globs.map((glob) => compileGlob(glob).prefix)];
     case "scan": {
       const ofGlob = query.match === undefined ? "" : compileGlob(query.match).prefix;
-      // A matching key starts with both the glob's literal prefix and `query.prefix`, so the longer prefix is checked.
+      // A matching key starts with both the glob's literal prefix and `query.prefix`. Permission for the longer, more
+      // specific prefix is therefore enough.
       return [ofGlob.length > query.prefix.length ? ofGlob : query.prefix];
     }
     case "list":

@@ -3,7 +3,10 @@
 import { createHash, createHmac, randomBytes } from "node:crypto";
 import { PERMISSIONS, type Permissions } from "./permissions.ts";
 
-/** A token is stored in the setting named by this prefix plus the token's name. The setting holds only a hash of the token. */
+/**
+ * The prefix of the cluster settings that store tokens: the token `shop` is stored as `token:shop`. The setting holds a
+ * hash of the token, never the token itself.
+ */
 export const TOKEN_SETTING = "token:";
 /**
  * The name of the setting that holds the permissions of anonymous clients. Without this setting, anonymous clients have
@@ -38,8 +41,8 @@ export function operatorToken(secret: string): string {
 }
 
 /**
- * Derives the token with which nodes forward their clients' requests. This token has permissions only on counters,
- * because it can leak: it is sent to whatever URL is configured for a member, possibly without HTTPS.
+ * Derives the token with which nodes forward their clients' requests. This token grants access only to counters,
+ * because it can leak: a node sends it to whatever URL is configured for another node, possibly without HTTPS.
  */
 export function memberToken(operator: string): string {
   return `raftally_member_${createHmac("sha256", operator).update("raftally member's token\n").digest("base64url")}`;

@@ -21,7 +21,7 @@ import { pathOf } from "./target.ts";
 
 /** The permissions of clients with an open stream are checked again at this interval, in ms. */
 const STREAM_RECHECK_MS = 500;
-/** The longest time that a resumed watch waits for a starting node to load its state, in ms. */
+/** The longest time that a reconnecting event stream waits for a starting node to load its state, in ms. */
 const STARTUP_WAIT_MS = 20_000;
 
 /**
@@ -56,7 +56,7 @@ export class AccessGate {
     return (context) => {
       const token = tokenOf(context);
       const known = this.#identify(context, route, token);
-      // This function is not async, because an extra promise for each increment is measurable.
+      // This handler is not `async`, because an extra promise per request would measurably slow down increments.
       if (!(known instanceof Promise)) return this.#serve(context, { route, handler, token }, known);
       return known.then((caller) => this.#serve(context, { route, handler, token }, caller));
     };
@@ -77,8 +77,8 @@ export class AccessGate {
   }
 
   /**
-   * Identifies the caller of a watch. A browser never reconnects after a refusal, so a resumed watch waits while the
-   * node is starting instead of failing.
+   * Identifies the caller of an event stream. A browser's EventSource never reconnects after an error response. A
+   * request that resumes a stream therefore waits while the node is starting, instead of failing.
    */
   async #identifyWatcher(
     context: ApiContext,
@@ -137,7 +137,10 @@ export class AccessGate {
     };
   }
 
-  /** Counts the error for the metrics if it is an access error. Must be called for every thrown error. */
+  /**
+   * Counts a token or permission error for the periodic log line about refused requests. Must be called for every
+   * thrown error.
+   */
   count(error: Error): void {
     if (!(error instanceof ProblemError) || !isAccessError(error.code)) return;
     this.#authenticator.refusals.count(error.code === "NOT_ALLOWED" ? "notAllowed" : "withoutToken");
@@ -163,12 +166,14 @@ export class AccessGate {
       const now = await this.#authenticator.identify(token, "latest");
       // The node cannot identify callers at the moment, so the stream stays open.
       if (now !== "unknown" && "kind" in now) continue;
-      // The stream began before the node had loaded its state, and its caller is now known.
+      // The stream began before the node could identify callers. Now the caller is known and allowed, so record the
+      // caller and keep the stream open.
       if ("kind" in caller && now !== "unknown" && mayReadStatus(now)) {
         context.set("caller", now);
         this.#streams.set(outgoing, { context, token, caller: now });
       } else if (now === "unknown" || "kind" in caller || !areEqual(now, caller)) {
-        // The token or its permissions changed. A client that is still allowed to read reconnects.
+        // The token or its permissions have changed, so end the stream. A client that is still allowed to read will
+        // reconnect.
         endStreamOf(outgoing);
       }
     }
@@ -203,8 +208,8 @@ export function tokenOf(context: ApiContext): string | undefined {
   const header =
     incoming === undefined ? context.req.raw.headers.get("authorization") : incoming.headers.authorization;
   if (header === undefined || header === null) return undefined;
-  // Fast path for the usual form, "Bearer TOKEN". Running the `BEARER` pattern would use 10% of the time budget for
-  // checking a token.
+  // Fast path for the usual form, "Bearer TOKEN". Matching the `BEARER` regular expression would take 10% of the time
+  // that the whole token check may take.
   if (header.startsWith("Bearer ") && header[7] !== " " && !header.endsWith(" "))
     return header.slice("Bearer ".length);
   return BEARER.exec(header)?.[1];
@@ -248,9 +253,9 @@ export function requirePermissions({ caller }: Call, needs: () => readonly Need[
 }
 
 /**
- * Refuses client sessions for anonymous callers while access control is on. A session id can be guessed, and a client
- * that uses someone else's session could make the cluster forget or refuse the owner's retries.
- * @throws {ProblemError} TOKEN_REQUIRED.
+ * Refuses client sessions for anonymous callers while access control is on. The cluster uses sessions to deduplicate
+ * retries, and a session id can be guessed. A client that uses someone else's session could make the cluster forget or
+ * refuse the owner's retries.
  */
 export function requireSessionToken({ caller }: Call): void {
   if (caller === undefined || "kind" in caller || caller.token !== undefined) return;

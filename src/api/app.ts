@@ -24,7 +24,10 @@ import type { WatchLimits } from "./watch.ts";
 export interface ApiOptions {
   /** Called when an invariant is violated. The process must then stop. */
   readonly onFatal: (error: InvariantViolation) => void;
-  /** Called for an unexpected error. The client received status 500 with an unknown outcome and this request id. */
+  /**
+   * Called for an unexpected error. The client gets status 500 with the same `requestId`, and cannot tell whether its
+   * request took effect.
+   */
   readonly onError?: (error: unknown, requestId: string) => void;
   /**
    * What followers do with writes and membership changes: redirect the client to the leader (307, the default), or forward
@@ -37,8 +40,8 @@ export interface ApiOptions {
    */
   readonly forwardAnswerMs?: number;
   /**
-   * How long a follower waits for a leader to forward a request to, in ms. The default is 3,000, the same as for local
-   * writes.
+   * How long a follower waits for a leader to forward a request to, in ms. The default is 3,000, which is also how long
+   * a write that is not forwarded waits for a leader.
    */
   readonly forwardHoldMs?: number;
   /** Enables `GET /hit/{key}.svg`. */
@@ -51,7 +54,7 @@ export interface ApiOptions {
   readonly access?: Authenticator | undefined;
   /** Counts requests and streams against the node's limits. By default they are counted in this thread only. */
   readonly limits?: NodeLimits | undefined;
-  /** Overrides the limits of watches, for tests. */
+  /** Overrides the limits of the change streams of `GET /v1/watch`, for tests. */
   readonly watch?: Partial<WatchLimits>;
   /**
    * Called for the audit log after a request has changed the cluster, the tokens or the permissions of anonymous
@@ -108,7 +111,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     watchLimits: options.watch,
     routes: ROUTES,
   };
-  // Reads come first, so that the Allow header of a counter begins with GET.
+  // The read routes come first, so that GET is the first method in the Allow header for a counter's path.
   const routes = [...new Set([...READ_ROUTES, ...ROUTES])].filter(
     ({ enabled }) => enabled?.(services) ?? true,
   );
@@ -164,8 +167,8 @@ function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], g
   const requestMethod = context.req.method === "HEAD" ? "GET" : context.req.method;
   const matching = candidates.find(({ method }) => method === requestMethod);
   if (matching !== undefined) {
-    // Path and method match a route, so the router must have refused an empty path parameter. For routes below /v1,
-    // parsing the parameter throws a more specific error.
+    // The path and the method fit a route, so the router must have rejected the request because a path parameter is
+    // empty. Below /v1, `parse` throws a more specific error for that parameter than the 404 that follows.
     if (path.startsWith("/v1/")) matching.param?.parse(call);
     const detail = `there is no ${path.slice(0, 200)}: a part of it is empty`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());

@@ -42,7 +42,9 @@ export function drawBadge(value: string, { label, color }: BadgeStyle): string {
   ].join("\n");
 }
 
-/** Fonts differ between clients, so the text is stretched to the estimated width. */
+/**
+ * Draws text centred at `x`. Fonts differ between clients, so `textLength` stretches the text to the estimated `width`.
+ */
 function textAt(x: number, text: string, width: number): string {
   return `<text x="${x}" y="14" textLength="${width}" lengthAdjust="spacingAndGlyphs">${escapeXml(text)}</text>`;
 }

@@ -171,8 +171,8 @@ export async function readJsonText(call: Call): Promise<string | undefined> {
 const UNTYPED: ReadonlySet<string> = new Set(["application/x-www-form-urlencoded", "text/plain"]);
 
 /**
- * Like {@link readJsonText}, but the body needs no JSON Content-Type. This does not let HTML forms on other sites make
- * changes, because gate.ts refuses them by their Origin header.
+ * Like {@link readJsonText}, but the body needs no JSON Content-Type. An HTML form on another site could send such a
+ * body, but gate.ts refuses those requests by their Origin header.
  * @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON.
  */
 export async function readUntypedJsonText(call: Call): Promise<string | undefined> {
@@ -195,8 +195,8 @@ function decodeBody(call: Call, bytes: Buffer): string | undefined {
   }
   const text = bytes.toString("utf8");
   if (!text.startsWith(BYTE_ORDER_MARK)) return text === "" ? undefined : text;
-  // Drop the byte order mark from the stored body too. The request may be forwarded to a leader of an older version,
-  // which would refuse it.
+  // Drop the byte order mark from `bytesRead` too. Those bytes may be forwarded to a leader that runs an older version,
+  // which refuses a body with a byte order mark.
   call.bytesRead = bytes.subarray(Buffer.byteLength(BYTE_ORDER_MARK));
   return text.slice(BYTE_ORDER_MARK.length) || undefined;
 }
@@ -294,7 +294,7 @@ async function readInProcess(request: Request, bytesMax: number): Promise<Buffer
   return Buffer.concat(chunks);
 }
 
-/** `OPTIONS` is not listed, because app.ts handles it for all routes. */
+/** The HTTP method of a route. `OPTIONS` is not listed, because app.ts handles it for all routes. */
 type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 
 /**

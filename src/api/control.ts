@@ -2,7 +2,10 @@
 
 import type { ApiContext, Call } from "./call.ts";
 
-/** The control server of a local cluster. The dashboard uses it to kill nodes and cut links. */
+/**
+ * The fault-injection server of a local cluster. The dashboard uses this server to kill nodes and to break the network
+ * links between them.
+ */
 export interface PageControl {
   /** The URL, in the form `http://127.0.0.1:port`. */
   readonly url: string;

@@ -1,4 +1,4 @@
-/** Rewrites problem documents into the error formats of other counter services. */
+/** Rewrites this API's errors (RFC 9457 problem documents) into the error formats of other counter services. */
 
 import { isAccessError } from "./access.ts";
 import type { ApiContext, Call } from "./call.ts";
@@ -28,7 +28,8 @@ export function withErrorFormat(format: ErrorFormat, serve: Serve): Serve {
     try {
       response = await serve(context, call);
     } catch (error) {
-      // Token and permission errors are not rewritten, because most of them are thrown before this wrapper runs.
+      // Token and permission errors keep the standard format. Most of them are thrown before this wrapper runs, so
+      // rewriting the rest would be inconsistent.
       if (!(error instanceof ProblemError) || isAccessError(error.code)) throw error;
       response = problemResponse(error.code, error.particulars, call.requestId());
     }

@@ -130,8 +130,8 @@ class LaneConnection {
       this.socket.setTimeout(this.#options.idleMs + GRACE_MS);
     }
     const response = new LaneResponse(request, this.#options.idleMs, {
-      // During shutdown, the server marks the pending response as the connection's last. If another request has already
-      // arrived, the connection must stay open to answer that request too.
+      // During shutdown, the server asks for "Connection: close" on the pending response. This hook lets the response
+      // keep the connection open if another request has already arrived and needs an answer too.
       hasMoreInput: () => this.#hasMoreInput,
       onResponded: this.#onResponded,
     });
@@ -191,7 +191,10 @@ class LaneConnection {
     socket.resume();
   }
 
-  /** A client that has half-closed the connection may still be waiting for a response. */
+  /**
+   * Handles the client's half-close. The client may still be waiting for a response, so the socket is ended only if no
+   * response is pending.
+   */
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
     if (this.#response === undefined) this.socket.end();

@@ -32,7 +32,7 @@ interface LeaderResult {
 /** One request that only the leader can serve. */
 interface LeaderRequest<T extends LeaderResult> {
   readonly call: Call;
-  /** Submits the request to this node. While no leader is known, the node holds the request for a limited time. */
+  /** Submits the request to this node. If no leader is known, the node waits a limited time for an election. */
   ask(): Promise<T | LeaderRedirect>;
   /** Converts this node's result to the HTTP response. */
   answer(result: T): Response;
@@ -104,8 +104,8 @@ function isHarmedByRedirects(call: Call): boolean {
 }
 
 /**
- * The value of the `Prefer` header (RFC 7240) with which a client asks to be redirected. A server may ignore a
- * preference.
+ * The value of the `Prefer` header with which a client asks to be redirected. RFC 7240 lets a server ignore a
+ * preference, so the request may still be forwarded.
  */
 const PREFERS_REDIRECT = "redirect";
 
@@ -167,9 +167,12 @@ interface ForwardProgress {
   rounds: number;
   /** Whether any attempt may have been applied. */
   unknown: boolean;
-  /** Why the latest attempt failed, as a sentence without the final period. */
+  /** Why the latest attempt failed. The text becomes the end of an error message, and has no final punctuation. */
   reason: string;
-  /** The leader's refusal of the latest attempt. If all attempts fail, it is returned instead of a generic error. */
+  /**
+   * The leader's error response to the latest attempt. If all attempts fail, the client gets this response instead of a
+   * generic error.
+   */
   refusal: Response | undefined;
   /** The leader that the latest attempt was sent to, if the request certainly did not arrive there. */
   unreached: LeaderRedirect | undefined;
@@ -267,8 +270,8 @@ class Forwarder {
       } else progress.unreached = target;
       return undefined;
     }
-    // The redirects did not lead to a leader. The leader's URL may resolve to a different node here than it does for
-    // clients.
+    // The redirects ended without reaching a leader, so the leader counts as unreachable. One possible cause is that
+    // the leader's URL resolves to a different node here than it does for clients.
     progress.unreached = result;
     return undefined;
   }
@@ -283,7 +286,8 @@ class Forwarder {
     const code = parseErrorCode(sent.body);
     if (code !== undefined && LEADER_GONE.has(code)) {
       about.progress.reason = "the leader is handing over";
-      // A redirect is never relayed, because the client may be unable to reach the cluster's internal network.
+      // NOT_LEADER is a redirect, and is never passed on to the client, because the client may be unable to reach the
+      // cluster's internal network.
       about.progress.refusal = code === "NOT_LEADER" ? undefined : response;
       return undefined;
     }
@@ -296,8 +300,9 @@ class Forwarder {
   }
 
   /**
-   * Returns `response` if it can be sent to the client, or undefined if the request must be retried. Once an earlier
-   * attempt may have been applied, only a success or a refusal by the state machine can be sent.
+   * Returns `response` if it can be sent to the client, or undefined if the request must be retried. If an earlier
+   * attempt may have been applied, a temporary error would wrongly claim that nothing changed. Only a success or a
+   * refusal by the state machine is then final.
    */
   async #finalResponse(response: Response, progress: ForwardProgress): Promise<Response | undefined> {
     if (!progress.unknown || response.status < 400) return response;
@@ -435,7 +440,10 @@ interface RelayOptions {
 const CONNECTIONS_MAX = 256;
 /** A node that does not accept a connection within this many ms counts as down. */
 const CONNECT_MS = 1_000;
-/** The maximum size of a relayed response. The largest real one is a batch of 1,000 results with keys of 512 bytes. */
+/**
+ * The maximum size of a relayed response. The largest legitimate response is that of a batch with 1,000 results and
+ * 512-byte keys.
+ */
 const RESPONSE_BYTES_MAX = 8_388_608;
 
 /** Headers that are not relayed, because they are hop-by-hop (RFC 9110, section 7.6.1) or are regenerated for the next hop. */

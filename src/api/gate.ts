@@ -124,7 +124,10 @@ export class Origins {
   readonly #service: NodeService;
   readonly #others: readonly string[];
   #allowed: ReadonlySet<string> = new Set();
-  /** The cluster view (leader and members) from which `#allowed` was computed. */
+  /**
+   * The snapshot of the cluster's leader and members from which `#allowed` was computed. A new snapshot invalidates
+   * `#allowed`.
+   */
   #view: ClusterView | undefined;
 
   /** @param others - the URLs of further origins that the operator allows. */

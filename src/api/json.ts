@@ -13,7 +13,10 @@ export class NumberToken {
   }
 }
 
-/** Matches numbers that may be too long for a double. An integer with fewer than 16 digits is always exact. */
+/**
+ * Matches 16 consecutive digits, which may be a number that a double cannot hold exactly. Shorter integers are always
+ * exact.
+ */
 const LONG = /[0-9]{16}/;
 /** Matches a number in value position that has a fraction or an exponent, or has too many digits for 64 bits. */
 const NO_INTEGER = /(?:^|[:,[])\s*-?(?:[0-9]{20}|[0-9]+[.eE])/;

@@ -39,7 +39,8 @@ async function resolve(host: string): Promise<readonly string[]> {
   try {
     return (await lookup(host, { all: true })).map(({ address }) => address);
   } catch {
-    // A member whose name cannot be resolved now is treated like any client.
+    // The host name cannot be resolved at the moment. Until the next lookup, that member's requests are treated like
+    // those of any client.
     return [];
   }
 }

@@ -14,9 +14,9 @@ import {
 } from "./metrics-node.ts";
 
 /**
- * The library's default metrics that are not exported, because `raftally_http_thread_active_seconds_total` already
- * gives the event loop utilization. The library cannot stop sampling them, so their sampling interval is set to
- * `TIMER_MS_MAX`.
+ * These default metrics of the Prometheus client library are not exported, because
+ * `raftally_http_thread_active_seconds_total` already gives the event loop utilization. The library has no option to
+ * stop sampling them, so their sampling interval is set to the longest possible delay, `TIMER_MS_MAX`.
  */
 const UNUSED_DEFAULTS = ["nodejs_eventloop_utilization_summary", "nodejs_eventloop_utilization_histogram"];
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -34,7 +34,8 @@ export class MetricsRegistry {
       const series = (): Iterable<HistogramSeries> => histogram.read(this.#read());
       new SummedHistogram({ ...histogram, name: prefix + histogram.name, series }, this.#registry);
     }
-    // The default metrics monitor the event loop and garbage collection, so they start only with the first scrape.
+    // The library's default metrics add overhead by monitoring the event loop and garbage collection. They are started
+    // here, so that the overhead begins only with the first scrape.
     collectDefaultMetrics({ register: this.#registry, eventLoopUtilizationTimeout: TIMER_MS_MAX });
     for (const name of UNUSED_DEFAULTS) this.#registry.removeSingleMetric(name);
   }

@@ -13,9 +13,9 @@ export function parseZone(text: string): string | undefined {
 const LONGEST = { name: "0".repeat(PERIOD_BYTES_MAX - 1) };
 
 /**
- * Returns the `per` field of a command or query.
- * @param key - the counter's key before the period is appended.
- * @throws {ProblemError} INVALID_KEY if the key would be too long with the period appended.
+ * Returns the `per` field of a command or query. That field selects a separate counter for each hour, day or month.
+ * @param key - the counter's key, before the name of the time period (such as `2026-12-24`) is appended.
+ * @throws {ProblemError} INVALID_KEY if the key would be too long with that name appended.
  */
 export function encodePeriod(
   key: string,

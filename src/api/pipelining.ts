@@ -33,9 +33,9 @@ export function runInTurn(outgoing: ServerResponse, run: () => void): void {
 }
 
 /**
- * Undoes the pause that Node applies when a request arrives while output is backed up. Call this for each request.
- * During that pause TLS would still deliver the records that it has read, and Node's parser would drop them
- * (HPE_PAUSED). `WAITING_REQUESTS_MAX` provides the backpressure instead.
+ * Undoes the pause that Node applies to a socket when a request arrives while output is backed up. Call this function
+ * for each request. During that pause a TLS socket would still deliver data that it has already read, and Node's HTTP
+ * parser would drop the data (HPE_PAUSED). `WAITING_REQUESTS_MAX` provides the backpressure instead.
  */
 export function keepParsing(socket: Duplex & { _paused?: boolean }): void {
   if (socket._paused !== true) return;
@@ -53,7 +53,8 @@ class Pipeline {
 
   constructor(socket: Duplex) {
     this.#socket = socket;
-    // Node resumes the socket after each request that it parses, and whenever a handler reads a body.
+    // Node resumes the socket after each request that it parses, and whenever a handler reads a body. Pause the socket
+    // again if the queue is still full.
     socket.on("resume", () => this.#pauseIfFull());
   }
 
@@ -71,8 +72,9 @@ class Pipeline {
 
   #pauseIfFull(): void {
     if (this.waiting < WAITING_REQUESTS_MAX) return;
-    // Node's server starts reading on the socket's "resume" event and stops on "pause". A late "resume" can arrive when
-    // the socket is already paused. `pause()` would then emit nothing, so the event is emitted by hand.
+    // Node's server starts reading on the socket's "resume" event and stops on "pause". A late "resume" event can
+    // restart reading although the socket counts as paused. `pause()` would then emit nothing, so "pause" is emitted by
+    // hand.
     if (this.#socket.isPaused()) this.#socket.emit("pause");
     else this.#socket.pause();
   }

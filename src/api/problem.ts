@@ -25,7 +25,7 @@ interface ProblemDetails {
   readonly replayed?: boolean;
 }
 
-/** The state of a counter whose minimum or maximum refused an add. */
+/** The state of a counter after an increment was refused because of its `min` or `max`. */
 interface LimitFields {
   readonly value: bigint;
   /** The amount that could still be added before the limit is reached. */

@@ -53,7 +53,10 @@ function appliedField({ applied }: Changed): string {
   return applied === undefined ? "" : `"applied":${applied},`;
 }
 
-/** The response to an allocation. The range is the last `count` numbers up to the counter's value. */
+/**
+ * The response to a request that allocates unique numbers. The range has `count` numbers and ends at the counter's new
+ * value.
+ */
 export function allocatedText({ key, value, revision }: Changed, count: bigint, at: Position): string {
   const range = `"from":${value - count + 1n},"to":${value},"count":${count}`;
   return `{"key":${JSON.stringify(key)},${range},"value":${value},"revision":${revision},${positionFields(at)}}`;

@@ -39,8 +39,8 @@ export interface Parameter {
   /** For parameters without a value, such as `?verbose`. */
   readonly allowEmptyValue?: true;
   /**
-   * The name of another parameter, before which this one is listed. Generated clients take their arguments in the
-   * listed order.
+   * The name of the parameter that this parameter must precede in the OpenAPI document. The order matters, because
+   * generated clients take their arguments in that order.
    */
   readonly before?: string;
 }
@@ -58,7 +58,10 @@ export interface Input<T> {
 }
 
 export interface PathInput<T> extends Input<T> {
-  /** Parses the path parameter after the query and the headers, so that their errors are reported first. */
+  /**
+   * If set, the path parameter is parsed after the query and the headers, so that errors in the query and the headers
+   * are reported first.
+   */
   readonly afterHeaders?: true;
 }
 
@@ -177,7 +180,7 @@ export function route<Param = undefined, Query = undefined, Headers = undefined,
 /** Builds the route's handler. It parses the path, the query, the headers and the body, and reports the first error. */
 export function mount(declaration: RouteDeclaration, node: RouteServices): Route {
   const { param: path, stream, errorFormat } = declaration;
-  // This function is not async, because an extra promise for each increment is measurable.
+  // This function is not `async`, because an extra promise per request would measurably slow down increments.
   const serve = (context: ApiContext, call: Call): Response | Promise<Response> => {
     const refusal = stream ? refuseHead(call) : undefined;
     if (refusal !== undefined) return refusal;

@@ -96,8 +96,8 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     (respond: RequestListener): RequestListener =>
     (incoming, outgoing) => {
       keepParsing(incoming.socket);
-      // An earlier response closes this connection, so this request is not executed (RFC 9112, section 9.6). The
-      // request is still queued, so that it counts towards the limit on pipelined requests.
+      // The response to an earlier request will close this connection, so this request must not be executed (RFC 9112,
+      // section 9.6). The request is still queued, so that it counts towards the limit on pipelined requests.
       if (isOver(incoming.socket, latest))
         return isQueued(outgoing) ? runInTurn(outgoing, ignore) : undefined;
       latest.set(incoming.socket, outgoing);
@@ -111,9 +111,11 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     };
   const route = routeTo(api, tls);
   const serve = inOrder(route);
-  // Node's own check of the Host header sends an error without a body, so `hostProblem` does the check instead.
+  // `requireHostHeader` is off, because Node's own check sends an error without a body. `hostProblem` checks the Host
+  // header instead.
   const settings = { ...LIMITS, ...options.limits, noDelay: true, requireHostHeader: false };
-  // By default Node closes a connection as soon as the client half-closes it, and drops the pending responses.
+  // Without `httpAllowHalfOpen`, Node would close a connection as soon as the client half-closes it, and drop the
+  // pending responses.
   const server = Object.assign(createServer(settings, serve), { httpAllowHalfOpen: true });
   const continueAndRoute: RequestListener = (incoming, outgoing) => {
     // If the announced body is too large, "100 Continue" is withheld, so the client never sends the body.
@@ -178,7 +180,8 @@ function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
     if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
     if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
     slices.run(() => {
-      // The request may have waited for its time slice. Skip it if the client has disconnected in the meantime.
+      // The request may have been queued while other handlers ran. Skip it if the client has disconnected in the
+      // meantime.
       if (incoming.socket.destroyed) return;
       // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
       void handle(incoming, outgoing);
@@ -325,7 +328,10 @@ const SILENCE: ClientError = Object.assign(new Error("no request came"), {
   code: "ERR_HTTP_REQUEST_TIMEOUT",
 });
 
-/** The parser's error codes for an invalid header, except for one that is too large. */
+/**
+ * The error codes of Node's HTTP parser for an invalid header. Oversized headers are covered by `CLIENT_ERRORS`
+ * instead.
+ */
 const HEADER_ERRORS: ReadonlySet<string> = new Set([
   "HPE_INVALID_HEADER_TOKEN",
   "HPE_INVALID_CONTENT_LENGTH",
@@ -400,12 +406,14 @@ function handleClientError(error: ClientError, socket: Duplex, latest: LatestReq
   if (error.code === "ECONNRESET" || !socket.writable) {
     socket.destroy();
   } else if (pending === undefined || pending.writableFinished) {
-    // A request that timed out may still arrive, and must not be executed after it was refused.
+    // Mark the connection as closing. A request that timed out may still arrive, and must not be executed after it was
+    // refused.
     if (pending === undefined) REFUSED.add(socket);
     else pending.shouldKeepAlive = false;
     refuseBytes(toEarlyRefusal(error), socket);
   } else if (pending.req.complete) {
-    // The pending request is complete and may have been executed, so its own response becomes the connection's last.
+    // The error concerns input after the pending request. That request may have been executed, so send its normal
+    // response and then close the connection.
     pending.shouldKeepAlive = false;
   } else if (isQueued(pending)) {
     BROKEN_WHILE_QUEUED.set(pending, toEarlyRefusal(error));

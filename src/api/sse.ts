@@ -95,8 +95,8 @@ export class SseStream {
     this.#outgoing = env?.outgoing;
     this.#bufferBytesMax = options.bufferBytesMax ?? BUFFER_BYTES_MAX;
     this.#onEnd = options.onEnd;
-    // The body that @hono/node-server sees stays empty and open. That library cancels the body when the client
-    // disconnects. Closing the body ends the response.
+    // Events bypass this body, which stays empty and only controls the response's lifetime. @hono/node-server cancels
+    // the body when the client disconnects, and ends the response when the body is closed.
     const body = new ReadableStream<Uint8Array>({
       start: (controller) => {
         this.#controller = controller;

@@ -1,8 +1,8 @@
 /**
  * Explains why a request body cannot be parsed: what arrived, and which program usually causes that.
  *
- * People often read an error's `detail` field as raw JSON, where quotes and backslashes are escaped. The `detail`
- * therefore describes in words what to type, and /docs/errors shows the literal commands.
+ * People often read an error's `detail` field as raw JSON, where a sample command would have its quotes and backslashes
+ * escaped. The `detail` therefore describes in words what to type, and /docs/errors shows the literal commands.
  */
 
 import { encodingOf, visible } from "../base/index.ts";

@@ -47,8 +47,8 @@ interface WatchStart {
   /** The watcher receives the changes after this revision. */
   readonly after: number;
   /**
-   * Whether the client supplied `after`. That revision may come from another node or be very old, so it must be
-   * verified.
+   * Whether the client supplied `after` to resume an earlier stream. Such a revision may come from another node or be
+   * very old, so it must be verified.
    */
   readonly isResumed: boolean;
 }
@@ -67,7 +67,8 @@ interface Watcher {
 /** A revision that is never reached. Reading the changes after it returns only the current revision. */
 const BEYOND = Number.MAX_SAFE_INTEGER;
 /**
- * The maximum number of reads in one flush. More than one is needed only while some watchers are far behind the others.
+ * The maximum number of reads each time that changes are sent to the watchers. A second read is needed only while some
+ * watchers are far behind the others.
  */
 const READS_MAX = 3;
 
@@ -130,7 +131,8 @@ export class WatchHub {
     const result = await this.#service.read({ kind: "changes", after, limit }, consistency);
     if (result.kind === "answer") return result;
     const isOver = result.code === "SHUTTING_DOWN" || result.code === "STATE_DIVERGED";
-    // End the streams, so that the clients resume at another node.
+    // This node is shutting down, or its state differs from the other replicas. End the streams, so that the clients
+    // resume at another node.
     if (isOver) for (const { stream } of this.#watchers) stream.end();
     return undefined;
   }

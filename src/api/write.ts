@@ -52,7 +52,8 @@ export function performWrite(
     requireSessionToken(call);
   return toLeader({
     call,
-    // If this node cannot determine the caller's permissions, it leaves the write to the leader.
+    // If this node cannot determine the caller's permissions, it does not submit the write. The request goes to the
+    // leader, which checks the permissions itself.
     ask: () =>
       accessUnknown === undefined ? service.write(command) : redirectOrRefuse(accessUnknown, service),
     answer: (result) => respondToWrite({ call, command, responder }, result),

@@ -19,16 +19,17 @@ const WAITING_MAX = 20_000;
 /** A client is disconnected once more than this many OVERLOADED replies are queued for it. */
 const REFUSED_MAX = 1_000_000;
 /**
- * Parsing stops when the queued replies reach `QUEUED_REPLY_BYTES_MAX` or the received requests reach
- * `RECEIVED_BYTES_MAX`. It resumes when all queued commands are answered.
+ * Limits on the memory of one connection. Parsing stops when the queued replies reach `QUEUED_REPLY_BYTES_MAX` or the
+ * received requests reach `RECEIVED_BYTES_MAX`, and resumes when all queued commands are answered.
  */
 const QUEUED_REPLY_BYTES_MAX = 1_048_576;
 const RECEIVED_BYTES_MAX = 32 * 1_048_576;
 /** While parsing is stopped, the socket is paused once this many bytes are buffered. */
 const UNPARSED_BYTES_MAX = 65_536;
 /**
- * The limit on queued replies and on unread replies for a client that still has to authenticate. The value must not be
- * below the socket's high-water mark, or no `drain` event would follow.
+ * The limit on a client's queued replies, and on its unread replies, until the client has authenticated. The socket is
+ * paused at this limit and resumed on `drain`. That event fires only if the value is at least the socket's high-water
+ * mark.
  */
 const UNAUTHENTICATED_REPLY_BYTES_MAX = 65_536;
 /** A client that needs to authenticate is disconnected if it has not done so after this many ms. */
@@ -48,8 +49,8 @@ const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands wait for a leader. Nothing was changed");
 /**
- * Matches the first word of lines in an HTTP request. A web page can make a browser send HTTP to this port, so such a
- * line closes the connection.
+ * Matches the first word of an HTTP POST line or Host header. A malicious web page can make a browser send an HTTP
+ * request with Redis commands in its body to this port, so such a line closes the connection.
  */
 const HTTP_LINE = /^(?:post|host:)$/i;
 /**
@@ -96,11 +97,11 @@ export class Connection {
   #isOver = false;
   #authTimer: NodeJS.Timeout | undefined;
   #plans: Plan[] = [];
-  /** The number of commands in `#plans`, counted by `weightOf`. */
+  /** The size of the queue `#plans`: the sum of `weightOf` over its commands. */
   #waiting = 0;
   #refused = 0;
   #isBusy = false;
-  /** Resolves when no command is queued. */
+  /** Resolves when all queued commands have been answered. */
   #drained: Promise<void> | undefined;
   /** Whether no more bytes are accepted. Requests that were received are still answered. */
   #isEnding = false;
@@ -149,8 +150,8 @@ export class Connection {
     const expire = async (): Promise<void> => {
       this.#authTimer = undefined;
       await identity.refresh();
-      // The socket is closed without an error reply, because the client would mistake that for the reply to its next
-      // command.
+      // The socket is closed without an error reply, because the client would mistake the error for the reply to its
+      // next command.
       if (identity.needsAuth) this.#socket.destroy();
     };
     this.#authTimer ??= setTimeout(
@@ -172,8 +173,8 @@ export class Connection {
   }
 
   /**
-   * Parses and queues the buffered requests. It works in portions, because a few bytes of requests can ask for
-   * megabytes of replies.
+   * Parses and queues the buffered requests. Parsing pauses whenever too many replies are queued, because a few bytes
+   * of requests can ask for megabytes of replies.
    */
   async #parse(): Promise<void> {
     const { session, admit } = this.#parts;
@@ -257,7 +258,8 @@ export class Connection {
 
   #plan(request: readonly string[]): void {
     const { session, runner } = this.#parts;
-    // Without a leader the socket is not paused, so that a disconnect is noticed. Excess commands are refused instead.
+    // The queue is full. Normally the socket would be paused, but a paused socket does not report a disconnect. While
+    // commands wait for a leader, the socket is therefore still read, and excess commands are refused.
     if (this.#waiting >= WAITING_MAX && runner.waitsForLeader) {
       this.#push(session.refuse(request, OVERLOADED));
       this.#refused += 1;
@@ -277,8 +279,8 @@ export class Connection {
   #push(plan: Plan): void {
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
-    // OVERLOADED replies all share one string and do not count towards the limit. Parsing thus continues while there is
-    // no leader, so that a disconnect is noticed.
+    // OVERLOADED replies all share one string, so they do not count towards the limit on reply bytes. Reaching that
+    // limit would pause the socket while commands wait for a leader, and a paused socket does not report a disconnect.
     if (plan !== OVERLOADED) this.#replyBytes += replyBytesOf(plan);
     if (this.#replyBytes >= this.#replyLimit(QUEUED_REPLY_BYTES_MAX)) this.#mustDrain = true;
   }
@@ -288,8 +290,8 @@ export class Connection {
   }
 
   /**
-   * Pauses the socket. Reading resumes when the queue is below half of its limit, or when commands are waiting for a
-   * leader.
+   * Pauses the socket because too many commands are queued. Reading resumes when the queue is below half of its limit.
+   * It also resumes while commands wait for a leader, so that a disconnect is noticed.
    */
   #pause(): void {
     if (this.#pauseTimer !== undefined || this.#parts.runner.waitsForLeader) return;
@@ -354,7 +356,7 @@ export class Connection {
         size += plan.operations.length * times;
         bytes += listBytes(plan.operations) * times;
       }
-      // A single command may exceed the limits of a batch.
+      // The first command is always taken, even if it alone exceeds the limits of a batch.
       if (group.length > 0 && (size > BATCH_OPERATIONS_MAX || bytes > LIST_BYTES_MAX)) break;
       group.push(plan);
       this.#waiting -= weightOf(plan);
@@ -412,8 +414,8 @@ export class Connection {
     this.#out += this.#finalError ?? "";
     this.#finalError = undefined;
     this.#flush();
-    // Destroy the socket shortly after ending it. A pooled client does not notice the end, and its connection would
-    // keep the server from stopping.
+    // Destroy the socket shortly after half-closing it. A client with a connection pool may never close its own side,
+    // and the open connection would keep the server from stopping.
     if (!this.#socket.destroyed)
       this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
   }

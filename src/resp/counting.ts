@@ -31,7 +31,7 @@ function read(key: string): Read {
   return { kind: "read", key };
 }
 
-/** The error reply for a refusal that the command has no specific reply for. */
+/** The generic error reply for a refused operation. Commands use it when they have no more specific reply. */
 function refusalReply(outcome: Outcome | undefined): string {
   if (outcome?.kind !== "refused") return error("ERR the operation gave nothing");
   return outcome.code === "COUNTER_OVERFLOW" ? OVERFLOW : error(`${outcome.code} ${outcome.detail}`);
@@ -75,8 +75,8 @@ export function decrby({ args }: CommandInput): OperationPlan {
 }
 
 /**
- * Turns the arguments of `IDMP producer id` into an idempotency key. They are hashed, because the key is forwarded to
- * other nodes in an HTTP header and must be short and printable.
+ * Hashes the two arguments of the INCREX option `IDMP producer id` into an idempotency key. A hash is used because the
+ * key is forwarded to other nodes in an HTTP header, and must be short and printable.
  */
 function idempotencyToken(producer: string, id: string): IdempotencyToken {
   const hash = createHash("sha256").update(`${producer.length} ${producer}${id}`, "latin1");

@@ -77,8 +77,8 @@ export class Identity {
    * Returns the client's restrictions, or undefined if the client has all permissions, or a refusal if the node cannot
    * verify the token now. The result is a promise only if the node has to be queried.
    *
-   * The token list must be up to date here. This node forwards writes with its own token, so the leader never checks
-   * the client's token.
+   * This check needs a current token list, because it is the only check of the client's token: a follower forwards
+   * writes to the leader with the follower's own token.
    */
   restrictions(): Restricted | Promise<Restricted> {
     const caller = this.#access.identify(this.#token, "current");

@@ -14,8 +14,8 @@ const KEYS_MAX = 100_000;
 const PAGE_MAX = 1_000;
 const PAGE_DEFAULT = 10;
 /**
- * The maximum number of `SCAN` cursors whose keys are cached. The key of an uncached cursor is found by reading all
- * keys.
+ * The maximum number of cached `SCAN` cursors. A cursor is a hash of the key at which the scan continues. For an
+ * uncached cursor, that key has to be found by reading and hashing all keys.
  */
 const CURSORS_MAX = 10_000;
 
@@ -33,7 +33,7 @@ const ALL_KEYS: Pattern = { prefix: "", match: undefined };
 
 export class Keyspace {
   readonly #service: Pick<NodeService, "status">;
-  /** The key that each cursor stands for. */
+  /** Maps each recent `SCAN` cursor to the key after which the scan continues. */
   readonly #cursors = new Map<number, string>();
 
   constructor(service: Pick<NodeService, "status">) {
@@ -44,8 +44,8 @@ export class Keyspace {
     return {
       kind: "ask",
       ask: async () => {
-        // The page is read only as a barrier. After a linearizable read this node has applied every acknowledged write,
-        // so its number of counters is current.
+        // The result of this read is not used. After a linearizable read, this node has applied every acknowledged
+        // write, so the number of counters in its status is current.
         await readPage(runner, ALL_KEYS, undefined, 1);
         return integer((await this.#service.status()).counters);
       },

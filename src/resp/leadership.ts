@@ -1,11 +1,13 @@
-/** The leader and the cluster's time, shared by all connections of one thread. */
+/**
+ * Tracks which node is the leader and what the cluster's clock reads. All connections of one thread share this state.
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeService } from "../service/index.ts";
 
 /**
  * The offset between this node's clock and the cluster's clock is cached for this many ms. The offset changes too often
- * to be published in `cluster.view`.
+ * to be part of `cluster.view`, so each refresh costs a call of `status()`.
  */
 const CLOCK_CACHE_MS = 200;
 /** The shortest and the longest pause before commands that found no leader are retried, ms. */
@@ -36,8 +38,8 @@ export class Leadership {
   }
 
   /**
-   * Resolves when the commands that wait for a leader should be retried. All of them share one promise, which keeps
-   * them in order.
+   * Resolves when the commands that wait for a leader should be retried. All of those commands share one promise, so
+   * they are retried in their original order.
    */
   nextRetry(): Promise<void> {
     this.#retry ??= this.#pause();

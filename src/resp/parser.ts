@@ -15,7 +15,10 @@ const LINE_BYTES_MAX = 65_536;
 const UNAUTHENTICATED_ARGUMENTS_MAX = 10;
 const UNAUTHENTICATED_ARGUMENT_BYTES_MAX = 16_384;
 
-/** The rest of the input cannot be parsed, so the connection must be closed. */
+/**
+ * Thrown for input that violates the protocol. The rest of the input cannot be parsed, so the connection must be
+ * closed.
+ */
 export class ProtocolError extends Error {
   override readonly name: string = "ProtocolError";
 }

@@ -39,7 +39,8 @@ export function rateLimiter(
       const signedIn = caller === undefined ? undefined : validTokenName(caller);
       const switches = signedIn !== undefined || (token !== undefined && isReset(request));
       if (switches) [token, name] = [offered[at], signedIn];
-      // A starting node cannot verify the token yet, but may accept it by the time that AUTH runs.
+      // The node is starting and cannot verify the offered token yet. Remember the token anyway, because the node may
+      // accept it by the time that AUTH runs.
       else if (typeof caller === "object" && "kind" in caller) token ??= offered[at];
       const { isRefused } = await limits.charge(address, name);
       // A command that changes the client's identity is never refused. Otherwise the following commands would run as

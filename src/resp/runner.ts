@@ -45,7 +45,7 @@ type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
 /** How long a command waits for a leader, ms. */
 const HOLD_MS = 3_000;
-/** Temporary refusals, after which nothing was changed and a retry is safe. */
+/** The error codes of temporary refusals. Such a refusal changes nothing, so a retry is safe. */
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
@@ -161,8 +161,9 @@ export class Runner {
       if (operations.every(isRead)) return await this.#read(plans, operations);
       const [first] = operations;
       const { idempotency, needsTime, after } = defined(plans[0], "resp: a batch has at least one command");
-      // A command with an idempotency key is always sent as a `list` operation. Followers forward it in that form, and
-      // a retry must be identical whichever node receives it.
+      // A single operation is normally written by itself. A command with an idempotency key is always wrapped in a
+      // `list` operation: followers forward commands in that form, and a retry must be identical whichever node
+      // receives it.
       const isAlone =
         operations.length === 1 &&
         first !== undefined &&
@@ -174,8 +175,8 @@ export class Runner {
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       if (refusal instanceof Inadmissible && plans.length > 1) {
-        // Split the batch in half and run each half. In the end only an invalid command gets the error, and commands
-        // that are too large together still run.
+        // The batch was refused before it entered the log. Run each half separately, so that only an invalid command
+        // gets the error, and commands that are too large together still run.
         const half = plans.length >> 1;
         return [...(await this.#run(plans.slice(0, half))), ...(await this.#run(plans.slice(half)))];
       }
@@ -215,7 +216,10 @@ export class Runner {
       : listResult(outcome);
   }
 
-  /** A transaction that changes nothing is one read, so it needs neither a log entry nor the permission to write. */
+  /**
+   * Runs a transaction that has only reads. The keys and the watched keys are fetched in one read, which needs neither
+   * a log entry nor the permission to write.
+   */
   async #readWatched(reads: readonly Read[], watched: readonly Watched[]): Promise<ListDone | undefined> {
     const outcomes = await this.readCounters([...watched, ...reads].map(({ key }) => key));
     const isUnchanged = watched.every(({ revision }, at) => {
@@ -297,7 +301,7 @@ export class Runner {
   }
 
   /**
-   * Submits a group of merged increments to this node.
+   * Submits `bundle`, a group of merged increments, to this node.
    * @param tickets - one for each plan. A ticket locates the plan's outcome in the result.
    */
   async #addBundle(
@@ -371,8 +375,8 @@ export class Runner {
   async #query(query: Query): Promise<QueryAnswer> {
     const { answer } = await this.#withRetries(async (): Promise<ReadResult> => {
       const result = await this.#service.read(query, "linearizable");
-      // `busy` means that the worker thread that runs scans has a full queue. Reporting OVERLOADED makes `#withRetries`
-      // try again.
+      // `busy` means that the queue of the worker thread for scans is full. Report that as OVERLOADED, so that
+      // `#withRetries` tries again.
       if (result.kind === "answer" && result.answer.kind === "tooMuch" && result.answer.busy === true)
         return {
           kind: "failed",
@@ -401,7 +405,8 @@ export class Runner {
       if (result.code === "NO_LEADER") await this.#leadership.nextRetry();
       else await sleep(OVERLOAD_RETRY_MS);
       await after;
-      // A disconnected client may resend the command on another connection, so it must not be retried here.
+      // A disconnected client may resend the command on another connection. A retry here could then apply the command
+      // twice.
       if (this.#isGone()) throw toCommandError(result);
     }
   }

@@ -31,7 +31,8 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
       counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], valueAndTtl),
   ],
   [
-    // The increment script of rate-limit-redis. A counter without an expiry restarts from 0.
+    // The increment script of rate-limit-redis. That script restarts a counter that has no expiry, so the first
+    // operation deletes such a counter by giving it an expiry in the past.
     "895b92e1712734e1b464999be23953485475357b",
     (key, [windowMs]) =>
       counted(
@@ -53,7 +54,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
       }),
   ],
   [
-    // The Python package `limits`: a fixed window.
+    // The fixed-window script of the Python package `limits`: adds, and sets an expiry if the counter has none.
     "628bd136a573a06b346879695681af12ccef300f",
     (key, [seconds, by]) =>
       counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], ([outcome]) => {
@@ -101,8 +102,8 @@ export function sha1(text: string): string {
 /**
  * Runs the native implementation of the script with the hash `sha`.
  * @param args - the number of keys, then the keys, then the other arguments.
- * @throws {CommandError} with the message `context.unknown` if the script is not known. EVALSHA and EVAL need different
- * messages, because clients fall back to EVAL after NOSCRIPT.
+ * @throws {CommandError} with the message `context.unknown` if the script is not known. EVALSHA uses NOSCRIPT, which
+ * makes clients retry with EVAL, so EVAL needs a different message.
  */
 export function runScript(
   sha: string,

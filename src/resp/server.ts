@@ -82,7 +82,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     socket.on("close", () => open.delete(socket));
   };
   const secure = options.tls && securePort(options.tls, serve);
-  // A client that has half-closed the connection may still read replies.
+  // `allowHalfOpen` is set, because a client that has half-closed the connection may still read replies.
   const settings = { noDelay: true, keepAlive: true, allowHalfOpen: true };
   const server = createServer(settings, secure?.accept ?? serve);
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
@@ -116,8 +116,9 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
 }
 
 /**
- * Closes a socket that must authenticate but sends nothing. On a port with TLS, a socket gets its `Connection`, which
- * has the usual AUTH timeout, only when its first byte arrives.
+ * Closes a socket that has sent nothing within the AUTH timeout, if authentication is required. A port with TLS needs
+ * this extra timer: the usual AUTH timer belongs to the `Connection`, which is created only when the first byte
+ * arrives.
  */
 function closeIfSilent(
   socket: Socket,

@@ -24,8 +24,8 @@ const KNOWN_BYTES_MAX = 1_048_576;
 /** The maximum number of watched keys. */
 const WATCHED_MAX = 10_000;
 /**
- * The Redis version that the server reports. Clients use it to decide which commands they can send. Valkey reports the
- * same version.
+ * The Redis version that this server reports. Clients use the version to decide which commands they can send. Valkey,
+ * the Redis fork, also reports 7.2.4.
  */
 export const REDIS_VERSION = "7.2.4";
 
@@ -181,8 +181,8 @@ export class Session {
     if (queued === undefined) throw new CommandError("ERR EXEC without MULTI");
     this.#queued = undefined;
     if (this.#isBroken) return this.#unwatchThenReply(error(ABORTED));
-    // The `DEFERRED` commands are evaluated now, because a HELLO among them can change the protocol for requests that
-    // have already arrived.
+    // Evaluate the queued `DEFERRED` commands now, and not when the transaction runs. A HELLO among them can change the
+    // protocol version, which the pipelined requests after EXEC already depend on.
     const plans = queued.map((plan) => (typeof plan === "function" ? plan() : plan));
     const reply = (outcomes: Parameters<OperationPlan["reply"]>[0], time: number): string => {
       let at = 0;

@@ -1,7 +1,7 @@
 /**
  * The sliding-window scripts of the Python package `limits`. The scripts use two counters, one for the current window
- * and one for the previous window. The current counter lives for two window lengths. During the second length, it
- * stands for the previous window.
+ * and one for the previous window. The current window's counter expires after two window lengths. Once the first window
+ * length has passed, its count belongs to the previous window.
  */
 
 import { makeAdd } from "./counting.ts";
@@ -23,8 +23,8 @@ interface Windows {
   readonly before: Window;
   readonly current: Window;
   /**
-   * Whether the counter under the current window's key now stands for the previous window, but has not been moved to
-   * the previous window's key yet.
+   * Whether the current window's counter is older than one window length. Its count then belongs to the previous
+   * window, but has not been moved to the previous window's key yet.
    */
   readonly isShifted: boolean;
 }
@@ -64,7 +64,10 @@ export function slidingWindow(
   };
 }
 
-/** Adds `amount` if the limit allows it. The previous window's count is weighted by how much of that window still overlaps. */
+/**
+ * Adds `amount` if the limit allows it. The previous window's count is weighted by how much of that window still lies
+ * within the sliding window.
+ */
 export function acquireInWindow(
   keys: readonly string[],
   [limit, seconds, amount]: readonly string[],

@@ -1,7 +1,7 @@
 /**
- * Forwards the writes of a follower's clients to the leader. Concurrent writes are sent as one `list` operation. They
- * use this node's own client session, so that a request whose response was lost can be retried and still counts only
- * once.
+ * Forwards the writes of a follower's Redis clients to the leader. Concurrent writes are sent as one `list` operation.
+ * The follower has its own client session, which lets the leader deduplicate retries. A request whose response was lost
+ * can thus be resent and still counts only once.
  */
 
 import { distrust, OutcomeUnknown, type RaftallyClient, Refused, Unavailable } from "../client/index.ts";

@@ -181,7 +181,7 @@ const status = z.object({
     .optional(),
   rememberedKeys: whole.describe("The number of remembered idempotency keys"),
   idempotencyWindowMs: whole.describe("How long a key is remembered, in ms of log time"),
-  /** Cached settings stay valid while this number is unchanged. */
+  /** The node's cache of tokens and other settings stays valid while this number is unchanged. */
   settingsChanged: whole.describe("How often a setting of the cluster has changed"),
   configuration,
   /** 0 until the node is running. */

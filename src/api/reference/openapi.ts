@@ -149,8 +149,8 @@ function describe(operation: RouteOperation): WholeOperation {
 }
 
 function describeParameter({ schema, required, ...rest }: Parameter): ParameterObject {
-  // A query parameter arrives as text, so the document describes its parsed value (`io: "output"`). The description and
-  // example are dropped from the schema, because `rest` already has them.
+  // A query parameter arrives as text, but the OpenAPI document should show the type of the parsed value, hence `io:
+  // "output"`. The description and example are dropped from the schema, because `rest` already has them.
   const converted = z.toJSONSchema(schema, { ...CONVERSION, io: "output" });
   const { description: _description, example: _example, allowEmptyValue: _empty, ...type } = converted;
   return { ...rest, required: required === true, schema: bare(type) };

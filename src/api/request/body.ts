@@ -90,7 +90,8 @@ export function check<T>(schema: z.ZodType<T>, input: unknown): T {
   const result = schema.safeParse(input, WITH_KNOWN_FIELDS);
   if (result.success) return result.data;
   const issues = result.error.issues.flatMap(unwrapUnion);
-  // A misspelt field usually makes another one missing. Report the misspelling, which is the cause.
+  // A misspelt field name usually causes two issues: an unknown field and a missing field. Report the unknown field,
+  // because it is the cause.
   const issue = issues.find((candidate) => candidate.code === "unrecognized_keys") ?? issues[0];
   if (issue === undefined) throw new ProblemError("INVALID_BODY", "the body does not have the expected form");
   const code =
@@ -100,8 +101,8 @@ export function check<T>(schema: z.ZodType<T>, input: unknown): T {
 }
 
 /**
- * Replaces a zod union issue by the issues of the alternative whose type the value has. Any other issue is returned
- * unchanged.
+ * Zod reports a single issue for a union that does not match. This function returns the more specific issues of the
+ * alternative that has the same type as the value. Any other issue is returned unchanged.
  */
 function unwrapUnion(issue: Issue): readonly Issue[] {
   if (issue.code !== "invalid_union") return [issue];

@@ -125,7 +125,9 @@ function isPrefetch(call: Call): boolean {
   );
 }
 
-/** The number to show, and whether an earlier attempt had counted already. */
+/**
+ * The number to show on the badge. `replayed` is true if the request is a retry whose increment was already applied.
+ */
 interface BadgeValue {
   readonly value: bigint;
   readonly replayed: boolean;

@@ -107,7 +107,8 @@ const TAIL = /[ \t\r\n]*\}[ \t\r\n]*$/y;
 
 /**
  * Parses a batch whose operations have only `key` and `by`. Returns undefined for any other text, valid or not; the
- * caller then uses the general parser. Identical operations share one entry in `changes`.
+ * caller then uses the general parser. Identical operations share one entry in the result's `changes`, and `order` then
+ * gives the entry of each operation.
  */
 export function parseCommonBatch(text: string): Batch | undefined {
   HEAD.lastIndex = 0;
@@ -143,8 +144,9 @@ export function parseCommonBatch(text: string): Batch | undefined {
 const BATCH_RESPONDER: WriteResponder = {
   positions: true,
   done(call, outcome, at) {
-    // Requests that share a log entry all have their responses built before the first is sent, so memory matters. A
-    // buffer is smaller than a string that was concatenated from thousands of pieces.
+    // The body is converted to a buffer, which takes less memory than a string concatenated from thousands of pieces.
+    // Memory matters here: when many requests share a log entry, all their responses are built before the first is
+    // sent.
     const body = Buffer.from(batchText(outcome, at));
     return new Response(body, { status: 200, headers: writeHeaders(call, outcome) });
   },

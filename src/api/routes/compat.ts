@@ -501,7 +501,7 @@ async function allLabels(call: Call, service: NodeService, freshness: Freshness)
 
 /**
  * Applies the changes atomically.
- * @param how.done builds the body of the response.
+ * @param how.done - builds the body of the response.
  */
 function write(
   call: Call,

@@ -86,13 +86,13 @@ export const watchCluster = route({
     const stream = new SseStream(context, { onEnd });
     if (stream.isOver) return stream.response;
     const lastId = lastEventId ?? after;
-    // `mayReadAll` is evaluated for each message, because a starting node identifies the caller only after the stream
-    // has begun.
+    // `mayReadAll` decides whether the caller may see the state's checksums. It is evaluated for each message, because
+    // a node that is still starting identifies the caller only after the stream has begun.
     const send = (update: TelemetryUpdate): void =>
       void stream.send(formatUpdate(update, mayReadAll(new Call(context))));
     stop = service.telemetry.follow({ lastId, snapshotsMs }, send);
-    // `follow` replays past events at once, which may already have overflowed the stream's buffer and closed the
-    // stream.
+    // `follow` replays past events synchronously. They may have overflowed the buffer and closed the stream before
+    // `stop` was assigned, so unsubscribe now.
     if (stream.isOver) stop();
     return stream.response;
   },

@@ -51,8 +51,8 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
 export const incrementBody = incrementOptions.superRefine(checkCombination);
 
 /**
- * Converts the options of an increment to an `Add` operation. Absent options get no defaults, because the command is
- * stored as the client sent it and is later compared with retries.
+ * Converts the options of an increment to an `Add` operation. Absent options other than `by` are not filled in with
+ * defaults, because the cluster compares a retry with the command that the client first sent.
  */
 export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
   const { per } = body;
@@ -62,8 +62,8 @@ export function toAdd(key: string, body: IncrementBody, particulars?: { readonly
     by: body.by ?? 1n,
     ...(body.min === undefined ? {} : { min: body.min }),
     ...(body.max === undefined ? {} : { max: body.max }),
-    // `"onLimit":"reject"` is the default and is not stored, so that a request gives the same command with and without
-    // it.
+    // `"onLimit":"reject"` is the default and is left out, so that requests with and without that option produce the
+    // same command.
     ...(body.onLimit === "saturate" ? { saturate: true as const } : {}),
     ...(body.once === undefined ? {} : { once: body.once }),
     ...toExpiryOption(body),

@@ -1,6 +1,6 @@
 /**
- * The route by which another node forwards the commands of its Redis clients. The operations are encoded as in the log,
- * and are validated like those of any client.
+ * The route by which another node forwards the commands of its Redis clients. The operations arrive in the binary
+ * encoding of the Raft log, and are validated like those of any client.
  */
 
 import { z } from "zod";
@@ -74,7 +74,8 @@ function decodeOperation(text: string): Operation {
       const problem = keyProblem(key);
       if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
     }
-    // Check the size before listing the changes, because one megabyte of batches can expand to 750,000 changes.
+    // `commandProblem` checks the size. That must happen before `changesOf` expands the batches, because a one-megabyte
+    // request can expand to 750,000 changes.
     const problem = commandProblem({ operation });
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
     if (!changesOf(operation).every(isRedisChange)) throw notRedisError();

@@ -107,8 +107,8 @@ const listTokens = route({
 });
 
 /**
- * Returns the `lastUsed` field of a token. A use that is older than the token is ignored, because it belongs to a
- * revoked token of the same name.
+ * Returns the `lastUsed` field of a token. A use from before the token was created is ignored, because that use belongs
+ * to an earlier, revoked token of the same name.
  */
 function lastUsed(usedMs: number | undefined, createdMs: number): { readonly lastUsed?: string } {
   return usedMs === undefined || usedMs < createdMs ? {} : { lastUsed: formatTimestamp(usedMs) };
@@ -179,7 +179,8 @@ const createToken = route({
       { call, command: { operation }, responder: { positions: false, done } },
       node,
     );
-    // The state machine reports an existing setting as a revision mismatch (412). Here it means that the name is taken.
+    // If the token's setting already exists, the write fails with a revision mismatch (412). Report that to the client
+    // as a name that is already taken.
     if (response.status !== 412) return response;
     throw new ProblemError(
       "TOKEN_EXISTS",

@@ -130,7 +130,9 @@ async function openEvent(
   return { revision, text: eventText({ event: "open", id: String(revision), data }) };
 }
 
-/** The maximum number of attempts to read a counter and the latest revision from the same state. */
+/**
+ * The maximum number of attempts to get a counter's value and the latest revision from two reads at the same log index.
+ */
 const ATTEMPTS_MAX = 5;
 
 interface WatchedCounter {
@@ -148,7 +150,8 @@ async function readStart(
   if (filter.kind === "prefix") return { read: await readState(service, latest, freshness), row: undefined };
   const get = { kind: "get", key: filter.key } as const;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // Two reads that are issued together see the same state, unless the leader changes between them.
+    // Two reads that are issued together see the same state, unless the leader changes between them. Comparing their
+    // log indexes detects that case.
     const both = await Promise.all([
       readState(service, latest, freshness),
       readState(service, get, freshness),
