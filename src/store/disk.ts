@@ -73,8 +73,8 @@ class RealFile implements DiskFile {
     while (done < bytes.length) {
       const left = bytes.length - done;
       const wrote = await call<number>((end) => fs.write(this.#fd, bytes, done, left, offset + done, end));
-      // A short write (full disk, file size limit) is not an error by itself: the next iteration writes the remainder
-      // and gets the real error. Only a write of zero bytes would loop forever.
+      // Fail if nothing was written, or this loop would never end. A partial write (full disk, file size limit) needs
+      // no check: the next iteration writes the remainder and gets the real error.
       if (wrote === 0) throw new Error("the system wrote nothing and gave no reason");
       done += wrote;
     }

@@ -85,8 +85,8 @@ export interface Room {
 }
 
 /**
- * The disk has failed, or its contents are unknown. This error is fatal and nothing is retried (rule P12 in
- * raft/DESIGN.md). After a failed fsync, the kernel may drop the data and report success for the next fsync.
+ * The disk has failed, or its contents are unknown. This error is fatal (rule P12 in raft/DESIGN.md). Retrying would be
+ * unsafe: after a failed fsync, the kernel may drop the data and report success for the next fsync.
  */
 export class StorageFailure extends Error {
   override readonly name: string = "StorageFailure";

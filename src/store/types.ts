@@ -31,13 +31,13 @@ export interface KnownMember {
  */
 export interface Identity {
   /**
-   * The format of identity.json. It rises with the cluster version (format 1 for version 2, format 2 for version 3, and
-   * so on), so that a release that is too old refuses the directory.
+   * The format of identity.json: 1 for cluster version 2, 2 for cluster version 3, and so on. A release that is too old
+   * for the cluster therefore refuses to open the directory.
    */
   readonly format: 1 | 2 | 3;
   readonly clusterId: string;
   readonly id: NodeId;
-  /** 32 random hex digits, generated when the directory was initialised. */
+  /** The random id of this data directory: 32 hex digits, generated when the directory was initialised. */
   readonly incarnation: string;
   /**
    * Whether the log has been created. The log is created once all initial members have made contact, or once this node
@@ -58,7 +58,7 @@ export interface JoiningIdentity {
   readonly format: 1;
   readonly joining: true;
   readonly id: NodeId;
-  /** 32 random hex digits, generated when the directory was initialised. */
+  /** The random id of this data directory: 32 hex digits, generated when the directory was initialised. */
   readonly incarnation: string;
 }
 
@@ -81,8 +81,9 @@ export type Query =
       readonly kind: "get";
       readonly key: string;
       /**
-       * A period and time zone, such as "day europe/berlin", which selects the counter for the current period. The node
-       * converts `key` and `per` to that counter's key, so the state machine never sees `per`.
+       * A calendar period and a time zone, such as "day europe/berlin". The query then reads the counter for the
+       * current period (here, today). The node combines `key` and `per` into that counter's key, so the state machine
+       * never sees `per`.
        */
       readonly per?: string;
     }
@@ -152,7 +153,7 @@ export type QueryAnswer =
   | {
       readonly kind: "get";
       readonly row: CounterRow | undefined;
-      /** The resolved key, if the query selected the counter by period. */
+      /** The key of the counter that was read, if the query selected the counter by calendar period (`per`). */
       readonly key?: string;
     }
   /** The value and revision of each key. The value is undefined if the counter does not exist. */
@@ -199,16 +200,16 @@ export type QueryAnswer =
       /** The revision of the state at the time of the query. */
       readonly revision: number;
       /**
-       * The change history goes back to this revision. If the query's `after` is lower, the result would be incomplete,
-       * so `changes` is empty.
+       * The node's history of changes goes back to this revision. If the query's `after` is lower, some changes are no
+       * longer known, and `changes` is empty.
        */
       readonly since: number;
     }
   /** The settings are sorted by name. */
   | { readonly kind: "settings"; readonly settings: ReadonlyMap<string, string> }
   /**
-   * The query timed out. If `busy` is set, the query never ran because too many others were queued, and the client can
-   * retry it shortly.
+   * The scan took too long and was aborted. If `busy` is set, the scan never ran because too many others were queued,
+   * and the client can retry it shortly.
    */
   | { readonly kind: "tooMuch"; readonly detail: string; readonly busy?: true };
 
@@ -275,8 +276,8 @@ export interface LocalSnapshot {
   readonly manifest: SnapshotManifest;
   /**
    * Whether this node took the snapshot from its own state, or received it from a leader. A received snapshot may be
-   * ahead of the log, if its installation was not recorded yet. A taken snapshot that is ahead of the log proves that
-   * the log has lost entries.
+   * ahead of the log, if its installation was not recorded yet. If a snapshot that this node took itself is ahead of
+   * the log, the log has lost entries.
    */
   readonly origin: "taken" | "received";
 }
@@ -422,7 +423,10 @@ export interface Recovery {
    * received an error or no response.
    */
   readonly unconfirmed: number;
-  /** Whether this node had a vote in the old cluster; a learner may be further behind. */
+  /**
+   * Whether this node was a voter in the old cluster. If it was only a learner, it may lack more of the old cluster's
+   * entries.
+   */
   readonly wasVoter: boolean;
   readonly counters: number;
   readonly revision: number;

@@ -114,7 +114,8 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
 
   /** Stops the worker with an error, and rejects all pending calls. */
   fail(failure: Error): void {
-    // Calls may still be pending after close(), so they are rejected even if `#failure` is already set.
+    // Reject the pending calls even if `#failure` is already set. `close()` sets `#failure` while calls may still be
+    // pending.
     this.#link.fail(failure);
     if (this.#failure !== undefined) return;
     this.#failure = failure;

@@ -113,8 +113,9 @@ function advertisedAddress({ address }: Hello, { secret }: Context): HostPort | 
 }
 
 /**
- * Returns the reason to refuse a peer's hello message, if any. The peer's incarnation is checked last, because that
- * check records it permanently at the first contact, which must not happen for a refused peer.
+ * Returns the reason to refuse a peer's hello message, if any. The peer's incarnation (the random id of its data
+ * directory) is checked last. At the first contact, that check records the incarnation permanently, which must not
+ * happen for a refused peer.
  */
 async function findRefusal(hello: Hello, context: Context): Promise<RefusedHandshake | undefined> {
   const { clusterId, self, versions, roster, handlers } = context;

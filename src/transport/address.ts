@@ -44,8 +44,8 @@ export function formatAddress({ host, port }: HostPort): string {
 }
 
 /**
- * Whether `host` is reachable only from this machine. Host names other than `localhost` return false, because they can
- * resolve differently later. So do the empty host and 0.0.0.0, which listen on every interface.
+ * Whether `host` is reachable only from this machine. Returns false for host names other than `localhost`, because they
+ * can resolve differently later. Also returns false for the empty host and 0.0.0.0, which mean every interface.
  */
 export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host);

@@ -73,7 +73,7 @@ export class HandshakeChannel {
     if (this.#failure !== undefined) return;
     this.#failure = new HandshakeFailure(why);
     this.#detach();
-    // An error on a socket without a listener would end the process.
+    // Keep an error listener attached, because an unhandled socket error would crash the process.
     this.#socket.on("error", () => undefined);
     this.#socket.destroy();
     this.#waiting?.reject(this.#failure);

@@ -88,8 +88,8 @@ const ANNOUNCE = 7;
 const CLOCK = 8;
 
 const packr = new Packr({ useRecords: false });
-// `copyBuffers` is set because a decoded entry stays in memory for a long time, and must not keep the whole network
-// chunk alive.
+// `copyBuffers` makes msgpackr copy binary data. A decoded log entry stays in memory for a long time, and would
+// otherwise keep the whole received network buffer alive.
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true });
 
 /** Encodes `content` as a complete frame, ready to be written. */

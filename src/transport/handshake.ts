@@ -202,7 +202,7 @@ export function decodeHandshakeReply(json: Uint8Array): HandshakeReply | undefin
     return { kind, version, from: nodeId(from), incarnation };
   }
   if (kind !== "refused" || typeof refusal !== "string" || typeof detail !== "string") return undefined;
-  // A reason that only a newer node knows is still a refusal, and `detail` explains it.
+  // Treat an unknown refusal reason from a newer node as `malformed`. `detail` still gives the real reason.
   return { kind, refusal: isRefusal(refusal) ? refusal : "malformed", detail };
 }
 
@@ -261,8 +261,8 @@ export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | und
 }
 
 /**
- * Returns the incarnation (data directory id) that an authenticated dialler of this cluster expects this node to have,
- * if it differs from the real one.
+ * Detects a dialler of this cluster that knows this node under another incarnation (data directory id). Returns the
+ * incarnation that the dialler expects, or undefined if there is no conflict. The hello message must be authenticated.
  */
 export function conflictingIncarnation(
   { clusterId, to, toIncarnation }: Hello,
@@ -274,8 +274,9 @@ export function conflictingIncarnation(
 
 /**
  * Whether a dialler that is not in this node's configuration may be admitted. The dialler must advertise its address,
- * because this node has no other way to learn it. The dialler must also know this node's incarnation. Otherwise it is
- * still bootstrapping a cluster, and must not count this node, which already belongs to another one.
+ * because this node has no other way to learn it. The dialler must also know this node's incarnation (data directory
+ * id). A dialler that does not is still bootstrapping a new cluster, and must not count this node as a member, because
+ * this node already belongs to an existing cluster.
  */
 function mayBeUnknownPeer({ address, toIncarnation }: Hello): boolean {
   return address !== undefined && toIncarnation !== null;

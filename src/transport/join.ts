@@ -67,10 +67,9 @@ const OVERHEAD_BYTES = 512;
 type JoinAttempt = JoinReply | { readonly kind: "failed"; readonly detail: string };
 
 /**
- * Asks members, in the given order, to let a node join. Returns as soon as a member replies `member` or `refused`, or a
- * leader reached through a redirect replies `later`. If neither happens, returns the first `later` reply. Each address
- * takes at most 2 × `handshakeMsMax` + `joinMsMax`. Unauthenticated replies are ignored.
- * ¶
+ * Asks members, in the given order, to let a node join. Returns as soon as a member admits or refuses the node, or a
+ * leader that was reached through a redirect asks the node to retry later. Otherwise returns the first reply of kind
+ * `later`, if any. Each address takes at most 2 × `handshakeMsMax` + `joinMsMax`. Unauthenticated replies are ignored.
  * @throws {TransportError} if the options are invalid, or a required secret is missing.
  */
 export async function askToJoin(options: AskToJoinOptions): Promise<JoinOutcome> {
@@ -219,7 +218,8 @@ function failed(detail: string): { readonly kind: "failed"; readonly detail: str
 /** The value of `ask` in the preliminary request that turns on encryption. */
 const ENCRYPTION = "encryption";
 /**
- * The maximum number of concurrent `onJoin` calls. A cluster grows by only a few nodes at a time.
+ * The maximum number of join requests that are handled at once. A low limit is enough, because a cluster grows by only
+ * a few nodes at a time.
  */
 const JOINS_MAX = 16;
 /** The time allowed for sending the reply. */
@@ -300,7 +300,10 @@ export class JoinAcceptor {
     }
   }
 
-  /** Returns the reply of `onJoin`, or `later` if the handler fails or takes too long. */
+  /**
+   * Returns the reply of the `onJoin` handler. If the handler fails or takes too long, the reply asks the node to retry
+   * later.
+   */
   async #callOnJoin(request: JoinRequest, remote: string): Promise<JoinReply> {
     const { handlers, settings } = this.#context;
     const answering = (handlers.onJoin?.(request) ?? Promise.resolve(NOT_YET)).catch((error: unknown) => {

@@ -128,8 +128,8 @@ export class OutboundLink {
   }
 
   /**
-   * Reconnects if the incarnation recorded for the peer has changed, or if the connection's protocol version or secret
-   * is no longer accepted.
+   * Reconnects if the incarnation (data directory id) recorded for the peer has changed, or if the connection's
+   * protocol version or secret is no longer accepted.
    */
   review(): void {
     const link = this.#connection;
@@ -185,8 +185,9 @@ export class OutboundLink {
       this.#establish(outcome, address);
       return;
     }
-    // If the dial succeeded, the cluster version rose during the handshake and the connection's version is now too old.
-    // Close the connection; the next handshake announces the new minimum.
+    // A successful dial reaches this point only if the cluster version rose during the handshake, so that the
+    // negotiated protocol version is now too old. Close that connection. The next handshake announces the new minimum
+    // version.
     if (outcome.kind === "up") outcome.socket.destroy();
     else this.#reportDialError(outcome, address);
     this.#scheduleRedial();
@@ -299,8 +300,8 @@ export class OutboundLink {
   #onClosed(link: OpenConnection): void {
     if (this.#connection !== link) return;
     this.#takeDown(link);
-    // Reset the backoff only if the connection lasted a keepalive interval. Connections break right away when two nodes
-    // with the same identity keep replacing each other's link.
+    // Reset the backoff only if the connection lasted a keepalive interval. Otherwise two nodes with the same identity,
+    // which keep replacing each other's link, would redial in a tight loop.
     if (performance.now() - link.since >= this.#context.settings.keepaliveMs) this.#attempts = 0;
     this.#scheduleRedial();
   }
@@ -502,8 +503,8 @@ export class InboundLink {
       this.close();
       return;
     }
-    // Send an unsolicited pong while data is arriving. On a slow link, the peer's next ping may be
-    // stuck behind a large frame for longer than the peer waits for a pong.
+    // If data has arrived but no pong was sent in this interval, send a pong unasked. On a slow link the peer's ping
+    // may be stuck behind a large frame, and without a pong the peer would consider the link dead.
     if (this.#received && !this.#isPongSent) this.#pong(0);
     this.#isPongSent = false;
     this.#silentIntervals = this.#received ? 0 : this.#silentIntervals + 1;

@@ -8,8 +8,8 @@ import type { NodeId, RemovedMember } from "../raft/index.ts";
 import type { Peer } from "./types.ts";
 
 /**
- * The maximum number of nodes admitted at a time without being in this node's configuration. A node with an outdated
- * configuration needs to admit only one, the leader.
+ * The maximum number of connected nodes that are not in this node's configuration. A low limit is enough: a node with
+ * an outdated configuration needs to admit only the leader.
  */
 const UNKNOWN_PEERS_MAX = 16;
 
@@ -101,8 +101,8 @@ export class Roster {
   }
 
   /**
-   * Returns whether an authenticated dialler may open a link. A dialler that is not in the configuration may be
-   * admitted as an unknown peer, until {@link leave} is called.
+   * Returns whether an authenticated node may open a link to this one. A node that is not in the configuration may be
+   * admitted temporarily, until {@link leave} is called for it.
    */
   admit(node: NodeId, incarnation: string): boolean {
     if (
@@ -114,7 +114,9 @@ export class Roster {
     return this.allows(node, incarnation);
   }
 
-  /** Forgets a node that was admitted as an unknown peer. Returns false if `node` is not an unknown peer. */
+  /**
+   * Forgets a node that was admitted without being in the configuration. Returns false if `node` is not such a node.
+   */
   leave(node: NodeId): boolean {
     if (!this.#unknownPeers.delete(node)) return false;
     this.pins.forgetAdopted((other) => other !== node);
@@ -153,14 +155,14 @@ class Pins {
     }
   }
 
-  /** The pinned incarnation of `node`, undefined before the first contact. */
+  /** The incarnation (data directory id) recorded for `node`. Undefined before the first contact. */
   of(node: NodeId): string | undefined {
     return this.#pins.get(node)?.incarnation;
   }
 
   /**
-   * Provisionally records an incarnation that a configuration names or an unknown peer presents. A later call may
-   * replace a provisional incarnation, but never a certain one (see `Pin.met`).
+   * Provisionally records a node's incarnation (data directory id), as named by a configuration or presented by the
+   * node itself. A later call may replace a provisional incarnation, but never a certain one (see `Pin.met`).
    * @returns an error message if `node` already has a different, certain incarnation. That incarnation is kept.
    */
   adopt(node: NodeId, incarnation: string): string | undefined {
@@ -171,15 +173,15 @@ class Pins {
     return undefined;
   }
 
-  /** Removes the provisional pins from {@link adopt}, except for the nodes that `keep` selects. */
+  /** Forgets the incarnations that {@link adopt} recorded provisionally, except for the nodes that `keep` selects. */
   forgetAdopted(keep: (node: NodeId) => boolean): void {
     for (const [node, pin] of this.#pins) if (!pin.met && !keep(node)) this.#pins.delete(node);
   }
 
   /**
    * Checks `incarnation` against the one recorded for the peer, or records it at the first contact. Resolves to an
-   * error message, or to undefined on success. If both sides dial at once, the two first contacts share one call to
-   * `learn`.
+   * error message, or to undefined on success. If this node and the peer dial each other at once, the incarnation is
+   * persisted only once.
    */
   async verify(peer: NodeId, incarnation: string): Promise<string | undefined> {
     for (;;) {
@@ -188,8 +190,8 @@ class Pins {
       if (pinned !== undefined) return this.#mismatch(peer, incarnation);
       const waiting = this.#learning.get(peer);
       if (waiting !== undefined) {
-        // Wait for the concurrent first contact, then check again. Ignore its error, because the call that started it
-        // reports that error.
+        // Another handshake with this peer is persisting an incarnation. Wait for that handshake, then check again.
+        // Ignore its error, which it reports itself.
         await waiting.catch(() => undefined);
         continue;
       }

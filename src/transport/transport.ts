@@ -217,8 +217,8 @@ class PeerTransport implements ObservableTransport {
   }
 
   /**
-   * Dials each of `peers`, and closes the links to all other nodes except admitted unknown peers (see roster.ts). A
-   * peer without an address is dialled once it advertises one.
+   * Dials each of `peers`, and closes the links to all other nodes, except those that were admitted without being in
+   * the configuration (see roster.ts). A peer without an address is dialled once it advertises one.
    */
   #dialAll(peers: ReadonlyMap<NodeId, HostPort | undefined>): void {
     for (const [peer, link] of this.#links) {

@@ -156,8 +156,9 @@ export interface TransportHandlers {
    */
   onReachable(peer: NodeId, version: number): void;
   /**
-   * Called at the first contact with a peer, to persist the peer's incarnation. The handshake waits for the returned
-   * promise. The promise must reject if another incarnation was recorded in the meantime.
+   * Called at the first contact with a peer, to persist the peer's incarnation (the random id of its data directory).
+   * The handshake waits for the returned promise. The promise must reject if another incarnation was recorded in the
+   * meantime.
    */
   onFirstContact(peer: NodeId, incarnation: string): Promise<void>;
   /**

@@ -1,7 +1,7 @@
 /**
- * `committed.json` is written when a failing log entry stops the node. It names the last entry that the node knew to be
- * committed, because an operator may skip only committed entries. The log cannot be relied on for this: it stores the
- * commit index only with the next write, which a stopping node never makes.
+ * `committed.json` is written when a failing log entry stops the node. The file names the last entry that the node knew
+ * to be committed, because an operator may skip only committed entries. The commit index in the log may be too old for
+ * this purpose: it is stored only with the next log write, which a stopping node never makes.
  *
  * The file is not synced. If it is lost, the node writes it again the next time that it stops at the failing entry.
  */

@@ -107,8 +107,8 @@ export function refuseHalfRecovered(directory: string): void {
 
 /**
  * Removes what an interrupted recovery or restore may have left in a usable directory: the staging folder and
- * restoring.json. If restoring.json stayed and identity.json were ever lost, the next restore would delete the
- * remaining data.
+ * restoring.json. restoring.json marks the directory's files as an unfinished restore. If that marker stayed and
+ * identity.json were ever lost, the next restore would delete the node's data.
  */
 function removeLeftovers(directory: string): void {
   rmSync(join(directory, RESTORING_FILE), { force: true });
@@ -190,9 +190,9 @@ export interface JoiningDirectory {
   readonly kind: "joining";
   readonly identity: JoiningIdentity;
   /**
-   * Call this once a cluster's committed configuration includes this node. Creates the log, which
-   * starts at index 0 without a configuration, and then updates identity.json. Safe to repeat after
-   * a crash.
+   * Turns the directory into that of a cluster member. Call this once a cluster's committed configuration includes this
+   * node. Creates the log, which starts at index 0 without a configuration, and then updates identity.json. Safe to
+   * repeat after a crash.
    * @param members - the cluster's members, including this node.
    */
   joined(clusterId: string, members: readonly Member[]): Promise<DataDirectory>;

@@ -41,8 +41,8 @@ interface InitOptions {
 
 /**
  * Returns the position and configuration at which a new log starts. All members of a new cluster get the same result,
- * because each member learns the incarnations of all others before the cluster forms. A joining node has no
- * configuration until it receives one through the log.
+ * because they exchange their incarnations (the random ids of their data directories) before the cluster forms. A
+ * joining node has no configuration until it receives one through the log.
  */
 export function initialBase({ members, joined }: Pick<Identity, "members" | "joined">): SnapshotMeta {
   const start = { index: index(0), term: term(0), chain: 0, configurationIndex: index(0) };
@@ -129,7 +129,8 @@ export class IdentityFile {
   }
 
   /**
-   * Permanently records a member's incarnation at the first contact. The record is durable when the promise resolves.
+   * Permanently records a member's incarnation (the random id of its data directory) at the first contact. The record
+   * is durable when the promise resolves.
    * @throws {IdentityError} (rejects) if `id` is not a member, or is known under another incarnation.
    * @throws {StorageFailure} (rejects) if the disk failed.
    */
@@ -148,8 +149,8 @@ export class IdentityFile {
   }
 
   /**
-   * Raises the format number in identity.json to match the cluster version. Older releases then refuse the directory,
-   * whose future data they could not read. Idempotent.
+   * Raises the format number in identity.json to match the cluster version. Older releases then refuse to open the
+   * directory, because they could not read the data that the new version writes. Idempotent.
    * @throws {StorageFailure} (rejects) if the disk failed.
    */
   recordClusterVersion(version: number): Promise<Identity> {
@@ -419,8 +420,8 @@ export function decodeIdentity(bytes: Uint8Array, path: string): Identity | Join
 }
 
 /**
- * Decodes identity.json as text. The encoding is detected, because a text editor may have saved the file in another
- * one.
+ * Decodes identity.json as text. The encoding is detected, because a text editor may have saved the file in an encoding
+ * other than UTF-8.
  */
 function decodeText(bytes: Uint8Array, path: string): string {
   const encoding = encodingOf(bytes);

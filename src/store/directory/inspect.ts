@@ -259,7 +259,8 @@ function readState(copy: string, clusterId: string): FoundState {
     try {
       if (isBlank(database)) return { skipped: "it is empty", isRebuilt: true };
       const { position, totals } = readMeta(database, clusterId);
-      // A damaged index hides rows from lookups by key. Only SQLite's integrity check detects that.
+      // Run SQLite's integrity check, because nothing else detects a damaged index, which hides rows from lookups by
+      // key.
       const found = database.pragma("integrity_check(1)", { simple: true });
       if (found !== "ok") throw stateDamage(STATE_FILE, `SQLite finds it damaged (${String(found)})`);
       verifyRows(database, totals, STATE_FILE);
@@ -357,9 +358,9 @@ async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inU
 }
 
 /**
- * Compares the members in identity.json with those in the log. identity.json has no checksum, and connections between
- * peers are authorised from it.
- * @throws {CorruptionError} if the two disagree on a member's incarnation.
+ * Compares the members in identity.json with those in the log. This detects damage to identity.json, which has no
+ * checksum but decides which peers may connect.
+ * @throws {CorruptionError} if the two disagree on a member's incarnation (the random id of its data directory).
  */
 function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): void {
   const changed = entries.findLast((entry) => entry.kind === "configuration");

@@ -20,7 +20,7 @@ export interface DirectoryLock {
  * The lock is an exclusive transaction on an empty SQLite file. The kernel releases the lock even if the process
  * crashes, so there are no stale locks. No other code may open the lock file, because closing any descriptor of a file
  * releases its POSIX locks.
- * ¶
+ *
  * @throws {IdentityError} if another process holds the lock, the directory cannot be written, or this platform is not
  * supported.
  */

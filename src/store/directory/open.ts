@@ -123,7 +123,7 @@ class OpenStore implements NodeStore {
 
   static async open(options: OpenStoreOptions, lock: DirectoryLock): Promise<OpenStore> {
     const { directory, identity, disk = realDisk, segmentBytes } = options;
-    // Read before anything is changed, so that a damaged log can be examined as it is.
+    // Read the log before any file is changed, so that a damaged log is left untouched for the operator to examine.
     const log = await readWholeLog(disk, directory, identity);
     const skips = await readSkips(disk, directory);
     let store: OpenStore | undefined;
@@ -143,8 +143,8 @@ class OpenStore implements NodeStore {
       });
       opened.push(snapshots);
       const { hardState, base } = log.shape;
-      // A new state.db starts with the log's initial configuration. If the log starts after index
-      // 0, the state is restored from a snapshot right away.
+      // `initial` is the configuration for a state.db that has to be created. It is needed only if the log starts at
+      // index 0. Otherwise the new state.db is restored from a snapshot right away.
       const initial = base.index === 0 ? base.configuration : NO_CONFIGURATION;
       const state = await StateStore.open({
         path: join(directory, "state.db"),
@@ -207,8 +207,8 @@ class OpenStore implements NodeStore {
   }
 
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]> {
-    // An entry that an operator has skipped may still be on disk, but must never be sent. Returning no entries makes
-    // the leader send a snapshot instead.
+    // Return no entries if `from` is at or before an entry that an operator has skipped. The skipped entry may still be
+    // on disk, but must never reach a follower. An empty result makes the leader send a snapshot instead.
     return this.#run(async () =>
       from <= this.#lastSkipped ? [] : await this.#parts.wal.read(from, through),
     );
@@ -440,8 +440,8 @@ function supersedesLog(
   const { meta } = manifest;
   if (origin === "taken" || meta.index <= known) return false;
   const held = entries[meta.index - base.index - 1];
-  // Only a different term is a conflict. If the terms match but the chain hashes differ, either the log or the snapshot
-  // is damaged.
+  // The snapshot replaces the log only if the terms differ. The same term with a different chain hash is not a Raft
+  // conflict: it means that the log or the snapshot is damaged.
   return held !== undefined && held.term !== meta.term;
 }
 
@@ -479,8 +479,8 @@ export function repairedLog(
 }
 
 /**
- * Returns the hard state to record with a snapshot's installation. The term is raised if necessary,
- * because the log must not contain a later term than the hard state.
+ * Returns the hard state (term, vote and commit index) to record with a snapshot's installation. The term is raised to
+ * the snapshot's term if necessary, because the log must not contain a later term than the hard state.
  */
 export function hardStateAfterInstall(hardState: HardState, snapshot: SnapshotMeta): HardState {
   if (snapshot.term <= hardState.term) return { ...hardState, commit: snapshot.index };

@@ -119,9 +119,9 @@ export async function recoverDirectory(options: RecoverOptions, disk: Disk = rea
 export interface RecoveryOutlook {
   readonly identity: Identity;
   /**
-   * The last entry in the log. If several nodes survived, recover the one whose last entry has the highest term, and
-   * then the highest index. That node has every acknowledged entry that any survivor has, and is the one that Raft
-   * would elect (§5.4.1 of the Raft paper).
+   * The last entry in the log. If several nodes survived, the operator should recover the node whose last entry has the
+   * highest term, and then the highest index. That node has every acknowledged entry that any survivor has, and is the
+   * one that Raft would elect (§5.4.1 of the Raft paper).
    */
   readonly last: EntryId;
   /** The highest index that this node knows to be committed. */
@@ -342,8 +342,8 @@ async function installRecovery(disk: Disk, directory: string): Promise<Recovery>
   const recovery = JSON.parse(await readFile(join(folder, REPORT_FILE), "utf8")) as Recovery;
   for (const part of PARTS) {
     if (!existsSync(join(folder, part))) continue;
-    // identity.json is replaced atomically by the rename, so that the directory always has an
-    // identity.
+    // Delete the old file or folder, unless it is identity.json. The rename below replaces that file atomically, so
+    // that the directory always has an identity.
     if (part !== IDENTITY_FILE) rmSync(join(directory, part), { recursive: true, force: true });
     if (part === STATE_FILE) {
       // Remove the old state.db's WAL and other side files, or SQLite would replay that WAL onto the new file.
@@ -396,7 +396,7 @@ const RESTORED_PARTS: readonly string[] = [
  * Restores a backup as a one-node cluster. The nodes of the old cluster are marked as removed, so that they can never
  * join or vote. New nodes join in the usual way. If the restore fails, its files are removed, either immediately or by
  * the next restore.
- * ¶
+ *
  * @throws {BackupError} (rejects) if the backup is invalid; see `readBackup`.
  * @throws {IdentityError} (rejects) if the directory is in use, not writable or not empty, or `clusterId` is the old
  * id.
@@ -504,8 +504,8 @@ async function writeRestoreMarker(
  */
 
 /**
- * The number of session ids that a new cluster skips. The old cluster may have opened sessions
- * after its state was copied, and clients that still use those sessions must be refused.
+ * A recovered or restored cluster advances its next session id by this amount. The old cluster may have opened more
+ * sessions after its state was copied. Their ids must not be reused, so that clients that still send them are refused.
  */
 const SESSION_IDS_SKIPPED: number = 2 ** 32;
 

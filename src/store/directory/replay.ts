@@ -92,8 +92,9 @@ export interface EntryContent {
   /** The number of commands in the entry. Undefined if the entry cannot be decoded. */
   readonly commands: number | undefined;
   /**
-   * The entry's increments, if it contains only plain increments. Empty for any other entry. The leader acknowledges
-   * plain increments as soon as their entry is committed, without waiting for the state machine.
+   * The entry's increments, if it contains only plain (unconditional) increments. Empty for any other entry. Clients
+   * may have been told that these increments succeeded, because the leader acknowledges them once their entry is
+   * committed, without waiting for the state machine.
    */
   readonly increments: readonly { readonly key: string; readonly by: bigint }[];
 }

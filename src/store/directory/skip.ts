@@ -22,7 +22,7 @@ import { readSkips, writeSkips } from "./skip-list.ts";
 
 export interface SkipOptions extends EntryName {
   readonly directory: string;
-  /** Skips the entry without trying to apply it. */
+  /** Skips the entry without first checking that applying it fails. */
   readonly force: boolean;
 }
 
@@ -43,8 +43,8 @@ class SkipRefused extends Error {
 
 /**
  * Skips a log entry: applies all earlier entries, takes a snapshot, and compacts the log up to and including the
- * skipped entry. The caller's chain hash proves that the entry is committed, because a node prints that hash only for
- * committed entries.
+ * skipped entry. Only a committed entry may be skipped. The hash `options.chain` proves that the entry is committed,
+ * because a node prints that hash only for committed entries.
  * @throws {SkipRefused | IdentityError | CorruptionError | NewerFormatError} (rejects) no skip was stored.
  * @throws {NoRoom | StorageFailure} (rejects) the call can be repeated.
  */
@@ -148,8 +148,8 @@ function findEntry(
 
 /**
  * Checks a skip before it is recorded, by replaying the log up to the entry on a copy of state.db. The skip is refused
- * if an earlier entry fails, because it could then never be completed. Without `force` it is also refused if the entry
- * is valid, because this node would diverge from the others.
+ * if an earlier entry fails, because the node could then never reach the entry to skip. Without `force`, the skip is
+ * also refused if the entry applies without an error, because this node would diverge from the others.
  * @throws {SkipRefused | NoRoom} (rejects)
  */
 async function dryRun({ clusterId }: Identity, log: readonly Entry[], options: SkipOptions): Promise<void> {

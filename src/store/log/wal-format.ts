@@ -26,11 +26,17 @@ export const LOG_FOLDER = "log";
 const WAL_FORMAT = 1;
 const TWO_TO_32 = 4_294_967_296;
 export const SEGMENT_HEADER_BYTES = 80;
-/** The header of an append, in bytes: magic (4), CRC32C (4), payload length (4), append number (8). */
+/**
+ * The size in bytes of the header of an append (one checksummed write to the log): magic number (4), CRC32C (4),
+ * payload length (4) and append number (8).
+ */
 export const APPEND_HEADER_BYTES = 20;
 
 const SEGMENT_MAGIC: Buffer = Buffer.from("RFTLYWAL", "latin1");
-/** The magic has no zero byte, so that unwritten parts of the file cannot look like an append. */
+/**
+ * The magic number that starts each append (one checksummed write to the log). It has no zero byte, so that unwritten
+ * parts of the file cannot look like an append.
+ */
 const APPEND_MAGIC: Buffer = Buffer.from([0xb7, 0x52, 0x61, 0x66]);
 /** An append's checksum covers everything from this byte offset on: the rest of the header, and the payload. */
 const APPEND_CHECKED_FROM = 8;
@@ -40,14 +46,14 @@ const TEMPORARY_SUFFIX = ".tmp";
 /** The node that owns a log. A node with another identity refuses to read the log. */
 export interface WalOwner {
   readonly clusterId: string;
-  /** 32 hex digits. */
+  /** The random id of the node's data directory, as 32 hex digits. */
   readonly incarnation: string;
 }
 
 export interface SegmentHeader {
   /** Segments are numbered from 1, and a number is never reused within a directory. */
   readonly segment: number;
-  /** The number of the first append in this segment. */
+  /** The sequence number of the first append (checksummed write) in this segment. */
   readonly firstAppend: number;
   /** The length of the previous segment in bytes; 0 for the first segment. */
   readonly previousBytes: number;
@@ -141,12 +147,13 @@ export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner
 }
 
 /**
- * Returns the CRC seed for a segment's appends, computed from the segment's header. The seed differs for each segment
- * and data directory. An append from another file (embedded in a client's key, or left in an old disk block) therefore
- * fails the checksum.
+ * Returns the initial CRC value for the checksums of a segment's appends (writes). This seed is computed from the
+ * segment's header, so it differs for each segment and data directory. An append from another file, embedded in a
+ * client's key or left in an old disk block, therefore fails the checksum.
  */
 export function appendSeed(header: Uint8Array): number {
-  // Exclude the header's own checksum: the CRC of any data followed by its CRC is a constant.
+  // Exclude the header's own checksum (its last 4 bytes). The CRC of any data followed by its CRC is a constant, so
+  // every segment would otherwise get the same seed.
   return crc32c(header.subarray(0, SEGMENT_HEADER_BYTES - 4));
 }
 
@@ -225,14 +232,13 @@ export type LogRecord =
       readonly hardState: HardState;
     }
   /**
-   * Marks a clean shutdown. Only the final append of a log can be an interrupted write, so with this record at the end,
-   * damage to the preceding append is recognised as corruption.
+   * Marks a clean shutdown. The log reader assumes that damage to the log's final write was caused by a crash, and
+   * discards that write. With this record as the final write, damage to the last real data is reported as corruption
+   * instead.
    */
   | { readonly kind: "close" };
 
-/**
- * The last entry of the log. Its term is undefined only if the segment that held it was deleted.
- */
+/** The last entry of the log. Its term is undefined only if the entry's segment file was deleted. */
 export interface LastEntry {
   readonly index: Index;
   readonly term: Term | undefined;
@@ -505,7 +511,7 @@ function decodeEntry(kind: number, bytes: Buffer): Entry {
       configuration: decodeConfiguration(bytes.subarray(ENTRY_FIXED_BYTES)),
     };
   }
-  // Copy the data, because a view would keep the whole segment in memory.
+  // Copy the entry's data, because a subarray would keep the whole segment file's buffer in memory.
   const data = new Uint8Array(bytes.subarray(COMMAND_FIXED_BYTES));
   return { kind: "command", ...at, data, crc: bytes.readUInt32LE(ENTRY_FIXED_BYTES) };
 }

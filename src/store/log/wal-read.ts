@@ -49,14 +49,13 @@ export interface LogOnDisk {
   readonly entries: Entry[];
   /** Oldest first. New appends go to the last segment. */
   readonly segments: readonly SegmentOnDisk[];
-  /** The CRC seed for the appends of the last segment. */
+  /** The initial CRC value for checksumming writes to the last segment (see `appendSeed`). */
   readonly seed: number;
   /**
-   * The last intact append of the last segment. It may exist only in the page cache (see
-   * `Wal.open`).
+   * The last intact write to the last segment. `Wal.open` writes it again, because it may exist only in the page cache.
    */
   readonly lastAppend: AppendOnDisk;
-  /** The number of the next append. */
+  /** The sequence number of the next append (checksummed write) to the log. */
   readonly nextAppend: number;
   /** Bytes of the last segment's file after its last intact append, zeros included. */
   readonly tailBytes: number;
@@ -308,8 +307,8 @@ function replayAppend(
 }
 
 /**
- * Replays a record that is not the first of its segment. A `restate` record is refused here, because it would replace
- * everything read so far.
+ * Replays a record that is not the first of its segment. A `restate` record, which summarizes the earlier segments, is
+ * refused here because it would replace everything read so far.
  */
 function replayLaterRecord(record: LogRecord, location: RecordLocation, reading: ReadState): void {
   if (record.kind === "restate") {

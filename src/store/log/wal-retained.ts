@@ -30,8 +30,8 @@ export class RetainedSegments {
   /** Whether a follower needs this segment. */
   isWanted(segment: number): boolean {
     if (this.retention === undefined) return false;
-    // If the slowest follower's next entry is already deleted, keep every segment, because another follower may need
-    // it.
+    // `locate` finds nothing if the slowest follower's next entry is already deleted. Fall back to 0, which keeps every
+    // segment, because other followers may still need them.
     return segment >= (this.#shape.locate(this.retention.from)?.segment ?? 0);
   }
 
@@ -74,11 +74,12 @@ export function* readEntries(
   let pausedAt = 0;
   for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
     const read = readAppend(bytes, at, seed);
-    // Not even the entries before the damage can be used: the damaged append may have replaced them.
+    // If the segment is damaged, discard even the entries decoded so far: the unreadable write may have replaced them.
     if (read.kind !== "append") return [];
     for (const record of decodeRecords(read.payload)) {
       if (record.kind !== "entry" || record.entry.index < from || record.entry.index > through) continue;
-      // An index occurs again after a truncation. The later entry is the valid one.
+      // If the log was truncated and rewritten, the same index occurs twice. The later entry then overwrites the
+      // earlier one here.
       entries[record.entry.index - from] = record.entry;
     }
     at = read.end;

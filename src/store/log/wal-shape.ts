@@ -21,8 +21,8 @@ export class LogShape {
   base: SnapshotMeta;
   last: LastEntry;
   /**
-   * The ranges that cover the entries after `base` up to `last`, in order. The first range may
-   * start below `base`.
+   * Records the term and the segment of the entries after `base` up to `last`, as ranges in log order. The first range
+   * may start below `base`.
    */
   #ranges: EntryRange[] = [];
   /** The ranges of compacted entries whose segments are still on disk, in order. */
@@ -109,8 +109,8 @@ export class LogShape {
   }
 
   /**
-   * Compares a segment's `restate` record with the earlier segments. Returns a description of the
-   * contradiction, if any.
+   * Compares a segment's `restate` record, which summarizes the earlier segments, with what those segments contain.
+   * Returns a description of the contradiction, if any.
    */
   contradiction({ base, last, hardState }: LogRecord & { readonly kind: "restate" }): string | undefined {
     const own = this.hardState;
@@ -145,7 +145,8 @@ export class LogShape {
     const end = before(from);
     this.last = { index: end, term: this.#termAt(end) };
     while ((this.#ranges.at(-1)?.first ?? 0) >= from) this.#ranges.pop();
-    // The log is now empty, so also drop a range that started below the base.
+    // If the truncation has emptied the log, also drop the first range. The loop above keeps that range if it starts at
+    // or below `base`.
     if (end === this.base.index) this.#ranges = [];
     return undefined;
   }
@@ -226,7 +227,7 @@ interface EntryRange {
   readonly first: Index;
   /** Undefined for entries in deleted segments, where only the number of entries is known. */
   readonly term: Term | undefined;
-  /** 0 for entries in deleted segments. */
+  /** The number of the segment file that holds the entries, or 0 if that file was deleted. */
   readonly segment: number;
 }
 

@@ -42,12 +42,16 @@ import { LogShape } from "./wal-shape.ts";
  * deleted.
  */
 const SEGMENT_BYTES_DEFAULT = 8 * 1024 * 1024;
-/** The number of zero bytes written after an append, to preallocate space for the next ones. */
+/** The number of zero bytes added after a log write, to preallocate file space for the following writes. */
 const PREALLOCATE_BYTES = 256 * 1024;
-/** Appends larger than this do not preallocate space. They are slow anyway, so preallocation would gain nothing. */
+/**
+ * A log write larger than this does not preallocate file space. Such a write is slow anyway, so preallocation would
+ * gain nothing.
+ */
 const PREALLOCATE_APPEND_BYTES_MAX = 32 * 1024;
 /**
- * The maximum size of an append that combines several queued writes. It limits how long the first write has to wait.
+ * The maximum size of one disk write that combines several queued writes. The limit keeps the first of those writes
+ * from waiting too long.
  */
 const APPEND_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -310,15 +314,15 @@ export class Wal {
   }
 
   /**
-   * Starts the next segment. The current segment must be fully durable first, because the log reader treats every
-   * segment but the last as completely written.
+   * Starts the next segment. The current segment must be fully durable first, because at startup an incomplete write
+   * counts as corruption in any segment but the last.
    */
   async #rotate(): Promise<void> {
     const { disk, directory, owner } = this.#options;
     const full = this.#current;
     if (full.allocated > full.bytes) {
-      // Truncate the preallocated zeros: in any segment but the last, the reader treats them as
-      // corruption.
+      // Truncate the preallocated zeros, because `readLog` treats trailing zeros as corruption in any segment but the
+      // last.
       await full.file.truncate(full.bytes);
       await full.file.sync();
     }
@@ -414,7 +418,7 @@ export function toRecords(write: LogWrite): LogRecord[] {
 interface OpenSegment {
   readonly segment: number;
   readonly file: DiskFile;
-  /** The CRC seed for the segment's appends. */
+  /** The initial CRC value for checksumming writes to this segment (see `appendSeed`). */
   readonly seed: number;
   /** The size of the segment's header and first append, in bytes; 0 if the segment already existed at startup. */
   readonly openingBytes: number;

@@ -401,8 +401,8 @@ const UNSUPPORTED_FORMATS: readonly {
 /* Detecting backups that were transferred or saved in text mode. */
 
 /**
- * A file counts as converted to text only if it has at least this many converted line endings or characters. Fewer
- * could occur in a database file by chance.
+ * A backup counts as copied in text mode only if it has at least this many converted line endings or characters. A
+ * smaller number could occur in a database file by chance.
  */
 const EVIDENCE_MIN = 4;
 
@@ -461,8 +461,8 @@ class LineEndings {
   }
 
   /**
-   * Whether every CRLF was converted to LF. That conversion shortens the file, so the backup's trailer must be present
-   * to rule out truncation.
+   * Whether every CRLF was converted to LF. That conversion shortens the file, just as truncation does. To tell the two
+   * apart, the file must still end with the backup's trailer, which starts with `END`.
    */
   get areAllLf(): boolean {
     return this.#unix >= EVIDENCE_MIN && this.#windows === 0 && this.#last.indexOf(END) === 0;

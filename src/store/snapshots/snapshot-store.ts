@@ -247,7 +247,7 @@ export class SnapshotStore {
     const name = partName(manifest);
     const file = join(this.#directory, ARRIVED);
     return this.#serial.run(async () => {
-      // A later `receive` call for the same snapshot may have taken over the transfer.
+      // Give up if a later `receive` call for the same snapshot has taken over the transfer.
       if (this.#parts.get(name) !== part) return false;
       this.#parts.delete(name);
       await this.#disk.rename(join(this.#directory, name), file);
@@ -368,8 +368,9 @@ export class SnapshotStore {
 }
 
 /**
- * Returns an already complete transfer, for a snapshot at an index where this node has one too. `finish` returns false
- * if the two snapshots hold different states, which means that one of the nodes is wrong.
+ * Returns a transfer that needs no data, for use when this node already has a snapshot at the offered index. `finish`
+ * returns false if the local and the offered snapshot hold different states, which means that one of the two nodes has
+ * diverged.
  */
 function alreadyHere(here: SnapshotManifest, wanted: SnapshotManifest): IncomingSnapshot {
   return {

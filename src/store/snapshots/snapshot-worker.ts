@@ -51,16 +51,16 @@ function copy(source: string, target: string, spareBytes: number): SnapshotManif
 }
 
 /**
- * Lowers this thread's priority. Call it only after releasing all locks on state.db. All nodes of a cluster take their
- * snapshots at about the same time, so at normal priority increments would have to wait for a CPU core.
+ * Lowers this thread's CPU priority, so that taking a snapshot does not delay client requests. This matters because all
+ * nodes of a cluster take their snapshots at about the same time. Call this only after releasing all locks on state.db.
  */
 function lowerPriority(): void {
   // Only Linux has per-thread priorities.
   if (process.platform !== "linux") return;
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
   try {
-    // Pid 0 means the calling thread (setpriority(2), "C library/kernel differences"). The change
-    // is relative, because the process may already have a low priority.
+    // Pid 0 means the calling thread (setpriority(2), "C library/kernel differences"). Add to the current nice value
+    // instead of setting a fixed one, because the process may already have a low priority.
     setPriority(0, Math.min(getPriority(0) + PRIORITY_BELOW_NORMAL, PRIORITY_LOW));
   } catch {
     // Ignore the error: a service manager may forbid setpriority (systemd's @resources filter).

@@ -48,7 +48,7 @@ export class ChangeHistory {
   }
 
   /**
-   * Returns up to `limit` of the latest changes after revision `after`. `revision` is the state's
+   * Returns the latest change of up to `limit` counters that changed after revision `after`. `revision` is the state's
    * current revision.
    */
   after(after: number, limit: number, revision: number): Extract<QueryAnswer, { readonly kind: "changes" }> {

@@ -26,8 +26,8 @@ export class UnwrittenRows {
   /** The stored outcomes of operations, by idempotency key, in the order in which they were stored. */
   readonly outcomes: Map<string, RememberedOutcome> = new Map();
   /**
-   * The serial numbers of the outcomes to delete. Each of these outcomes is in SQLite by the time this batch is
-   * written.
+   * The serial numbers of the stored outcomes to delete from SQLite. An outcome that is still buffered in `outcomes` is
+   * simply removed from that map, and is not listed here.
    */
   readonly goneOutcomes: Set<number> = new Set();
   /** Null marks a session to delete. */
@@ -45,8 +45,8 @@ export class UnwrittenRows {
 export interface PackedRows {
   readonly counters: {
     /**
-     * The keys, joined by newlines, which no key contains. Sending each key as a separate string would block the
-     * thread.
+     * The keys, joined by newlines, which no key contains. Posting one string to another thread is much faster than
+     * posting each key separately.
      */
     readonly keys: string;
     readonly values: BigInt64Array;
@@ -54,8 +54,8 @@ export interface PackedRows {
     readonly gone: readonly string[];
   };
   /**
-   * `numbers` has {@link OUTCOME_NUMBERS} or {@link SESSION_NUMBERS} values per row. The last value
-   * is the length of the row's data in `bytes`.
+   * The stored outcomes, and below them the sessions. `numbers` has {@link OUTCOME_NUMBERS} or {@link SESSION_NUMBERS}
+   * values per row. A row's last value is the length of its data in `bytes`.
    */
   readonly outcomes: {
     readonly keys: readonly string[];

@@ -16,8 +16,9 @@ const COMMIT_MS = 500;
 /** The maximum delay before a large batch is handed to the commit thread. */
 const HAND_OVER_MS = 2_000;
 /**
- * A batch with at least this many rows counts as large, and goes to the commit thread. If an open write transaction
- * ties the batch to the apply thread, it is committed there immediately.
+ * A batch with at least this many rows counts as large, and goes to the commit thread. The exception is a batch that
+ * the apply thread has partly written in an open transaction. The apply thread commits such a batch itself, as soon as
+ * the batch reaches this size.
  */
 const MANY_ROWS = 2_048;
 /** A batch with this many rows goes to the commit thread without delay. */
@@ -68,7 +69,7 @@ export class CommitSchedule {
   }
 
   async #commitAll(index: number): Promise<void> {
-    // Never commit after `stop`: the state may then contain part of a failed apply.
+    // Check `#isStopped` before each commit, because after `stop` the state may contain part of a failed apply.
     while (!this.#isStopped && this.#state.committed < index) {
       if (this.#thread.isBusy) await this.#thread.idle();
       else if (this.#isLarge) this.#handOver();

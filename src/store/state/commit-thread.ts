@@ -42,13 +42,13 @@ interface CommitThreadOptions extends Pick<CommitWorkerOptions, "path" | "walByt
 }
 
 /**
- * The timeout of each poll in {@link CommitThread.waitUntilIdle}. Counting polls instead of elapsed
- * time means that a pause of the process costs only one poll.
+ * The timeout of each poll in {@link CommitThread.waitUntilIdle}. That method gives up after a number of polls rather
+ * than at a deadline, so that a long pause of the process does not make it fail.
  */
 const POLL_MS = 1_000;
 /**
- * {@link CommitThread.waitUntilIdle} fails after this many polls, which is longer than any commit takes. The limit is
- * needed because a blocked thread is not notified if the commit thread dies.
+ * {@link CommitThread.waitUntilIdle} fails after this many polls, which together take longer than any commit. Without
+ * the limit, the apply thread would block forever if the commit thread died.
  */
 const POLLS_MAX = 60;
 

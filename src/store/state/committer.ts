@@ -10,8 +10,8 @@ import { type PackedRows, RowWriter } from "./changed-rows.ts";
 import { BUSY_MS, MetaWriter, type StateMeta } from "./sqlite-schema.ts";
 
 /**
- * The changes since the last commit. It omits `once` IDs, expiries and settings, which are written to SQLite
- * immediately.
+ * The changes since the last commit. Expiries, settings and `once` IDs (which deduplicate increments) are not included,
+ * because they are written to SQLite immediately.
  */
 export interface Commit {
   readonly rows: PackedRows;
@@ -69,7 +69,8 @@ export class Committer {
     if (isDeferred) this.#checkpointAt = Math.min(this.#checkpointAt, this.#walBytesMax);
     if (statSync(`${this.#database.name}-wal`).size < this.#walBytesMax) return false;
     const bytes = this.#walBytes();
-    // A checkpoint that a reader blocked raises `#checkpointAt`. Lower it again once the WAL is small.
+    // `checkpointIfDue` raises the threshold `#checkpointAt` when a reader blocks a checkpoint. Reset the threshold
+    // once the WAL is small again.
     if (bytes < this.#walBytesMax) this.#checkpointAt = this.#walBytesMax;
     return bytes >= this.#checkpointAt;
   }

@@ -41,7 +41,7 @@ let opened: Opened | undefined;
 function open(): Opened {
   const database = openToRead(options.path);
   database.pragma("cell_size_check = ON");
-  // RowReader checks every row against its hash, so that a damaged row cannot end up in a sum.
+  // RowReader checks every row against its hash, so that a damaged row cannot end up in a scan's result.
   return { database, counters: new VisibleCounters(database, new RowReader(database.name)) };
 }
 

@@ -84,8 +84,8 @@ function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, sou
   const glob = compileGlob(match);
   const rows: CounterRow[] = [];
   let [examined, last] = [0, ""];
-  // Match while reading rather than afterwards, because the timeout is checked only as rows are
-  // read.
+  // Match each key inside this loop. The timeout is checked only as rows are read, so slow matching after the loop
+  // could exceed the time limit.
   for (const row of source.rows(prefix, after?.key)) {
     if (examined++ === limit) return { kind: "scan", rows, more: true, last };
     if (glob.matches(row.key)) rows.push(row);
@@ -200,7 +200,8 @@ function select(
   }
   for (const pattern of globs) {
     const glob = compileGlob(pattern);
-    // The first `limit` keys overall must be among the first `limit` matches of each glob.
+    // Read only `limit + 1` matches of each glob. Later matches cannot be among the first `limit` keys of the result,
+    // and the extra one shows whether there are more.
     const rows = takeFirst(globbed(source, glob, { start: glob.prefix, after: undefined }), limit + 1);
     for (const row of rows) found.set(row.key, row);
   }

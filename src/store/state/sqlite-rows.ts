@@ -26,8 +26,9 @@ import { type CorruptionError, stateDamage } from "../errors.ts";
 export type Columns = readonly unknown[];
 
 /**
- * A reserved value for the `member` column of the table `ends`. A row with this value stores no expiry, but a counter's
- * generation, which names its current set of `once` IDs.
+ * A reserved value for the `member` column of the expiry table `ends`. A row with this value is not an expiry. It
+ * stores a counter's generation, which identifies the counter's current set of `once` IDs (the IDs that deduplicate
+ * increments).
  */
 export const GENERATION = "\u0001";
 
@@ -41,8 +42,9 @@ export class RowReader {
   }
 
   /**
-   * @param columns - key, value, revision, hash, and optionally the expiry time and the expiry row's
-   *   hash. Must be read with `safeIntegers`.
+   * Decodes a counter.
+   * @param columns - key, value, revision and hash, optionally followed by the expiry time and the expiry row's hash.
+   * They must be read with `safeIntegers`.
    */
   counter(columns: Columns): CounterRow {
     const [key, value, revision, hash, at, expiryHash] = columns;
@@ -68,7 +70,8 @@ export class RowReader {
   }
 
   /**
-   * Verifies a row that stores one `once` ID of a counter. Returns the row's hash, since the row has no other data.
+   * Verifies a row that stores one of a counter's `once` IDs (the IDs that deduplicate increments). Returns the row's
+   * hash, since the row has no other data.
    * @param columns - key, member, hash.
    */
   id(columns: Columns): Hash52 {
@@ -197,8 +200,8 @@ function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | unde
  */
 
 /**
- * The number of rows read per query. It limits a page to about 12 MiB: the stored outcome of a full batch of operations
- * takes about 20 KiB, plus 40 KiB while it is hex-encoded.
+ * The number of rows read per query, chosen so that one query takes at most about 12 MiB of memory. The largest row is
+ * the stored outcome of a full batch of operations, which takes about 20 KiB, plus 40 KiB while it is hex-encoded.
  */
 const PAGE_ROWS = 200;
 
@@ -217,7 +220,8 @@ export function counterRows(database: Database, expected: number): Iterable<Colu
  * @param expected - the expected number of rows, as in {@link counterRows}.
  */
 export function outcomeRows(database: Database, expected: number): Iterable<Columns> {
-  // Select NULL unless `outcome` is a blob. A text value is corruption, but hex() would return the same digits for it.
+  // Select NULL unless `outcome` is a blob, so that the row is reported as damaged. hex() alone would hide that a blob
+  // has turned into text, because it returns the same digits for both.
   const digits = "iif(typeof(outcome) = 'blob', hex(outcome), NULL)";
   const select = `SELECT serial, key, fingerprint, at, ${digits}, hash FROM outcomes`;
   return paged(database, { select, by: "serial", asBigints: false, most: expected + 1 }, withBytes);

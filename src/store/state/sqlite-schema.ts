@@ -26,8 +26,8 @@ const APPLICATION_ID = 0x52414654;
 export const DIGEST_INTERVAL = 1_024;
 const DIGESTS_KEPT = 64;
 /**
- * How long SQLite waits for a lock. Snapshots and scans only read, and hold a lock for
- * microseconds.
+ * How long SQLite waits for a lock on state.db. Waits are normally far shorter, because snapshots and scans only read,
+ * and hold a lock for microseconds.
  */
 export const BUSY_MS = 5_000;
 
@@ -60,8 +60,8 @@ const TABLES = `
 `;
 
 /**
- * The table of expiry times. The `member` column is "" if the row is the expiry of a counter itself, and a `once` ID if
- * it is the expiry of a hold (a temporary increment). See `GENERATION` for the third kind of row.
+ * The table of expiry times. If a row is the expiry of a counter, its `member` column is "". If a row is the expiry of
+ * a hold (a temporary increment), `member` is the hold's ID. See `GENERATION` for the third kind of row.
  */
 const EXPIRY_TABLE = `
   CREATE TABLE ends (
@@ -346,7 +346,7 @@ export function verifyRows(database: Database, totals: Totals, file: string = da
   const rows = new RowReader(file);
   const scan = (sql: string): Iterable<Columns> => database.prepare<unknown[], Columns>(sql).raw().iterate();
   let digest: Hash52 = 0;
-  // The last column of every row is its hash, which `read` verifies.
+  // Verifies each row with `read`, adds the row's hash (its last column) to `digest`, and returns the number of rows.
   const sum = (found: Iterable<Columns>, read: (columns: Columns) => unknown): number => {
     let count = 0;
     for (const columns of found) {

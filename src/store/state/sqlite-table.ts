@@ -56,8 +56,8 @@ interface TableOptions {
 /**
  * The state machine's table, backed by SQLite. Changed counters, sessions and outcomes are buffered in memory until the
  * caller writes them, either with {@link flush} or in another thread between {@link beginFlush} and {@link endFlush}.
- * `once` IDs, expiries and settings are written immediately, because they are looked up with SQL. The caller writes the
- * totals, together with the applied index.
+ * Expiries, settings and `once` IDs (which deduplicate increments) are written immediately, because they are looked up
+ * with SQL. The caller writes the totals, together with the applied index.
  */
 export class SqliteTable implements Table {
   /** Changes of counters since this table was opened. */
@@ -90,8 +90,8 @@ export class SqliteTable implements Table {
   /** Counter changes that have not been added to {@link changes} yet. */
   readonly #unpublished = new Map<string, CounterRow | Deleted>();
   /**
-   * Finds the outcomes stored in SQLite by idempotency key. It omits the outcomes still buffered in memory, which are
-   * all newer.
+   * Finds the outcomes stored in SQLite by idempotency key. Outcomes that are still buffered in memory are not indexed,
+   * and are newer than all indexed ones.
    */
   readonly #byKey = new OutcomeIndex();
   /**
@@ -99,12 +99,15 @@ export class SqliteTable implements Table {
    * are about to be deleted.
    */
   #outcomesFrom = 0;
-  /** The number of unbuffered writes (`once` IDs, expiries and settings) since the last commit. */
+  /** The number of writes since the last commit that went straight to SQLite instead of being buffered. */
   #written = 0;
   /** Caches sessions as they were last flushed, least recently used first. */
   readonly #recentSessions = new Map<number, SessionRow>();
   #recentSessionBytes = 0;
-  /** No session was last used before this time, in ms of log time (the timestamps in log entries). */
+  /**
+   * A lower bound on the time at which any session was last used. The time is in ms, and comes from the timestamps in
+   * log entries.
+   */
   #sessionsUsedSince = 0;
   /** Caches the stored outcome with the lowest serial. Undefined if it has to be looked up. */
   #oldestOutcome: RememberedOutcome | undefined;
@@ -123,8 +126,8 @@ export class SqliteTable implements Table {
     if (hasSettingsTable(database)) this.#settings = prepareSettings(database);
     this.#totals = totals;
     this.changes = new ChangeHistory(totals.revision);
-    // Verify every outcome while building the `#byKey` index. Otherwise a damaged idempotency key would look like an
-    // unused one.
+    // Verify every stored outcome while building the `#byKey` index. Otherwise an outcome with a damaged idempotency
+    // key would not be found, and a retry of its operation would be applied again.
     for (const columns of outcomeRows(database, totals.rememberedKeys)) {
       const { key, serial } = this.#rows.outcome(columns);
       this.#byKey.add(key, serial);
@@ -243,8 +246,9 @@ export class SqliteTable implements Table {
   }
 
   /**
-   * Deletes up to `limit` `once` IDs, and their holds, from the sets whose names are in the range [from, to). The rows
-   * are streamed, so that memory use does not grow with the number of IDs.
+   * Deletes up to `limit` `once` IDs (which deduplicate increments) from the ID sets whose names are in the range
+   * [from, to). Also deletes the holds (temporary increments) with those IDs. The rows are streamed, so that memory use
+   * does not grow with the number of IDs.
    */
   deleteIds(from: string, to: string, limit: number): DeletedIds {
     let [ids, holds, hash] = [0, 0, 0];
@@ -393,7 +397,8 @@ export class SqliteTable implements Table {
     }
     const columns = this.#sql.oldestSession.get();
     const oldest = columns === undefined ? undefined : this.#rows.session(columns);
-    // `#sessionsUsedSince` stays a valid lower bound, because a session that is opened or used later gets a later time.
+    // Remember the oldest time of use. It remains a lower bound for all sessions, because opening or using a session
+    // always records a later time.
     this.#sessionsUsedSince = oldest?.usedAt ?? this.#totals.logTime;
     return oldest;
   }

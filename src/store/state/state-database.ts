@@ -52,14 +52,14 @@ export class StateDatabase {
   readonly #thread: CommitThread | undefined;
   #opened: Opened;
   #position: SnapshotMeta;
-  /** The digests that have not been written to SQLite yet. */
+  /** The state digests (checksums of the whole state, which nodes compare) that have not been written to SQLite yet. */
   #digests: StateDigest[] = [];
   /** Whether a write transaction is open. */
   #isWriting = false;
   /** Whether a read transaction is open. The transaction ends when the current apply or query finishes. */
   #isReading = false;
   #committed: Index;
-  /** All entries up to this index are committed to state.db or are being flushed. */
+  /** The changes of all entries up to this index are committed to state.db, or their commit is in progress. */
   #flushStarted: Index;
 
   constructor(options: StateWorkerOptions, thread?: CommitThread) {
@@ -204,8 +204,8 @@ export class StateDatabase {
     const { configuration, configurationIndex } = last;
     this.#position = { index, term, chain, configuration, configurationIndex };
     if (entry.kind === "noop" || isSkipped) return undefined;
-    // The chain hash covers only the payload's checksum, so check the payload against that
-    // checksum.
+    // Check the payload against its checksum. The chain hash that was verified above covers only that checksum, not the
+    // payload itself.
     assert(crc32c(entry.data) === entry.crc, "state: a payload matches its checksum");
     try {
       return applyPayload(this.#opened.table, decodeEntry(entry, entry.data), LIMITS);

@@ -108,9 +108,9 @@ export class StateStore {
   }
 
   /**
-   * Runs `queries` on a state that includes all earlier applies. Each scan runs separately and may see a later state
-   * than the other queries, which all see the same one. The returned position is that of the oldest state that any
-   * query saw.
+   * Runs `queries` on a state that includes all earlier applies. All queries other than scans see the same state. Each
+   * scan runs separately and may see a later state. The returned position is that of the oldest state that any query
+   * saw.
    */
   query(queries: readonly Query[]): Promise<QueryAnswers> {
     if (!queries.some(isScanQuery)) return this.#call("query", [queries]);
@@ -160,8 +160,9 @@ export class StateStore {
    */
   restore(file: string, manifest: SnapshotManifest): Promise<Applied> {
     if (this.#isHolding()) return this.#hold(() => this.restore(file, manifest));
-    // Wait until no snapshot is being copied from state.db. SQLite finds the WAL by file name, and would mix the old
-    // WAL with the new file. Until then, later calls are queued in `#held`, in order.
+    // The restore waits in `#serial` until no snapshot is being copied from state.db. SQLite finds the WAL by file
+    // name, so it would otherwise mix the old WAL with the new file. While the restore waits, later calls are queued in
+    // `#held`, in order.
     this.#held = [];
     return this.#serial.run(async () => {
       await this.#scans.pause();
@@ -207,7 +208,8 @@ export class StateStore {
 
   async #shutDown(): Promise<void> {
     await this.#serial.drain();
-    // Close the scan thread first, because SQLite removes its WAL when the last connection closes.
+    // Close the scan thread first, so that the apply thread has the last connection to state.db. SQLite removes its WAL
+    // when the last connection closes.
     await this.#scans.close(new StorageFailure("use state.db", "it has been closed"));
     await this.#worker.close();
   }
