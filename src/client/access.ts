@@ -54,7 +54,8 @@ export async function revokeToken(caller: Caller, name: string, limits: CallLimi
   try {
     await caller.run({ ...limits, request, effect, attemptTimeoutMs: CHANGE_ATTEMPT_MS, decode });
   } catch (error) {
-    // The first attempt's response was lost, and the retry found the token already revoked.
+    // If the last attempt got TOKEN_NOT_FOUND, the token is gone, so the call has succeeded. This happens when an
+    // earlier attempt revoked the token but its response was lost.
     const isGone = error instanceof OutcomeUnknown && error.attempts.at(-1)?.result === "TOKEN_NOT_FOUND";
     if (!isGone) throw error;
   }

@@ -58,8 +58,8 @@ const STREAM: Fields<StreamOptions> = {
 };
 
 /**
- * Writes ignore the read options because they are always linearizable. Reads ignore the write options because they are
- * always safe to repeat.
+ * The options that only reads use, and those that only writes use. Writes ignore the read options, because writes are
+ * always linearizable. Reads ignore the write options, because reads are always safe to repeat.
  */
 const READ_ONLY_OPTIONS: readonly string[] = ["consistency", "minIndex"];
 const WRITE_ONLY_OPTIONS: readonly string[] = ["idempotencyKey", "place"];

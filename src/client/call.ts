@@ -55,8 +55,8 @@ interface Call<T> {
 const ATTEMPTS_KEPT = 64;
 
 /**
- * The maximum number of redirects followed in one round over the nodes. More mean that the nodes disagree about the
- * leader, so the client backs off.
+ * The maximum number of redirects followed in one round over the nodes. Further redirects mean that the nodes disagree
+ * about the leader, so the client backs off.
  */
 const REDIRECTS_MAX = 4;
 
@@ -119,7 +119,7 @@ type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; re
 /** After a failure the member list is refreshed early, but at most once in this many ms. */
 const REDISCOVER_MS = 1_000;
 
-/** Runs the calls of one client. It remembers which node responded last or was named as the leader. */
+/** Runs the calls of one client. Each call starts at the node that responded last or was named as the leader. */
 export class Caller {
   readonly #options: CallerOptions;
   readonly #nodes: Nodes;
@@ -309,7 +309,7 @@ function failed(response: HttpResponse): Verdict<never> {
   };
 }
 
-/** The response came from a proxy or another kind of server, so the outcome of a write is unknown. */
+/** Classifies a response that came from a proxy or another kind of server. The outcome of a write is then unknown. */
 function unexpected(detail: string, retryable: boolean): Verdict<never> {
   return { kind: "retry", code: "UNEXPECTED_ANSWER", detail, unknown: true, retryable, retryAfterMs: 0 };
 }

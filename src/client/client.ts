@@ -151,7 +151,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Confirms the hold with the ID `once`, which makes its increment permanent.
+   * Confirms a temporary increment (one made with the `hold` option), which makes it permanent. `once` is the ID that
+   * the increment was given.
    * @throws {Refused} HOLD_NOT_FOUND if the hold has expired, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
@@ -161,7 +162,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Releases the hold with the ID `once` before it expires, which undoes its increment.
+   * Undoes a temporary increment (one made with the `hold` option) before it expires. `once` is the ID that the
+   * increment was given.
    * @throws {Refused} HOLD_NOT_FOUND if the hold was confirmed, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
@@ -171,7 +173,7 @@ export class RaftallyClient {
   }
 
   /**
-   * Deletes a counter and its `once` IDs. Succeeds with `changed: false` if the counter does not exist.
+   * Deletes a counter and its deduplication (`once`) IDs. Succeeds with `changed: false` if the counter does not exist.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async delete(key: string, options: DeleteOptions = {}): Promise<Incremented> {
@@ -219,7 +221,8 @@ export class RaftallyClient {
   }
 
   /**
-   * Reads a counter, or with `per` the counter of the current period. Returns undefined if it does not exist.
+   * Reads a counter. With the `per` option, reads the counter of the current hour, day or month. Returns undefined if
+   * the counter does not exist.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async get(key: string, options: GetOptions = {}): Promise<Reading | undefined> {

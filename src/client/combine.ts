@@ -107,8 +107,8 @@ const IN_FLIGHT_MAX = 64;
 const PENDING_MAX = 1_000_000;
 const PENDING_BYTES_MAX = 67_108_864;
 /**
- * The time that a request gets even if it used up its timeout while queued behind successful requests, in ms. At most a
- * tenth of the call timeout is granted.
+ * The minimum timeout of a request, in ms. It applies when the request has used up its own timeout while queued behind
+ * successful requests. The minimum is capped at a tenth of the call timeout.
  */
 const GRACE_MS = 1_000;
 
@@ -374,7 +374,7 @@ export class Combining {
   }
 
   /**
-   * Returns the timeout for a request that is sent now. Time spent in the queue counts against it.
+   * Returns the timeout for a request that is sent now. The time that the request spent in the queue is deducted.
    * @throws {Unavailable} if the time is up and the previous request also reached no node.
    */
   #timeLeft({ startedMs }: CombinedRequest): number {
@@ -424,8 +424,8 @@ export class Combining {
 }
 
 /**
- * Rewrites a batch's refusal for the callers of one sum. It omits the position in the batch, which these callers never
- * saw.
+ * Rewrites a batch's refusal for the callers of one sum. The new error omits the sum's position in the batch, because
+ * these callers never saw the batch.
  */
 function refusalForSum(sum: PendingSum, error: unknown): unknown {
   if (!(error instanceof Refused)) return error;

@@ -64,8 +64,8 @@ export function decodeIncremented(response: HttpResponse): Incremented {
 const readChanged = object<Changed>(CHANGED);
 
 /**
- * A batch has up to 1,000 results, so the common result without optional fields skips the slower, generic
- * `readChanged`.
+ * Decodes one result of a batch. A batch has up to 1,000 results, so results without optional fields, the common case,
+ * bypass the slower `readChanged`.
  */
 function readBatchResult(value: Json | undefined, name: string): Changed {
   const row = anyObject(value, name);
@@ -98,7 +98,7 @@ function wasReplayed({ headers }: HttpResponse): boolean {
   return headers.get("idempotency-replayed") === "true";
 }
 
-/** Returns the encoded outcome of forwarded operations. */
+/** Returns the leader's outcome, still encoded, for a write that a follower forwarded (see `RaftallyClient.passOn`). */
 export function decodeForwarded({ json }: HttpResponse): string {
   return wire.CarriedOut.outcome(anyObject(json, BODY)["outcome"], "outcome");
 }

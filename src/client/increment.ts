@@ -32,7 +32,7 @@ export interface Increment {
   readonly renew?: boolean;
   /**
    * Uses a separate counter for each hour, day or month, such as `visits:2026-12-24`. The result has that counter's
-   * key. A TTL in `expires` then starts at the end of the period.
+   * key. A TTL in `expires` then starts at the end of that hour, day or month.
    */
   readonly per?: PeriodUnit;
   /** The time zone for `per`, such as `Europe/Berlin`. The default is `UTC`. */

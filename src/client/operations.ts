@@ -28,7 +28,10 @@ const ACCEPT = { accept: "application/json" };
  * because a retry that came sooner would only interfere with the first attempt.
  */
 export const CHANGE_ATTEMPT_MS = 8_000;
-/** The default timeout for a backup. A snapshot of many counters is slow, and every retry would take another one. */
+/**
+ * The default timeout for a backup, ms. It is long because the node first takes a snapshot, which is slow with many
+ * counters, and every retry would start another snapshot.
+ */
 const BACKUP_MS = 120_000;
 /** The server's rule for node IDs. It is checked here so that an ID cannot change the request's path. */
 const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
@@ -75,7 +78,8 @@ export async function transfer(
   to: string | undefined,
   limits: CallLimits,
 ): Promise<{ readonly id: string; readonly url: string }> {
-  // Name the current leader, so that a retry does not transfer leadership a second time.
+  // Without a target, send the current leader's ID as `from`, so that a retry does not transfer leadership a second
+  // time.
   const from = to === undefined ? (await listMembers(caller, limits)).leader?.id : undefined;
   const body = to !== undefined ? { to: checkedId(to) } : from !== undefined ? { from } : {};
   const request: HttpRequest = post("/v1/cluster/transfer", body);

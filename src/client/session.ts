@@ -76,8 +76,8 @@ export class Sessions {
     let isUnknown = write.place !== undefined;
     try {
       const value = await this.#caller.run({
-        // This is a getter so that each attempt sends the current `first`. That acknowledges the latest responses, and
-        // lets the cluster free space in a full session.
+        // `request` is a getter so that each attempt sends the current `session.first`, the oldest unanswered sequence
+        // number. The cluster can then forget the responses to earlier writes, which frees space in a full session.
         get request(): HttpRequest {
           const header = `id=${session.id}, seq=${seq}, first=${session.first}`;
           return { ...request, headers: { ...request.headers, "raftally-session": header } };
@@ -112,8 +112,8 @@ export class Sessions {
         return [opening, await awaitSession(opening.session, wait, "no session could be opened in time")];
       } catch (error) {
         const { startedMs, deadline } = opening;
-        // Try again only if opening the session timed out. A failure in the first half of the timeout has another
-        // cause.
+        // Try again only if opening the session timed out. A failure counts as a timeout if at least half of the
+        // allowed time had passed.
         const isOverdue = performance.now() - startedMs >= (deadline - startedMs) / 2;
         if (!(error instanceof Unavailable) || known === undefined || !isOverdue) throw error;
         if (performance.now() >= wait.deadline) throw error;
@@ -126,7 +126,8 @@ export class Sessions {
     const session = openSession(this.#caller, Math.max(1, deadline - startedMs));
     const opening = { session, startedMs, deadline };
     this.#current = opening;
-    // The waiting writes get the error, and the next write opens a new session.
+    // If opening fails, forget this attempt so that the next write starts a new one. Writes that are already waiting
+    // get the error.
     session.catch(() => {
       if (this.#current === opening) this.#current = undefined;
     });
@@ -158,7 +159,8 @@ async function awaitSession(opening: Promise<Session>, wait: Wait, timeoutMessag
   try {
     return await withDeadline(wait, timeoutMessage, (resolve, reject) => void opening.then(resolve, reject));
   } catch (error) {
-    // The write itself was not sent, so it does not matter whether a session was opened.
+    // It is unknown whether a session was opened, but the write itself was never sent. So report `Unavailable` (nothing
+    // changed) instead of `OutcomeUnknown`.
     if (!(error instanceof OutcomeUnknown)) throw error;
     throw new Unavailable(
       "UNREACHABLE",

@@ -82,8 +82,8 @@ export function clusterEvents(
 }
 
 /**
- * Cluster events and status snapshots are returned unchanged, so that they keep any fields that newer servers add. Only
- * a few fields are checked.
+ * These readers only check a few fields. The cluster events and status snapshots themselves are returned unchanged, so
+ * that they keep any fields that newer servers add.
  */
 const checkEvent = object(pick(wire.ClusterEvent, "node", "kind", "text", "atMs"));
 const checkSnapshot = object({ status: object(pick(wire.NodeStatus, "id")) });

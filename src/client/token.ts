@@ -7,9 +7,9 @@ import type { ClientOptions } from "./types.ts";
 const BEARER_TOKEN = /^[A-Za-z0-9._~+/-]+=*$/;
 
 /**
- * Whether to ask nodes for redirects. By default a node proxies authenticated requests to the leader, because many HTTP
- * clients drop the token on a redirect. This client keeps the token, so a redirect saves a hop. Browsers hide
- * redirects, so this is false there.
+ * Whether to ask followers to redirect requests to the leader. By default a follower proxies authenticated requests
+ * instead, because many HTTP clients drop the token on a redirect. This client keeps the token, so a redirect saves a
+ * hop. Browsers hide the target of a redirect, so this is false in a browser.
  */
 const FOLLOWS_REDIRECTS = !("window" in globalThis || "WorkerGlobalScope" in globalThis);
 

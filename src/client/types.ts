@@ -238,7 +238,10 @@ export interface ExpireOperation {
   readonly ifRevision?: number | "any";
 }
 
-/** A batch operation that resolves a hold: `confirm` makes its increment permanent, and `release` undoes it. */
+/**
+ * A batch operation on a temporary increment (one made with the `hold` option): `confirm` makes the increment
+ * permanent, and `release` undoes it.
+ */
 export interface SettleOperation {
   readonly op: "confirm" | "release";
   readonly key: string;
@@ -324,8 +327,9 @@ export interface MembershipPlan extends Pick<wire.MembershipPlan, "before" | "af
 }
 
 /**
- * A permission. `read` allows values, sums, lists and watches. `count` allows increments, decrements, holds and
- * sessions. `write` allows every change to counters. `operate` allows managing members, backups and tokens.
+ * A permission. `read` allows reading values, sums and lists, and watching. `count` allows increments (including
+ * temporary ones), decrements and sessions. `write` allows every change to counters. `operate` allows managing members,
+ * backups and tokens.
  */
 export type Right = keyof wire.Permissions;
 
@@ -361,7 +365,7 @@ export interface BackupDownload {
   /** The index of the last log entry that the backup includes. */
   readonly index: number;
   readonly term: number;
-  /** The state digest of the backed-up counters, which can be compared with a node's digest. */
+  /** A checksum of the backed-up state, which can be compared with the digest that a node reports. */
   readonly digest: number;
   /** The SHA-256 hash of the snapshot in the backup, as 64 hex digits. */
   readonly sha256: string;
@@ -394,7 +398,10 @@ export interface StreamOptions {
 export interface WatchOptions extends StreamOptions {
   readonly key?: string;
   readonly prefix?: string;
-  /** Resumes after this revision, which is the `to` of the last change received. By default the watch starts now. */
+  /**
+   * Resumes after this revision. Pass the `to` field of the last change event received. By default the watch starts
+   * now.
+   */
   readonly after?: number;
   /** How the starting revision is read: `linearizable` (the default), or `stale` for whatever the node has applied. */
   readonly consistency?: Consistency;
@@ -413,8 +420,9 @@ export interface WatchOpen extends Omit<wire.WatchOpened, "value" | "exists"> {
 }
 
 /**
- * A counter has changed. Rapid changes to one key are merged into one event with the latest value. On one connection,
- * the ranges `from` to `to` are contiguous and do not overlap. Pass `to` as `after` to resume in a later watch.
+ * A counter has changed. Rapid changes to one key are merged into one event with the latest value. Each event covers
+ * the revisions `from` to `to`, and on one connection these ranges are contiguous and do not overlap. To resume in a
+ * later watch, pass `to` as the option `after`.
  */
 export interface WatchChange extends wire.WatchChange {
   readonly kind: "change";

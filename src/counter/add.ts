@@ -35,7 +35,8 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
   once: { version: FIRST_VERSION, bytes: utf8Bytes, fingerprint: "always" },
   per: {
     version: TIMED_VERSION,
-    // `per` is ASCII, one byte per character. It is stored twice: in the add, and in the log entry's table of periods.
+    // The `per` option (such as "day utc") is ASCII, one byte per character. The size is doubled because `per` is
+    // stored twice: in the add, and in the log entry's table of time periods.
     bytes: (per) => 2 * (per.length + PERIOD_BYTES_MAX),
     fingerprint: { wrap: (parts, per) => ["in a period", ...parts, per] },
   },
@@ -66,7 +67,7 @@ function optionsSet(add: Add): typeof ROWS {
 
 /**
  * Whether this is a plain add: an add without options, which only an overflow can refuse. An add of 0 is not plain,
- * because it gets no revision.
+ * because it changes nothing and so gets no new revision.
  */
 export function isPlain(change: Change): change is Add {
   return change.kind === "add" && change.by !== 0n && optionsSet(change).length === 0;
@@ -77,7 +78,7 @@ export function addVersion(add: Add): number {
   return optionsSet(add).reduce((newest, [, { version }]) => Math.max(newest, version), FIRST_VERSION);
 }
 
-/** An upper bound for the bytes that the options of the add take, beyond the fixed size of an item. */
+/** An upper bound for the bytes that the add's options take in a log entry, beyond `ITEM_BYTES` in combiner.ts. */
 export function optionBytes(add: Add): number {
   return optionsSet(add).reduce((sum, [name, { bytes }]) => sum + (bytes?.(add[name]) ?? 0), 0);
 }
@@ -92,7 +93,10 @@ export function addParts(add: Add): Parts {
   return parts;
 }
 
-/** The key of the counter that a change affects. For an add with `per`, that is the counter of the current period. */
+/**
+ * The key of the counter that a change affects. An add with the `per` option affects the counter of the current hour,
+ * day or month, such as "visits:2026-12-24".
+ */
 export function targetKey(transaction: Transaction, change: Change): string {
   const period = change.kind === "add" ? findPeriod(transaction, change) : undefined;
   return period === undefined ? change.key : keyInPeriod(change.key, period);
@@ -158,14 +162,16 @@ function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["
   const applied = goal - value;
   const isBackwards = by > 0n ? applied < 0n : applied > 0n;
   const isWithin = (min === undefined || goal >= min) && (max === undefined || goal <= max);
-  // If the limits allow no change, report "unchanged". The `once` ID is then not recorded, so a later add can use it.
+  // If the limits allow no change, report "unchanged". The add's deduplication ID (`once`) is then not recorded, so a
+  // later add can still use that ID.
   const isNothing = !isWithin || isBackwards || (applied === 0n && by !== 0n);
   return isNothing || (by === 0n && add.once === undefined) ? "unchanged" : goal;
 }
 
 /**
- * The limits that apply to an add. Normally that is only the limit that the add moves towards. Both limits apply to an
- * add of 0, to adds in payload format 1, and to strict adds. The limits of a strict add default to the 64-bit range.
+ * The limits that apply to an add. Normally `max` applies only to a positive add, and `min` only to a negative add.
+ * Both limits apply to an add of 0, to adds in payload format 1, and to adds with the `strict` option. With `strict`,
+ * the limits default to the 64-bit range.
  */
 function limitsInForce(
   { by, min, max, strict }: Add,
@@ -177,8 +183,8 @@ function limitsInForce(
 }
 
 /**
- * Whether this `once` ID has already been counted. If the ID has a hold that expired before this log entry, the hold is
- * released first and the ID no longer counts.
+ * Whether an add with this deduplication ID (`once`) has already been counted. If that add was temporary (a hold) and
+ * expired before this log entry, it is undone first and no longer counts.
  */
 function isCounted(transaction: Transaction, counter: OpenCounter, id: string, base: number): boolean {
   const { isPresent, hold, storedHold } = transaction.writeSet.id(counter, id);
@@ -188,8 +194,8 @@ function isCounted(transaction: Transaction, counter: OpenCounter, id: string, b
 }
 
 /**
- * Updates the hold of a `once` ID that is added again. An add without `holds` confirms the hold. An add with `holds`
- * and `renews` moves the hold's expiry.
+ * Handles a repeated add whose `once` ID belongs to a hold (a temporary add). Without the `holds` option, the repeat
+ * makes the hold permanent. With `holds` and `renews`, the repeat moves the hold's expiry.
  */
 function updateHold(transaction: Transaction, counter: OpenCounter, id: string, { expiry }: Add): void {
   const { writeSet } = transaction;
@@ -227,7 +233,8 @@ function limitReached(
   const detail = `The counter is at ${value}; adding ${by} would bring it to ${value + by}, ${passed}.`;
   const refusal = { code: "LIMIT_REACHED", detail } as const;
   if (transaction.format === undefined) return refusal;
-  // The count starts over when the counter expires or the next period begins, whichever comes first.
+  // Report when counting restarts from 0: when the counter expires or, with the `per` option, when the next hour, day
+  // or month begins, whichever comes first.
   const at = Math.min(expiry ?? NEVER, findPeriod(transaction, add)?.until ?? NEVER);
   const reset = at === NEVER ? {} : { expiry: { at, inMs: at - transaction.totals.time } };
   return { ...refusal, limit: { value, ...reset } };

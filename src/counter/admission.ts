@@ -9,7 +9,10 @@ import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
 import type { Batch, Change, Command, List, ListedOperation, Operation } from "./types.ts";
 import { BATCH_MAX, hasLoneSurrogate, idProblem, keyProblem, utf8Bytes } from "./validate.ts";
 
-/** Maximum size of a list, as {@link listBytes} counts it. A larger entry would delay the leader's heartbeats. */
+/**
+ * The maximum size of a `List` of operations, as {@link listBytes} counts it. A larger log entry would delay the
+ * leader's heartbeats.
+ */
 export const LIST_BYTES_MAX = 700_000;
 /** The overhead that {@link listBytes} counts for each operation, in addition to the bytes of its key. */
 const OPERATION_BYTES = 16;
@@ -39,9 +42,9 @@ function sizeProblem(operation: Operation): string | undefined {
 }
 
 /**
- * The number of operations that count towards `LIST_MAX`. A batch with repeated changes counts every change. Any other
- * batch counts its adds, and at least 1. So the batch for one Redis command (`MSETNX`, `INCREX … PERSIST`) counts as 1,
- * which followers on the previous release expect.
+ * The number of operations that count towards `LIST_MAX`. A batch with repeated changes counts as its total number of
+ * changes. Any other batch counts as its number of adds, and at least 1. So the batch for one Redis command (`MSETNX`,
+ * `INCREX … PERSIST`) counts as 1, which followers on the previous release expect.
  */
 export function listLength(operations: List["operations"]): number {
   let length = 0;

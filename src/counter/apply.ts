@@ -42,11 +42,12 @@ import type {
 import { INT64_MAX, INT64_MIN } from "./validate.ts";
 
 /**
- * Advances log time, removes expired rows, and applies the items in order. Returns the outcome of each item.
+ * Applies one log entry: advances the state machine's clocks, removes expired rows, and applies the entry's items in
+ * order. Returns the outcome of each item.
  *
  * If this throws, the table is incomplete: the caller must roll it back or stop.
  * @throws {InvariantViolation} if the table or the payload is not what this program writes.
- * @throws {MalformedBytes} if a remembered outcome cannot be read.
+ * @throws {MalformedBytes} if an outcome that was stored for retries cannot be read.
  */
 export function applyPayload(table: Table, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
   const transaction = beginTransaction(table, payload, limits);

@@ -93,7 +93,7 @@ function tryResolveHold(
 ): Changed | CommandRefusal {
   const counter = transaction.writeSet.at(key);
   const { isPresent, hold } = transaction.writeSet.id(counter, id);
-  // Repeating a confirm or release changes nothing.
+  // Confirming or releasing the same hold (a temporary add) a second time succeeds and changes nothing.
   if (hold === undefined && isPresent === confirms) return unchanged(counter);
   if (hold === undefined || (confirms && hold.at <= transaction.totals.time)) {
     const detail = confirms

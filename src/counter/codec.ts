@@ -98,7 +98,7 @@ const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, EXTENDED_ADD, SET_WITH_E
 const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, READ];
 const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING];
 
-/* The flags of an extended add. */
+/* The bits in the `flags` field of an EXTENDED_ADD operation. */
 const SATURATES = 1;
 const RENEWS = 2;
 const HOLDS = 4;
@@ -108,8 +108,8 @@ const EXPIRY_CONDITIONS = ["none", "some", "later", "earlier", "sooner"] as cons
 /** The maximum number of operations in a list. */
 export const LIST_MAX = 10_000;
 /**
- * The maximum for both a timestamp and a TTL, ms. Their sum is still a valid JavaScript date (ECMA-262, "Time Values
- * and Time Range").
+ * The maximum for both a timestamp and a TTL, ms. The sum of the largest timestamp and the largest TTL is still a valid
+ * JavaScript date (ECMA-262, "Time Values and Time Range").
  */
 export const EXPIRY_MS_MAX = 4_000_000_000_000_000;
 
@@ -123,8 +123,9 @@ export function payloadFormat(clusterVersion: number): Payload["format"] {
 }
 
 /**
- * Encodes a log entry. The items must have passed `commandProblem`. `elapsed` is in whole ms: round it down and carry
- * the remainder over to the next entry, so that log time never runs ahead.
+ * Encodes a log entry. The items must have passed `commandProblem`. `elapsed`, the time since the previous entry, is in
+ * whole ms. Round it down and carry the remainder over to the next entry, so that the sum over all entries never runs
+ * ahead of real time.
  */
 export function encodePayload(payload: Omit<Payload, "items"> & Pick<Bundle, "items">): Uint8Array {
   const { elapsed, time, periods, items } = payload;
@@ -205,7 +206,8 @@ function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | I
     return { kind: "invalid", reason: "a command has a period that the entry does not name" };
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
-    // Decoding stopped at the first invalid field. An unknown operation later in the item must still stop the node.
+    // Decoding stopped at the first invalid field, so check the rest of the item. An unknown operation comes from a
+    // newer version, and must throw and stop this node instead of being refused as invalid.
     assertKnownItem(value);
     return { kind: "invalid", reason: error.message };
   }
@@ -380,8 +382,8 @@ function decodeExpiry(value: unknown): Expiry {
 }
 
 /**
- * Encodes `ifRevision: "any"`. The value is negative, so an older decoder rejects it instead of taking it for a
- * revision.
+ * The encoding of `ifRevision: "any"`, which requires the counter to exist. The constant is negative, so that an older
+ * decoder rejects it instead of taking it for a revision.
  */
 const MUST_EXIST = -1;
 
@@ -575,8 +577,8 @@ function encodeIdempotency(token: IdempotencyToken): Wire {
 }
 
 function decodeIdempotency(value: unknown): IdempotencyToken {
-  // An array that starts with a string is an idempotency key, not a session: `wireString` wraps a string in an array if
-  // the string starts with a byte order mark.
+  // A session token is an array of numbers. An idempotency key is normally a string, but `wireString` wraps it in an
+  // array if it starts with a byte order mark. So an array that starts with a string is a key too.
   if (!Array.isArray(value) || typeof value[0] === "string")
     return { kind: "key", key: wire.decodeString(value) };
   const [session, seq, firstUnanswered] = wire.decodeArray(value);
@@ -648,7 +650,7 @@ function encodeOutcomeFields(outcome: Outcome, operation: Operation): Wire {
   return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, expiries, named]);
 }
 
-/** Thrown if a remembered outcome is well-formed but belongs to a different operation than the one given. */
+/** Thrown if an outcome that was stored for retries is well-formed, but does not fit the operation being retried. */
 export class OutcomeMismatch extends MalformedBytes {
   constructor() {
     super("a remembered outcome does not fit its operation");
@@ -707,7 +709,7 @@ interface Extras {
   readonly amounts: readonly unknown[];
   /** The expiry of each result's counter; empty if no counter has one. */
   readonly expiries: readonly unknown[];
-  /** The full key, period included, of each add with `per`. */
+  /** The full key, such as "visits:2026-12-24", of each add that counts per hour, day or month (the `per` option). */
   readonly keys: readonly unknown[];
 }
 

@@ -65,7 +65,8 @@ export class Combiner {
       const per = change.kind === "add" ? change.per : undefined;
       if (per === undefined) this.#open.delete(change.key);
       else {
-        // The counter's key depends on the period, which is not known yet. It could be any key, so close all runs.
+        // With the `per` option, the counter's key ends in the current hour, day or month, which is not known yet. The
+        // add could thus affect any key, so stop combining later adds with earlier ones on all keys.
         this.#open.clear();
         this.#periods.add(per);
       }
@@ -86,7 +87,8 @@ export class Combiner {
     for (const per of periods ?? []) this.#periods.add(per);
     return items.map((item) => {
       if (item.kind === "run") return this.#addToRun(item.key, item.by, item.count);
-      // The command is still encoded, so its keys are unknown and it must close all runs.
+      // The command is still encoded, so it could affect any key. To keep the order of commands on each key, stop
+      // combining later adds with earlier ones.
       this.#open.clear();
       this.#items.push(item);
       return { item: this.#items.length - 1, offset: 0 };
@@ -168,7 +170,7 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
   if (found.kind === "series") {
     const batch = defined(ticket.batch, "combiner: a series is the outcome of a batch");
     const series = { outcome: found, batch };
-    // The results are computed on access, because holding those of all batches of an entry would take a lot of memory.
+    // `results` is a getter, because storing the results of every batch in a log entry would take a lot of memory.
     return {
       kind: "done",
       get results() {

@@ -93,7 +93,7 @@ export class CounterCache {
   }
 }
 
-/** The counters that were cached during one period of time. */
+/** One of the cache's two generations: the counters that were cached between two evictions. */
 class Generation {
   readonly #slots: Map<string, number>[] = [];
   readonly #values: BigInt64Array[] = [];
@@ -148,7 +148,10 @@ class Generation {
   }
 }
 
-/** Picks a shard from the last two characters of the key and its middle one, because most keys differ at the end. */
+/**
+ * Picks a shard by hashing only three characters of the key: the middle character and the last two. That is enough,
+ * because most keys differ at the end.
+ */
 function shardOf(key: string): number {
   const last = key.length - 1;
   return (key.charCodeAt(last) + 10 * key.charCodeAt(last - 1) + 7 * key.charCodeAt(last >> 1)) % SHARDS;

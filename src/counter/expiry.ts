@@ -1,4 +1,4 @@
-/** TTLs and holds: when they expire, and what happens then. */
+/** The expiry of counters with a TTL, and of holds (temporary adds that are undone unless they are confirmed). */
 
 import { defined } from "../base/index.ts";
 import { type OpenCounter, ownerOf, type Transaction } from "./transaction.ts";
@@ -7,14 +7,14 @@ import { INT64_MAX, INT64_MIN } from "./validate.ts";
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 
-/** The cluster time at which an expiry set by this entry is due, ms since 1970. */
+/** Converts an expiry to a timestamp, ms since 1970. A TTL starts at the time of the current log entry. */
 export function expiryTime({ totals }: Transaction, expiry: Expiry): number {
   return "at" in expiry ? expiry.at : totals.time + expiry.afterMs;
 }
 
 /**
- * Removes at most `budget` expired counters and holds. Expired counters that remain are hidden from reads. They are
- * removed by a later log entry, or as soon as a command uses them.
+ * Removes at most `budget` expired counters and holds (temporary adds). Expired counters that remain are hidden from
+ * reads. They are removed by a later log entry, or as soon as a command uses them.
  */
 export function removeExpired(transaction: Transaction, budget: number): void {
   const { table, totals, writeSet } = transaction;
@@ -33,8 +33,8 @@ export function removeExpired(transaction: Transaction, budget: number): void {
 }
 
 /**
- * Releases a hold: subtracts its amount from the counter and removes its `once` ID. The `min` and `max` of the add that
- * created the hold do not apply, and the new value is clamped to 64 bits.
+ * Undoes a hold (a temporary add): subtracts its amount from the counter and forgets its deduplication ID. The `min`
+ * and `max` of the original add do not apply, and the new value is clamped to 64 bits.
  */
 export function releaseHold(
   { writeSet, totals }: Transaction,

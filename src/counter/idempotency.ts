@@ -55,7 +55,8 @@ function remembered(transaction: Transaction, key: string): RememberedOutcome | 
 }
 
 /**
- * Makes room for one more outcome by evicting the oldest. Returns false if that would evict one younger than `floorMs`.
+ * Makes room to remember one more outcome, by evicting the oldest outcomes. Returns false if that would evict an
+ * outcome younger than `limits.floorMs`.
  */
 function hasRoom(transaction: Transaction): boolean {
   while (transaction.totals.rememberedKeys >= transaction.limits.capacity) {
@@ -99,8 +100,8 @@ function isExpired(transaction: Transaction, row: RememberedOutcome): boolean {
 }
 
 /**
- * How long idempotency keys are currently remembered, in ms of log time. Below capacity this is `windowMs`. At capacity
- * it is the age of the oldest remembered outcome, and at least `floorMs`.
+ * How long idempotency keys are currently remembered, ms. While the table of outcomes has room, this is
+ * `limits.windowMs`. When the table is full, it is the age of the oldest outcome, and at least `limits.floorMs`.
  *
  * The result is exact, because outcomes are removed oldest first. The table only drops below capacity when outcomes
  * expire, and by then all outcomes that were evicted early would have expired too.
@@ -147,8 +148,8 @@ export function performInSession(
     const outcome = replay(transaction, { known, fingerprint, operation });
     if (!mayDiffer(outcome)) return outcome;
   }
-  // The first unanswered request runs even in a full session. The client needs its response before it can acknowledge
-  // later responses and so free up room.
+  // The session's oldest unanswered request (`first`) runs even if the session is full. The client needs that response
+  // before it can acknowledge later responses, which is what frees up room.
   if (token.seq > first && isFull(transaction, session)) {
     const detail =
       "This session remembers too many bytes of responses. Retry when earlier requests are answered.";
@@ -285,7 +286,8 @@ function replay({ totals }: Transaction, { known, fingerprint, operation }: Retr
   try {
     if (known.fingerprint === fingerprint) return decodeOutcome(known.outcome, operation, totals.time);
   } catch (error) {
-    // A fingerprint has 52 bits, so a client can find two different operations that share one.
+    // `OutcomeMismatch` means that two different operations have the same fingerprint. A client can find such a pair,
+    // because the hash has only 52 bits. So refuse the request below instead of throwing, which would stop the node.
     if (!(error instanceof OutcomeMismatch)) throw error;
   }
   const detail = "This idempotency key, or number in a session, was first used with another request.";
@@ -293,7 +295,8 @@ function replay({ totals }: Transaction, { known, fingerprint, operation }: Retr
 }
 
 /**
- * Whether a remembered refusal is out of date, because the counter that caused it has expired or its period has ended.
+ * Whether a remembered LIMIT_REACHED refusal is out of date, so that a retry must run again. That is the case once the
+ * counter has expired, or the hour, day or month that it counts has ended.
  */
 function mayDiffer(outcome: Outcome): boolean {
   return outcome.kind === "refused" && (outcome.limit?.expiry?.inMs ?? 1) <= 0;

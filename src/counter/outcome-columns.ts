@@ -22,7 +22,7 @@ const OTHER = 1;
 const DONE = 2;
 
 interface OutcomeColumns {
-  /** How many items each entry has. */
+  /** The number of items in each log entry. */
   readonly entries: readonly number[];
   /** The kind of each item's outcome: RUN, OTHER, or DONE and above. */
   readonly kinds: Int32Array<ArrayBuffer>;
@@ -83,7 +83,7 @@ function isPlain(item: Extract<ItemOutcome, { kind: "command" }>): item is typeo
   return outcome.results.every(({ applied, expiresAt }) => applied === undefined && expiresAt === undefined);
 }
 
-/** Whether all adds of a run succeeded, on a counter without an expiry. */
+/** Whether a run of combined adds fits the columns: all its adds succeeded, and the counter has no expiry. */
 function isWhole({ refusal, first }: Extract<ItemOutcome, { kind: "run" }>): boolean {
   return refusal === undefined && first.expiresAt === undefined;
 }

@@ -1,4 +1,7 @@
-/** Builds the results and refusals that all kinds of changes share. The texts of refusals are replicated state. */
+/**
+ * Builds the results and refusals that all kinds of changes share. The texts of refusals are stored for retries and
+ * must be equal on all nodes, so do not reword them.
+ */
 
 import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
 import type { Changed, ExpectedRevision } from "./types.ts";

@@ -1,6 +1,6 @@
 /**
- * The fast path for a batch of plain adds (adds without options). The outcome of such a batch, called a series, holds
- * one starting value per distinct change instead of every result.
+ * The fast path for a batch of plain adds (adds without options). The outcome of such a batch is called a series. It
+ * stores one starting value per distinct add, instead of the result of every add.
  */
 
 import { assert, defined } from "../base/index.ts";

@@ -6,7 +6,10 @@ import { refused, type Transaction } from "./transaction.ts";
 import type { Outcome, SetSetting } from "./types.ts";
 import { settingTooLong } from "./validate.ts";
 
-/** The maximum number of settings. Like the limits in `settingTooLong`, this is replicated state. */
+/**
+ * The maximum number of settings. All nodes must use the same maximum, or their states would diverge. The same goes for
+ * the limits in `settingTooLong`.
+ */
 const SETTINGS_MAX = 1_000;
 
 export function applySetting({ table, totals }: Transaction, operation: SetSetting): Outcome {

@@ -1,4 +1,4 @@
-/** The state while one entry is applied: log time, totals, and the counters that the entry has changed so far. */
+/** The working state while one log entry is applied: its time, the totals, and the counters changed so far. */
 
 import { assert, digestAdd, digestRemove } from "../base/index.ts";
 import { counterRowHash, expiryRowHash, idRowHash } from "./digest.ts";
@@ -21,7 +21,7 @@ export interface Transaction {
   readonly limits: Limits;
   readonly format: Payload["format"];
   readonly periods: Payload["periods"];
-  /** Log time of the entry, ms. */
+  /** The log time of this entry: the sum of `Payload.elapsed` over all entries up to and including this one, ms. */
   readonly now: number;
   readonly totals: OpenTotals;
   readonly writeSet: WriteSet;
@@ -66,15 +66,16 @@ const SEPARATOR = "\u0001";
 const REVISION_DIGITS = 16;
 
 /**
- * A due time that never comes. A generation row (see `Generation` in types.ts) gets it once all IDs of earlier
- * generations are removed. Until then the row's due time is the current time, so it sorts after rows that expired
- * earlier.
+ * An expiry time that is never reached. It marks the cleanup of a deleted counter's `once` IDs as finished (see
+ * `Generation` in types.ts). While IDs remain, the cleanup's row has the current time instead, so that it is due but
+ * sorts after rows that expired earlier.
  */
 const NOTHING_LEFT = Number.MAX_SAFE_INTEGER;
 
 /**
- * The name under which the table stores a counter's `once` IDs. If `row` names a generation (see `Generation` in
- * types.ts), its number is appended, so that later generations sort after earlier ones.
+ * The name under which the table stores a counter's deduplication (`once`) IDs. This is normally the counter's key. If
+ * `row` has a `Generation` (see types.ts), the generation's number is appended, so that later generations sort after
+ * earlier ones.
  */
 export function idSetName(key: string, row: ExpiryRow | undefined): string {
   const since = row?.generation?.since;
@@ -97,7 +98,7 @@ function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {
  */
 interface IdState {
   readonly isPresent: boolean;
-  /** Set if the ID has a hold: when the hold expires, the amount that the ID added is subtracted again. */
+  /** Set if the add with this ID is temporary (a hold): its amount is subtracted again when the hold expires. */
   readonly hold: ExpiryRow | undefined;
   readonly isStored: boolean;
   readonly storedHold: ExpiryRow | undefined;
@@ -146,7 +147,7 @@ export class WriteSet {
   readonly #counters: Map<string, OpenCounter> = new Map();
   /** The undo log of the batch that is being applied; undefined outside a batch. */
   #journal: Undo[] | undefined;
-  /** How many more IDs of deleted counters this entry may remove. */
+  /** How many more deduplication (`once`) IDs of deleted counters this log entry may remove. */
   #idsRemovable: number;
   #haveExpiriesChanged = false;
 
@@ -161,8 +162,8 @@ export class WriteSet {
   }
 
   /**
-   * Loads a counter, which need not exist. An expired counter is removed here, and that takes a revision. The removal
-   * must not be undone, so load all counters of a batch before the batch begins.
+   * Loads a counter, which need not exist. If the counter has expired, this removes it and advances the revision.
+   * Undoing a refused batch must not undo that removal, so load all counters of a batch before the batch begins.
    */
   at(key: string): OpenCounter {
     const known = this.#counters.get(key);
@@ -216,11 +217,11 @@ export class WriteSet {
     counter.expiry = undefined;
     counter.expired = false;
     counter.cleared = true;
-    // Drop the map instead of emptying it, because the undo log still refers to the map.
+    // Drop the map of IDs instead of emptying it, because undoing a refused batch restores the same map object.
     counter.ids = undefined;
   }
 
-  /** The caller must also `write` the counter, so that the change gets a revision. */
+  /** Sets or removes the counter's expiry. The caller must also call `write`, so that the change gets a revision. */
   setExpiry(counter: OpenCounter, expiry: number | undefined): void {
     assert(counter.exists, "counter: only an existing counter gets an expiry");
     this.#journal?.push({ kind: "row", counter, before: { ...counter } });
@@ -237,7 +238,10 @@ export class WriteSet {
     return { isPresent: isStored, hold: storedHold, isStored, storedHold };
   }
 
-  /** The caller must also `write` the counter, unless only the expiry of a hold changes. */
+  /**
+   * Records or removes a deduplication (`once`) ID. The caller must also call `write` for the counter, unless the only
+   * change is the expiry of a hold (a temporary add).
+   */
   putId(counter: OpenCounter, name: string, { isPresent, hold }: Pick<IdState, "isPresent" | "hold">): void {
     assert(counter.exists, "counter: an ID belongs to a counter that exists");
     const before = counter.ids?.get(name);
@@ -270,17 +274,21 @@ export class WriteSet {
       return;
     }
     const counter = this.at(key);
-    // All old IDs are gone. If the counter exists, keep the generation row, which names its current ID set. Otherwise
-    // delete the row, so that future IDs are stored under the plain key again.
+    // All IDs from before the counter's deletion are gone. If the counter exists again, keep `row`, because it names
+    // the counter's current ID set. Otherwise delete `row`, so that future IDs are stored under the plain key again.
     counter.set = undefined;
     this.#replaceExpiry(row, counter.stored === undefined ? undefined : { ...row, at: NOTHING_LEFT });
   }
 
-  /** The current state of the hold that a table row describes; undefined if its counter has been deleted since. */
+  /**
+   * The current state of the hold (a temporary add) in an expiry row. Undefined if the hold no longer exists, for
+   * example because its counter was deleted.
+   */
   heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
     const { id = "" } = hold ?? {};
     if (key === this.#setOf(counter)) return this.id(counter, id).hold;
-    // The hold dates from before the counter was deleted. Delete its row, unless the row was just removed with its ID.
+    // The hold (a temporary add) dates from before the counter was deleted, so there is nothing to undo. Delete its
+    // expiry row, if the cleanup of old IDs has not already done so.
     this.#replaceExpiry(this.#table.hold(key, id), undefined);
     return undefined;
   }
@@ -314,12 +322,18 @@ export class WriteSet {
     } else if (generation?.at === NOTHING_LEFT) this.#replaceExpiry(generation, undefined);
   }
 
-  /** A due time that means "now". It is at least 1, because `Totals.nextEnd` uses 0 to mean that nothing expires. */
+  /**
+   * The expiry time for a row that is due now. It is at least 1, because `Totals.nextEnd` uses 0 to mean that nothing
+   * expires.
+   */
   get #dueNow(): number {
     return Math.max(1, this.#totals.time);
   }
 
-  /** How many IDs may be removed now. At least one, so that the caller learns whether any are left. */
+  /**
+   * How many IDs of a deleted counter may be removed now. The result is at least 1 even if the log entry's budget is
+   * used up, because the caller learns whether IDs are left only by trying to remove one.
+   */
   #removable(): number {
     return Math.max(1, this.#idsRemovable);
   }

@@ -3,8 +3,9 @@
 import { assert, type ErrorCode, type Hash52 } from "../base/index.ts";
 
 /**
- * When a counter or a hold expires, in cluster time: at a timestamp (ms since 1970), or after a TTL that starts with
- * the log entry. An expired counter does not exist, and the next change creates a new one.
+ * When a counter or a hold (a temporary add) expires, on the cluster's clock (`Totals.time`): at a timestamp (ms since
+ * 1970), or after a TTL that starts at the log entry's time. An expired counter does not exist, and the next change
+ * creates a new counter.
  */
 export type Expiry = { readonly at: number } | { readonly afterMs: number };
 
@@ -24,20 +25,21 @@ export interface Add {
    */
   readonly saturate?: true;
   /**
-   * An ID that counts only the first time it is seen for this key: 1 to 512 bytes of UTF-8. A new ID is a change even
-   * if `by` is 0, so that an ID never exists without its counter. If a saturating add adds nothing, the ID is not
-   * recorded and may count later.
+   * A deduplication ID of 1 to 512 bytes of UTF-8: the counter applies only the first add with this ID. An add with a
+   * new ID creates the counter even if `by` is 0, so that an ID never exists without its counter. If a saturating add
+   * adds nothing, the ID is not recorded and may count later.
    */
   readonly once?: string;
   /**
-   * Sets the counter's expiry if it has none. With `renews`, replaces an existing expiry too. With `holds`, the expiry
-   * applies to the `once` ID instead of the counter: when the ID expires, it is removed and its amount is subtracted
-   * again. If the ID is already held, `renews` moves the hold's expiry.
+   * Sets the counter's expiry if the counter has none. With `renews`, replaces an existing expiry too.
+   *
+   * With `holds`, the add itself expires instead of the counter, and is called a hold. On expiry, its amount is
+   * subtracted again and its `once` ID is forgotten. If a hold with this ID exists, `renews` moves that hold's expiry.
    */
   readonly expiry?: Expiry & { readonly renews?: true; readonly holds?: true };
   /**
-   * Adds to the counter of the current hour, day or month (see `perOf`). That counter's key is `key` plus the name of
-   * the period. A TTL then starts at the end of the period.
+   * Adds to the counter of the current hour, day or month (see `perOf`), whose key has a suffix such as ":2026-12-24".
+   * A TTL then starts at the end of that hour, day or month.
    */
   readonly per?: string;
   /**
@@ -66,7 +68,10 @@ export interface SetValue {
   readonly ifRevision?: ExpectedRevision;
 }
 
-/** Removes a counter and its `once` IDs. Deleting a counter that does not exist succeeds and changes nothing. */
+/**
+ * Removes a counter and its deduplication (`once`) IDs. Deleting a counter that does not exist succeeds and changes
+ * nothing.
+ */
 export interface Delete {
   readonly kind: "delete";
   readonly key: string;
@@ -89,8 +94,8 @@ export interface SetExpiry {
 }
 
 /**
- * Confirms a hold, which keeps its amount in the counter, or releases it, which subtracts the amount. Refused with
- * HOLD_NOT_FOUND if there is no such hold.
+ * Confirms or releases a hold, which is a temporary add. Confirming makes the add permanent, and releasing undoes it.
+ * Refused with HOLD_NOT_FOUND if there is no such hold.
  */
 export interface ResolveHold {
   readonly kind: "resolveHold";
@@ -161,7 +166,7 @@ export interface SetSetting {
 export type Operation = ListedOperation | List | OpenSession | SetSetting;
 
 /**
- * Makes retries safe: the outcome of the command is remembered for a window of log time, and a retry gets that outcome
+ * Makes retries safe: the outcome of the command is remembered for `Limits.windowMs`, and a retry gets that outcome
  * again.
  */
 export type IdempotencyToken =
@@ -193,14 +198,14 @@ export interface Payload {
    * and `max` both apply to every add, whatever its sign. Format 3 enforces `Limits.sessionBytesMax`.
    */
   readonly format?: 2 | 3 | undefined;
-  /** The ms since the leader's previous entry, on its monotonic clock; 0 for the first entry of a term. */
+  /** The time since the leader's previous entry, in ms of the leader's monotonic clock; 0 for a term's first entry. */
   readonly elapsed: number;
   /**
    * The cluster time, ms since 1970; only from format 2 on. Cluster time never goes back, so an earlier value is
    * ignored.
    */
   readonly time?: number;
-  /** The current period at `time`, for each `per` that the items use. */
+  /** Maps each `per` option that the items use, such as "day utc", to the hour, day or month that contains `time`. */
   readonly periods?: ReadonlyMap<string, Period>;
   readonly items: readonly Item[];
 }
@@ -240,7 +245,7 @@ export interface Bundle {
   readonly commands: number;
   /** An upper bound for the bytes of the items. */
   readonly bytes: number;
-  /** Every `per` that the items use; absent if they use none. */
+  /** The distinct values of the `per` option (such as "day utc") among the items; absent if no item has that option. */
   readonly periods?: readonly string[];
   /** If set, the bundle is refused at once while no leader is known, instead of waiting for a leader. */
   readonly failFast?: true;
@@ -254,7 +259,7 @@ export interface Changed {
    * The revision after the change. A deleted counter reports the revision of the deletion, or 0 if it did not exist.
    */
   readonly revision: number;
-  /** False if nothing changed, for example because the `once` ID was already counted or the value was already set. */
+  /** False if nothing changed, for example because the add was a duplicate or the counter already had this value. */
   readonly changed: boolean;
   /** For saturating adds: how much was added. */
   readonly applied?: bigint;
@@ -263,8 +268,8 @@ export interface Changed {
 }
 
 /**
- * Why a command was refused when it was applied. Refusals are remembered like other outcomes, except for the codes that
- * begin with IDEMPOTENCY, SESSION and INVALID.
+ * Why a command was refused when it was applied. A refusal is stored and returned to retries like any other outcome,
+ * unless its code begins with IDEMPOTENCY, SESSION or INVALID.
  */
 export type RefusalCode = Extract<
   ErrorCode,
@@ -284,13 +289,13 @@ export type RefusalCode = Extract<
 export interface MetLimit {
   readonly value: bigint;
   /**
-   * When the counter expires or its period ends. The refusal is remembered only until then, so that a later retry can
-   * succeed.
+   * When counting restarts from 0, because the counter expires or its hour, day or month ends. The refusal is returned
+   * to retries only until then, so that a later retry can succeed.
    */
   readonly expiry?: CounterExpiry;
 }
 
-/** A timestamp (ms since 1970), and the time left until then as of the entry that produced this outcome. */
+/** A timestamp (`at`, ms since 1970), and the time from the current log entry until that timestamp (`inMs`). */
 interface CounterExpiry {
   readonly at: number;
   readonly inMs: number;
@@ -305,7 +310,7 @@ export type Outcome =
       readonly series?: Series;
       /** The id of a new session. */
       readonly session?: number;
-      /** For a list, the outcome of each of its operations. `results` is then empty. */
+      /** For a `List` of operations, the outcome of each operation. `results` is then empty. */
       readonly parts?: readonly Outcome[];
       /** For a list, the cluster time at which it ran, ms since 1970. */
       readonly time?: number;
@@ -340,7 +345,7 @@ export type ItemOutcome =
       readonly refusal: { readonly code: RefusalCode; readonly detail: string } | undefined;
     };
 
-/** A successful batch of plain adds. */
+/** The outcome of a successful batch of adds without options, in a compact form (see series.ts). */
 export interface SeriesOutcome {
   readonly kind: "series";
   /**
@@ -353,7 +358,7 @@ export interface SeriesOutcome {
   readonly changes: number;
 }
 
-/** A batch of plain adds with its outcome. `eachResult` computes the result of each add from these. */
+/** A batch of adds without options, and its outcome. `eachResult` computes the result of each add from the two. */
 export interface Series {
   readonly outcome: SeriesOutcome;
   readonly batch: Batch;
@@ -372,12 +377,13 @@ export interface CounterRow {
 }
 
 /**
- * A row in the table of expiries: the expiry of a counter, the expiry of a hold, or a {@link Generation} to clean up.
+ * A row in the table of expiries. It schedules the removal of a counter, the undoing of a {@link Hold}, or the cleanup
+ * of a deleted counter's IDs (see {@link Generation}).
  */
 export interface ExpiryRow {
-  /** The counter's key. For a hold, the name of the set that contains its ID (see `idSetName`). */
+  /** The counter's key. For a {@link Hold}, the name of the set that contains the hold's ID (see `idSetName`). */
   readonly key: string;
-  /** Cluster time, ms since 1970. */
+  /** When the row is due on the cluster's clock (`Totals.time`), ms since 1970. */
   readonly at: number;
   readonly hold?: Hold;
   readonly generation?: Generation;
@@ -393,7 +399,7 @@ interface Generation {
   readonly since: number;
 }
 
-/** A `once` ID whose amount is subtracted again when the ID expires. */
+/** A temporary add, identified by its `once` ID. Its amount is subtracted again unless it is confirmed in time. */
 interface Hold {
   readonly id: string;
   /** The amount that the ID added. */
@@ -409,7 +415,7 @@ export interface RememberedOutcome {
   readonly key: string;
   /** The hash of the first operation that used this idempotency key. */
   readonly fingerprint: Hash52;
-  /** The log time at which the operation was applied, ms. */
+  /** When the operation was applied, on the clock of `Totals.logTime`, ms. */
   readonly at: number;
   /** A sequence number that increases with each remembered outcome. */
   readonly serial: number;
@@ -420,7 +426,7 @@ export interface RememberedOutcome {
 /** A client session, with the outcomes that its client may still request again. */
 export interface SessionRow {
   readonly id: number;
-  /** Log time of the latest use, ms. */
+  /** When the session was last used, on the clock of `Totals.logTime`, ms. */
   readonly usedAt: number;
   readonly firstUnanswered: number;
   /** Encoded outcomes from `firstUnanswered` on, by request number. */
@@ -446,15 +452,19 @@ export interface Totals {
   readonly sessions: number;
   /** The id of the latest session. Ids are never reused. */
   readonly sessionsOpened: number;
-  /** The minimum time for which idempotency keys are remembered, ms of log time: see effectiveWindow. */
+  /** The minimum time for which idempotency keys are currently remembered, ms (see `effectiveWindow`). */
   readonly idempotencyWindowMs: number;
   /** The cluster's time as of the last entry, ms since 1970; 0 before it is known. */
   readonly time: number;
   /**
-   * The number of rows in the table of expiries. The names of all fields of `Totals` are stored, and must not change.
+   * The number of rows in the table of expiries. This field cannot be renamed, because the field names of `Totals` are
+   * stored.
    */
   readonly ends: number;
-  /** The number of holds released so far. An increase means that a counter may have changed without a command. */
+  /**
+   * The number of holds (temporary adds) undone so far. Holds also expire by themselves, so an increase means that a
+   * counter may have changed without a command.
+   */
   readonly holdsEnded: number;
   /** The earliest time in the table of expiries, ms since 1970; 0 if the table is empty. */
   readonly nextEnd: number;
@@ -492,13 +502,13 @@ export interface Table {
   /** The ID must be in the set. */
   deleteId(set: string, id: string): void;
   /**
-   * Removes at most `limit` IDs, and their holds, from the sets whose names are in [`from`, `to`). The lowest IDs in
-   * byte order go first. The sets may hold millions of IDs.
+   * Removes at most `limit` deduplication IDs from the sets whose names are in [`from`, `to`), along with any {@link
+   * Hold} of those IDs. The lowest IDs in byte order go first. The sets may contain millions of IDs.
    */
   deleteIds(from: string, to: string, limit: number): DeletedIds;
   /** When a counter expires, ms since 1970; undefined if it has no expiry. */
   expiry(key: string): number | undefined;
-  /** The expiry row of a held ID; undefined if the ID is not held. */
+  /** The expiry row of the {@link Hold} (a temporary add) with this ID; undefined if there is no such hold. */
   hold(set: string, id: string): ExpiryRow | undefined;
   /**
    * The row that names the current set of a counter's `once` IDs. Undefined unless the counter was deleted with more
@@ -524,8 +534,8 @@ export interface Table {
   /** The least recently used session. Ties go to the lowest id, so that all replicas agree. */
   oldestSession(): SessionRow | undefined;
   /**
-   * A lower bound for `usedAt` of all sessions, in ms of log time. The bound need not be exact, which makes this call
-   * cheaper than {@link oldestSession}.
+   * A lower bound for `usedAt` of all sessions, ms. The bound need not be exact, which makes this call cheaper than
+   * {@link oldestSession}.
    */
   sessionsUsedSince(): number;
   setting(name: string): SettingRow | undefined;
@@ -536,13 +546,16 @@ export interface Table {
   putTotals(totals: Totals): void;
 }
 
-/** Limits of the state machine, mostly on what it remembers for retries. Times are in ms of log time. */
+/**
+ * Limits of the state machine, mostly on what it remembers for retries. Times are in ms, on the clock of
+ * `Totals.logTime`.
+ */
 export interface Limits {
   /** How long an outcome is remembered for its idempotency key, and how long a session is kept after its last use. */
   readonly windowMs: number;
   /** Outcomes and sessions younger than this are never evicted, even at full capacity. */
   readonly floorMs: number;
-  /** Maximum number of outcomes remembered by key. */
+  /** The maximum number of outcomes that are remembered for idempotency keys. */
   readonly capacity: number;
   readonly sessionsMax: number;
   /** Maximum distance of a session's `seq` from its `firstUnanswered`. */
@@ -554,8 +567,8 @@ export interface Limits {
    */
   readonly sessionBytesMax: number;
   /**
-   * The maximum number of `once` IDs of deleted counters that one log entry removes. IDs that await removal are
-   * ignored.
+   * The maximum number of deduplication (`once`) IDs of deleted counters that one log entry removes. The remaining IDs
+   * are left for later entries, and no longer deduplicate adds.
    */
   readonly idsRemoved: number;
   /**

@@ -59,7 +59,10 @@ export function idempotencyKeyProblem(key: string): string | undefined {
   return undefined;
 }
 
-/** Returns why a setting's name or value is too long, or undefined. The limits and texts are replicated state. */
+/**
+ * Returns why a setting's name or value is too long, or undefined. The state machine calls this, so the limits and
+ * messages must be the same on all nodes.
+ */
 export function settingTooLong(name: string, value: string): string | undefined {
   if (name.length > SETTING_NAME_MAX) {
     return `The name of a setting has at most ${SETTING_NAME_MAX} characters, not ${name.length}.`;
@@ -82,7 +85,7 @@ export function utf8Bytes(text: string): number {
     if (unit < 0x80) continue;
     if (unit < 0x800) bytes += 1;
     else if (isHigh(unit) && isLow(text.charCodeAt(at + 1))) {
-      // A surrogate pair is two UTF-16 code units and four bytes.
+      // A surrogate pair takes four bytes, two of which the initial `text.length` has already counted.
       bytes += 2;
       at++;
     } else bytes += 2;
@@ -90,7 +93,7 @@ export function utf8Bytes(text: string): number {
   return bytes;
 }
 
-/** UTF-8 cannot express a surrogate without its other half. */
+/** Whether the text contains half of a surrogate pair, which UTF-8 cannot encode. */
 export function hasLoneSurrogate(text: string): boolean {
   for (let at = 0; at < text.length; at++) {
     const unit = text.charCodeAt(at);

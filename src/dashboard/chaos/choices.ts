@@ -24,7 +24,7 @@ export function nodeChoices({ state }: LocalNode): readonly Choice[] {
   ];
 }
 
-/** Describes a node's process and its cut links, for example "stopped, back by itself in 8 s". */
+/** Describes a node's process and any blocked network links, for example "stopped, back by itself in 8 s". */
 export function stateText(node: LocalNode, { links }: LocalState): string {
   const parts: string[] = [node.state === "gone" ? "replaced" : node.state];
   if (node.pid !== undefined && (node.state === "running" || node.state === "paused"))
@@ -49,7 +49,7 @@ export const DIRECTIONS: readonly { readonly direction: Direction; readonly text
   { direction: "deaf", text: "only what they hear" },
 ];
 
-/** The cut between the selected nodes and the others. Undefined if one of these groups is empty. */
+/** The network partition between the selected nodes and the others. Undefined if either group is empty. */
 export function cutForSelection(
   nodes: readonly LocalNode[],
   checked: ReadonlySet<string>,

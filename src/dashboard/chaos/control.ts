@@ -18,11 +18,12 @@ export interface LocalNode {
 
 export interface LocalState {
   readonly nodes: readonly LocalNode[];
-  /** Pairs of nodes whose link is cut. */
+  /** The pairs of nodes between which network traffic is blocked. */
   readonly links: {
     readonly cut: readonly (readonly [string, string])[];
     /**
-     * One-way cuts: messages from the first node of a pair do not reach the second, but the other direction works.
+     * One-way partitions: messages from the first node of a pair do not reach the second, but the other direction
+     * works.
      */
     readonly oneWay?: readonly (readonly [string, string])[];
   };

@@ -19,8 +19,8 @@ const BATCH_DELAY_MS = 16;
 const RECONNECT_MS_MIN = 250;
 const RECONNECT_MS_MAX = 2_000;
 /**
- * A stream is reopened after this many ms without an event. A paused node keeps its sockets open, so silence is the
- * only sign.
+ * A stream is reopened after this many ms without an event. A paused node keeps its sockets open, so only the lack of
+ * events reveals the pause.
  */
 const SILENT_MS = 5_000;
 
@@ -65,7 +65,8 @@ class NodeStream {
           pictures: SNAPSHOT_INTERVAL_MS,
           signal,
           silenceMs: SILENT_MS,
-          // The client waits longer with each attempt. Give up and start over, so that no attempt waits indefinitely.
+          // The client doubles its timeout with each attempt to connect. Make it give up, so that the enclosing loop
+          // starts over with a short timeout.
           giveUpMs: SILENT_MS,
           // Ignore a disconnect that `silenceMs` caused, so that a paused node is not shown as dead.
           onConnection: ({ kind }) => {
@@ -159,7 +160,8 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
   });
   onHiddenChange((isHidden) => {
     paused = isHidden;
-    // Browsers throttle the timers of a hidden page, so `update` may not have called `resetWait` recently.
+    // Restart the grace period before nodes are reported as down. `update` does that too while the page is hidden, but
+    // may not have run recently, because browsers throttle the timers of hidden pages.
     model.resetWait(Date.now());
     changed();
   });

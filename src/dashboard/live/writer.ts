@@ -36,8 +36,8 @@ export interface ClickTotals {
   /** Retried clicks whose first attempt had counted. Without an idempotency key they would have counted twice. */
   readonly replayed: number;
   /**
-   * The number of responses that had the same revision as an earlier response. Each would mean a lost increment, so
-   * this must stay 0.
+   * The number of responses that had the same revision as an earlier response. Every applied increment gets its own
+   * revision, so a duplicate would mean a lost increment. This must stay 0.
    */
   readonly sameRevision: number;
 }
@@ -47,8 +47,8 @@ const CLICK_TIMEOUT_MS = 30_000;
 /** The number of retries while the outcome is unknown. */
 const RETRIES_MAX = 4;
 /**
- * How many recent revisions are kept, to detect two responses with the same revision. Such responses would arrive close
- * together.
+ * How many recent revisions are kept, to detect two responses with the same revision. Older revisions are not needed,
+ * because such responses would arrive close together.
  */
 const REVISIONS_MAX = 20_000;
 

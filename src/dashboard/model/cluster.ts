@@ -51,7 +51,7 @@ export class ClusterModel {
   readonly #known = new Map<string, KnownNode>();
   readonly #connections = new Map<string, Connection>();
   #configuration: PictureConfiguration | undefined;
-  /** The commit indexes seen within the last {@link BEHIND_MS}, preceded by the latest older one. Newest last. */
+  /** The commit indexes seen within the last {@link BEHIND_MS}, plus the last index seen before that. Oldest first. */
   #commits: { readonly atMs: number; readonly commit: number }[] = [];
   #promiseTracker: PromiseTracker = new PromiseTracker();
   #events: readonly FeedEvent[] = [];
@@ -164,8 +164,8 @@ export class ClusterModel {
     const fresh = known !== undefined && this.#isFresh(known, nowMs);
     const others = present.filter((other) => other.id !== id);
     const connection = this.#connections.get(url);
-    // A peer's report that this node is reachable is ignored if the page lost its own connection to the node after
-    // that report.
+    // If the page has lost its connection to this node, ignore earlier reports from peers that the node is reachable,
+    // because they are out of date.
     const lostAtMs = fresh ? 0 : (connection?.brokeAtMs ?? 0);
     const reportsReachable = (other: KnownNode): boolean | undefined => {
       const reachable = other.statusSnapshot.status.peers.find((peer) => peer.id === id)?.reachable;

@@ -1,4 +1,4 @@
-/** The notes below the health summary, about individual nodes, cut links and membership changes. */
+/** The notes below the health summary, about individual nodes, broken network links and membership changes. */
 
 import { areLinked, isUp, reaches } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
@@ -113,8 +113,8 @@ function describeIsolation(node: ViewedNode, nodes: readonly ViewedNode[], other
 }
 
 /**
- * Reports cut links between nodes that are not completely isolated. A clean partition into two groups gets one note.
- * Otherwise each link gets its own note.
+ * Reports broken network links between nodes that are not completely isolated. A clean partition into two groups gets
+ * one note. Otherwise each link gets its own note.
  */
 function cutLinkNotes(nodes: readonly ViewedNode[]): readonly Note[] {
   const whole = nodes.filter((node) => node.fresh && !isCutOff(node, nodes));

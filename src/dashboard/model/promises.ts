@@ -166,8 +166,8 @@ function isSameProcess(
 
 /**
  * The number of changes that a node process must have applied by now: those that it had acknowledged by the earlier
- * status snapshot `before`. Returns 0 if the process stopped reporting soon after `before`. Its changes are then
- * checked only against the leader's revision.
+ * status snapshot `before`. Returns 0 if the process stopped reporting soon after `before`, because its last report may
+ * predate applying them. Those changes are then checked only against the leader's revision.
  */
 function settledChanges(counts: ProcessCounts, before: ProcessCounts | undefined): number {
   if (before === undefined || counts.uptimeMs - before.uptimeMs < SETTLE_MS / 2) return 0;

@@ -2,7 +2,7 @@
  * Arranges the counters as a tree, by the colon-separated segments of their keys. Only expanded groups are loaded.
  */
 
-/** A group of counters, or a single counter whose key is the prefix. */
+/** A group of counters whose keys start with `prefix`, or a single counter whose key equals `prefix`. */
 interface TreeGroup {
   readonly prefix: string;
   readonly sum: bigint;

@@ -17,7 +17,7 @@ export class CutForm {
   #local: LocalState | undefined;
   #busy = false;
 
-  /** @param act - cuts the links, or restores them if there are no groups. */
+  /** @param act - applies a network partition. A partition without groups restores all links. */
   constructor(act: (cut: Cut) => void) {
     this.#direction = h(
       "select",

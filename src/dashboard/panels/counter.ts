@@ -12,7 +12,7 @@ const DEFAULT_KEY = "visits";
 const STORAGE_KEY = "raftally-counter";
 /**
  * The number of concurrent writes in "Hammer" mode, which increments continuously. A browser opens at most six
- * connections to a node, and the page's event streams use three.
+ * connections to a node, and the page's event streams use three, which leaves three for writes.
  */
 const HAMMERS = 3;
 /** "Hammer" mode, which increments continuously, stops automatically after this many ms. */

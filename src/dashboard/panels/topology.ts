@@ -19,7 +19,7 @@ import { type MessageDot, MessageTraffic } from "../topology/message-dots.ts";
 import { buildScene, type Scene, type SceneEdge, type SceneNode } from "../topology/scene.ts";
 import { keepDrawn } from "./keep-drawn.ts";
 
-/** In a cluster with more nodes than this, only the leader's links and cut links have labels. */
+/** In a cluster with more nodes than this, only the leader's links and broken links have labels. */
 const LABELLED_NODES_MAX = 4;
 /**
  * The dots that represent messages travel this many px to the right of a link, so that the two directions do not

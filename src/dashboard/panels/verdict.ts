@@ -48,8 +48,8 @@ export function mountVerdict(root: HTMLElement, store: ClusterStore): () => void
     setAttribute(path, "d", SHAPES[verdict.tone]);
     setText(sentence, verdict.sentence);
     updateKeyedChildren(notes, verdict.notes.slice(0, 5), {
-      // Leave numbers out of the key, so that a note keeps its element when an age or a count changes. Node IDs stay
-      // in the key.
+      // Leave numbers out of the key, so that a note keeps its DOM element when an age or a count in its text changes.
+      // The pattern matches only digits after a space, so node IDs such as "n2" stay in the key.
       key: (note) => note.replace(/(?<=\s)[\d,]+/g, "#"),
       make: () => h("li"),
       update: setText,

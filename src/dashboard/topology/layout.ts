@@ -38,7 +38,8 @@ export function layOut(count: number, available: number): Layout {
   const angles = Array.from({ length: count }, (_, index) =>
     count === 2 ? Math.PI * (1 + index) : (2 * Math.PI * index) / count - Math.PI / 2,
   );
-  // Stretch the layout vertically so that the nodes use the full height. Three nodes on a circle would not.
+  // Stretch the layout vertically so that the nodes use the full height. Otherwise three nodes on a circle would leave
+  // a gap at the bottom.
   const heights = angles.map((angle) => (count <= 2 ? 0 : Math.sin(angle)));
   const [highest, lowest] = [Math.min(0, ...heights), Math.max(0, ...heights)];
   const down = Math.max(0, height / 2 - room);

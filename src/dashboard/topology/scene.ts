@@ -45,11 +45,11 @@ export interface SceneEdge {
   readonly from: string;
   readonly to: string;
   readonly state: EdgeState;
-  /** For a `halfCut` edge: the node whose messages do not arrive. */
+  /** If the link is broken in one direction only (`halfCut`): the node whose messages do not arrive. */
   readonly blockedSender: string | undefined;
   /** The shorter of the two measured round-trip times, ms. */
   readonly roundTripMs: number | undefined;
-  /** Whether one end is the leader. In a large cluster, only these edges and cut edges have labels. */
+  /** Whether one end is the leader. In a large cluster, only the leader's links and broken links have labels. */
   readonly touchesLeader: boolean;
 }
 
