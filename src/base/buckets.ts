@@ -1,4 +1,4 @@
-/** Cheap histograms: recording a value only increments a count. */
+/** Histograms that are cheap to update, because they keep a count for each bucket instead of the recorded values. */
 
 /**
  * A histogram in the form that Prometheus uses: buckets with upper bounds. It is plain data, so it can be sent between

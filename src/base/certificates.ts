@@ -47,7 +47,7 @@ export function certificateProblem(code: string | undefined): CertificateProblem
   return code !== undefined && Object.hasOwn(PROBLEMS, code) ? PROBLEMS[code] : undefined;
 }
 
-/** The reason and the advice of {@link certificateProblem} as one clause. */
+/** Returns the result of {@link certificateProblem} as one string, `reason: todo`, for use in an error message. */
 export function certificateReason(code: string | undefined): string | undefined {
   const problem = certificateProblem(code);
   return problem === undefined ? undefined : `${problem.reason}: ${problem.todo}`;

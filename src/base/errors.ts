@@ -15,8 +15,8 @@ export interface ErrorInfo {
   /** Whether the same request may succeed later, unchanged. */
   readonly retry: boolean;
   /**
-   * Whether the state of the counters caused the error. Such an error is remembered and applies to all attempts with
-   * the same idempotency key, even if the response to an earlier attempt was lost.
+   * Whether the state of the counters caused the error, as when a limit is reached. The cluster stores such an error
+   * under the request's idempotency key, so a retry gets the same error even if the first response was lost.
    */
   readonly byState: boolean;
   /** A human-readable summary, without details of the request. */

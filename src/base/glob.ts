@@ -5,7 +5,10 @@
  * Backtracking only returns to the latest `*`, so a match takes at most (length of key) × (length of pattern) steps.
  */
 
-/** The longest pattern that a node accepts, on any port. It leaves room to escape every byte of the longest key. */
+/**
+ * The maximum length of a pattern, both in the HTTP API and on the Redis port. It is twice the maximum key length, so
+ * that every byte of a key can be escaped.
+ */
 export const GLOB_BYTES_MAX = 1_024;
 
 export interface Glob {
@@ -119,7 +122,7 @@ function matchFrom(tokens: readonly Token[], first: number, key: string, from: n
       continue;
     }
     if (afterStar < 0) return false;
-    // The star takes one more character, and the tokens after it are tried again.
+    // Backtrack: let the latest `*` match one more character of the key, and retry the tokens that follow the `*`.
     reached += widthOf(key.codePointAt(reached) ?? -1);
     at = reached;
     token = afterStar;

@@ -2,8 +2,8 @@
  * Checksums and hashes in plain arithmetic, for code that must not import Node.js modules. They detect accidental
  * corruption, not attacks.
  *
- * A digest is a sum of row hashes. A `Hash52` is below 2^52, so the sum of two is exact in a double and needs no
- * bigint.
+ * A digest is a checksum of a whole table: the sum of the hashes of its rows. A `Hash52` is below 2^52, so the sum of
+ * two hashes is exact in a double and needs no bigint.
  */
 
 /** An integer in [0, 2^52). */
@@ -14,7 +14,7 @@ export const HASH_MODULUS = 4_503_599_627_370_496;
 
 const CRC_TABLES: readonly Uint32Array[] = buildCrcTables();
 
-/** Eight tables, to process eight bytes per round ("slicing by eight"). */
+/** Builds eight CRC lookup tables, with which `crc32c` processes eight bytes per iteration ("slicing by eight"). */
 function buildCrcTables(): Uint32Array[] {
   const tables = Array.from({ length: 8 }, () => new Uint32Array(256));
   for (let byte = 0; byte < 256; byte++) {
@@ -42,7 +42,7 @@ export function crc32c(bytes: Uint8Array, previous = 0): number {
   let crc = ~previous;
   let at = 0;
   const end = bytes.length - 7;
-  // The tables and bytes below are in range by construction; `as number` only drops "may be undefined".
+  // Every array index in this loop is in range. The casts only remove `undefined` from the element types.
   for (; at < end; at += 8) {
     const low =
       crc ^
@@ -99,12 +99,12 @@ export function hash52(parts: readonly (number | string)[]): Hash52 {
   return (b >>> 12) * 4_294_967_296 + (a >>> 0);
 }
 
-/** Adds a row to a digest. The order of the rows does not matter. */
+/** Adds the hash of a table row to a digest (the sum of all row hashes). The order of the rows does not matter. */
 export function digestAdd(digest: Hash52, row: Hash52): Hash52 {
   return (digest + row) % HASH_MODULUS;
 }
 
-/** Removes a row from a digest. */
+/** Subtracts the hash of a table row from a digest, which undoes `digestAdd`. */
 export function digestRemove(digest: Hash52, row: Hash52): Hash52 {
   return (digest - row + HASH_MODULUS) % HASH_MODULUS;
 }

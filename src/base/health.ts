@@ -7,11 +7,14 @@
 /** One node as seen by an observer, which is a CLI command or the dashboard. */
 export interface ObservedNode {
   readonly id: string;
-  /** The node's own status; undefined if the node does not respond to the observer. */
+  /** The node's own status; undefined if the node does not respond to the observer (the CLI or the dashboard). */
   readonly report: NodeReport | undefined;
-  /** The IDs of the nodes that respond to the observer and report a connection to this node. */
+  /** The IDs of the other nodes whose status reports a connection to this node. */
   readonly reachedBy: readonly string[];
-  /** Digests of the node's state. Old digests stay valid, because applied entries are never undone. */
+  /**
+   * Checksums of the node's state, each taken at a log index. A checksum for an earlier index stays valid, because
+   * applied entries are never undone.
+   */
   readonly digests: readonly DigestAt[];
 }
 
@@ -39,9 +42,9 @@ interface Electorate {
 
 export interface ClusterHealth {
   /**
-   * The first state that applies. `silent`: no node responds. `forming`: no responding node has joined the cluster yet.
-   * `noQuorum`: no majority of the voters can reach each other. `noLeader`: there is a majority, but no leader. `led`:
-   * the cluster serves.
+   * The cluster's condition: the first of these values that applies. `silent`: no node responds. `forming`: no
+   * responding node has joined the cluster yet. `noQuorum`: no majority of the voters can reach each other. `noLeader`:
+   * there is a majority, but no leader. `led`: the cluster has a leader and serves requests.
    */
   readonly state: "silent" | "forming" | "noQuorum" | "noLeader" | "led";
   /** The node that claims to be the leader, even if it has lost its majority. */
@@ -72,9 +75,9 @@ function stateOf(
 }
 
 /**
- * The likely leader: the node that claims leadership in the highest term. If no node claims it, the leader may be a
- * node that the observer cannot reach. Such a node counts if a follower in the newest term names it as leader and is
- * connected to it.
+ * Returns the likely leader: the node that claims leadership in the highest term. If no responding node claims
+ * leadership, the leader may just be unreachable from here. So a node that did not respond is returned if a follower in
+ * the newest term names that node as leader and is connected to it.
  */
 function leaderOf(nodes: readonly ObservedNode[]): string | undefined {
   const termOf = ({ report }: ObservedNode): number => report?.term ?? 0;
@@ -89,7 +92,7 @@ function leaderOf(nodes: readonly ObservedNode[]): string | undefined {
   return nodes.find(isFollowed)?.id;
 }
 
-/** Whether the node is running: it responds to the observer, or another node has a link to it. */
+/** Whether the node is running: either it responded with its status, or another node reports a connection to it. */
 export function isUp({ report, reachedBy }: ObservedNode): boolean {
   return report !== undefined || reachedBy.length > 0;
 }
@@ -115,8 +118,8 @@ interface Quorum {
   /** The voters that the node `id` can reach, including itself if it is up. */
   readonly reach: (id: string) => readonly string[];
   /**
-   * How many of the voters `ids` may fail before they lose the majority. If negative, the number of voters that they
-   * lack for a majority.
+   * Returns how many of the voters `ids` may fail while the rest still form a majority. A negative result is the number
+   * of voters that `ids` is short of a majority.
    */
   readonly spare: (ids: readonly string[]) => number;
   /** The largest group of voters that any one node can reach. */
@@ -135,7 +138,7 @@ function quorumOf(nodes: readonly ObservedNode[], electorate: Electorate | undef
       const node = byId.get(other);
       if (node === undefined || !isUp(node)) return false;
       const link = areLinked(self, node);
-      // If neither node responds to the observer, no report says whether they are linked.
+      // If neither node has responded with a status, the state of their link is unknown. Assume that it works.
       const isUnknown = link === undefined && self.report === undefined && node.report === undefined;
       return other === id || link === true || isUnknown;
     });
@@ -167,7 +170,10 @@ interface DigestComparison {
     | undefined;
 }
 
-/** Compares the states of the nodes wherever two of them have a digest of the same index. */
+/**
+ * Detects diverged replicas by comparing the nodes' digests (state checksums) at each log index for which at least two
+ * nodes have a digest.
+ */
 export function compareDigests(nodes: readonly Pick<ObservedNode, "id" | "digests">[]): DigestComparison {
   const at = new Map<number, Map<string, number>>();
   for (const { id, digests } of nodes) {

@@ -2,7 +2,10 @@
 
 /** Matches an integer of 16 or more digits where a JSON value can appear. It can also match text inside a string. */
 const LONG = /(^|[:,[])(\s*)(-?[1-9][0-9]{15,})(?=\s*(?:[,\]}]|$))/g;
-/** Long integers are wrapped in strings that start with this character while the JSON is parsed. */
+/**
+ * Before `JSON.parse` runs, each long integer is turned into a string that starts with this character, so that it keeps
+ * all its digits.
+ */
 const MARK = "\u0001";
 /** MARK as it is escaped in JSON text. */
 const MARK_WRITTEN = "\\u0001";
@@ -14,14 +17,15 @@ const MARK_WRITTEN = "\\u0001";
 export function parseLongIntegers(text: string): unknown {
   if (text.includes(MARK_WRITTEN)) return undefined;
   try {
-    // If a match lies inside a string, the added quotes make the JSON invalid, so a wrong value is never returned.
+    // If `LONG` matches inside a JSON string, the inserted quotes make the JSON invalid. Parsing then throws instead of
+    // returning a wrong value.
     return unmarked(JSON.parse(text.replace(LONG, `$1$2"${MARK_WRITTEN}$3"`)));
   } catch {
     return undefined;
   }
 }
 
-/** Turns the marked strings back into integers. Changes arrays and objects in place. */
+/** Turns the strings that start with `MARK` back into integers. Changes arrays and objects in place. */
 function unmarked(value: unknown): unknown {
   if (typeof value === "string") return value.startsWith(MARK) ? integer(value.slice(MARK.length)) : value;
   if (typeof value !== "object" || value === null) return value;

@@ -12,7 +12,9 @@ const CUT = "a value that ends early";
 export function plainFault(bytes: Uint8Array): string | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const end = bytes.length;
-  /** The number of elements still to be read at each depth. The first count is for the top-level value. */
+  /**
+   * The number of elements still to be read at each nesting depth. The initial 1 stands for the single top-level value.
+   */
   const left: number[] = [1];
   let at = 0;
   for (;;) {

@@ -1,6 +1,6 @@
 /** Suggestions for "Did you mean …?" messages. */
 
-/** The known word nearest to `word`; undefined if none is near enough. */
+/** Returns the word in `known` that is most similar to `word`, or undefined if no word is similar enough. */
 export function suggest(word: string, known: readonly string[]): string | undefined {
   const nearEnough = Math.max(1, Math.floor(word.length / 3));
   let best: string | undefined;

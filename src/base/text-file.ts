@@ -1,4 +1,6 @@
-/** Reads text files from any editor, and from Windows shells. */
+/**
+ * Helpers for reading text files that an editor or a Windows shell may have saved as UTF-16 or with a byte order mark.
+ */
 
 /** An encoding name as `TextDecoder` accepts it. `TextDecoder` also removes the byte order mark. */
 type TextEncoding = "utf-8" | "utf-16le" | "utf-16be";
@@ -29,7 +31,10 @@ export function parseJson(text: string): JsonText {
   }
 }
 
-/** Extracts the position from V8's error message. Other JavaScript engines word their messages differently. */
+/**
+ * Describes where a JSON syntax error is, based on the message of `JSON.parse`. Only V8's wording is recognised; other
+ * messages give an empty string.
+ */
 function placeOf(message: string): string {
   const [, line, column] = /\(line ([0-9]+) column ([0-9]+)\)/.exec(message) ?? [];
   if (line !== undefined) return ` from line ${line}, column ${column} on`;

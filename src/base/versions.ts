@@ -11,7 +11,7 @@
 
 /** The cluster version that is assumed if a configuration has no version field. */
 export const FIRST_VERSION = 2;
-/** The first version whose entries carry the cluster's time. */
+/** The first cluster version in which log entries carry a timestamp. */
 export const TIMED_VERSION = 3;
-/** The newest version that this program speaks. */
+/** The newest cluster version that this program supports. */
 export const NEWEST_VERSION = 4;

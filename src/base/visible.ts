@@ -1,8 +1,8 @@
 /** Makes invisible characters visible, so that people can tell texts apart that look the same. */
 
-/** The common case: one word of visible ASCII. */
+/** Matches the common case, which needs no escaping: printable ASCII without spaces. */
 const PLAIN = /^[!-~]*$/;
-/** An emoji may consist of several characters, joined by an invisible one. */
+/** Matches a whole emoji. An emoji may contain invisible joiner characters, which must not be escaped. */
 const EMOJI = String.raw`\p{Extended_Pictographic}(?:\ufe0f|\p{Emoji_Modifier})?(?:\u200d\p{Extended_Pictographic}(?:\ufe0f|\p{Emoji_Modifier})?)*`;
 const UNSEEN = String.raw`[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}\u2800]|(?! )\p{Zs}|(?<=^ *) | (?= *$)`;
 const EMOJI_OR_UNSEEN = new RegExp(`(${EMOJI})|${UNSEEN}`, "gu");

@@ -86,8 +86,8 @@ export async function copyState(
 }
 
 /**
- * Returns the lines that describe a backup. They include the state digest, which is the same on every node that has
- * applied the same log index.
+ * Returns the lines that describe a backup. They include the digest, a checksum of the state that is the same on all
+ * nodes at a given log index.
  */
 function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
   const { clusterId, meta, counters, revision, digest } = manifest;
@@ -103,7 +103,10 @@ function manifestJson(manifest: BackupManifest, file: string): Json {
   return { file, clusterId, index, term, counters, revision, digest, bytes, sha256, createdBy };
 }
 
-/** The initial timeout of a node's health probe. It doubles with each pass over the nodes, because they may be busy. */
+/**
+ * The initial timeout of a node's health probe. If a probe times out, the nodes may just be busy, so they are probed
+ * again with twice the timeout.
+ */
 const PROBE_TIMEOUT_MS = 3_000;
 
 /**

@@ -49,7 +49,8 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
 
 /** Returns a warning if the certificate does not cover the host of `url`, so that clients would reject it. */
 export function checkCertificateName({ cert }: Pick<Certificate, "cert">, url: string): string | undefined {
-  // A URL that is derived from --listen may be invalid, for example if it has an IPv6 zone ID such as `%eth0`.
+  // Skip the check if the URL is invalid. This can happen when the URL is derived from a --listen address with an IPv6
+  // zone ID such as `%eth0`.
   if (!URL.canParse(url)) return undefined;
   // Strip the brackets around an IPv6 address, and the final dot of a host name, which clients ignore.
   const host = new URL(url).hostname.replace(/^\[|[\].]$/g, "");
@@ -142,8 +143,8 @@ export function watchCertificate(files: CertificateFiles, watch: CertificateWatc
       watch.onChange(found);
     } catch (error) {
       if (!(error instanceof StartRefusal)) throw error;
-      // The certificate and the key are not replaced at the same instant, so report an error only if two polls in a row
-      // see it.
+      // During a renewal, the certificate file and the key file are replaced one after the other and briefly do not
+      // match. So report an error only if two polls in a row see the same error.
       if (problem === error.message && reported !== problem) {
         reported = problem;
         watch.onProblem(error.message);

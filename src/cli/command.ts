@@ -37,8 +37,8 @@ export interface Command<Name extends string = string> {
   /** The exit codes that the help text lists. */
   readonly exits: readonly ExitName[];
   /**
-   * True if the command runs nodes until it is stopped. Such a command gets non-blocking output, so that a stalled
-   * reader cannot block the process.
+   * True if the command runs nodes until it is stopped. Such a command gets non-blocking output, so that it keeps
+   * running even if nothing reads its stdout or stderr.
    */
   readonly isLongRunning?: true;
   /**
@@ -61,7 +61,10 @@ export type ExitName =
   | "failed"
   | "refused"
   | "unknown"
-  /** The last three are the exit codes of `raftally doctor`. "blind" means that it could not examine anything. */
+  /**
+   * `healthy`, `unhealthy` and `blind` are the exit codes of `raftally doctor`. `blind` means that the command could
+   * not examine the cluster or the directory.
+   */
   | "healthy"
   | "unhealthy"
   | "blind";

@@ -28,8 +28,8 @@ interface Credentials {
 }
 
 /**
- * Sets the value of --token to the operator token, if the command has that option and its credentials are the cluster
- * secret.
+ * If the command has a --token option and its credentials are the cluster secret, sets --token to the operator token.
+ * The operator token is derived from the secret and has all permissions.
  */
 export function withCredentials(original: Parsed): Parsed {
   if (!("token" in original.command.options)) return original;
@@ -54,7 +54,8 @@ function withLocalClusterUrls(parsed: ClientArguments): ClientArguments {
 }
 
 /**
- * Returns the cluster secret from the flags, the environment, or the directory of a local cluster, even a stopped one.
+ * Returns the cluster secret from the flags, the environment, or the data directory of a local cluster. The local
+ * cluster need not be running.
  */
 export function findSecret(parsed: ClientArguments): string | undefined {
   const found = parsed.source("data") === "flag" ? readCredentials(parsed, "flag") : findCredentials(parsed);
@@ -63,8 +64,8 @@ export function findSecret(parsed: ClientArguments): string | undefined {
 
 /**
  * Returns the first credentials that are found, in this order: flags, RAFTALLY_TOKEN, the secret of the local cluster,
- * a secret from the environment. The local cluster's secret comes before the environment's, because it is known to be
- * the one that the local nodes use.
+ * a secret from the environment. The local cluster's secret has priority because a secret from the environment may
+ * belong to a different cluster.
  */
 function findCredentials(parsed: ClientArguments): Credentials | undefined {
   const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;

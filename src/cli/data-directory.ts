@@ -17,8 +17,8 @@ export function makeDataDirectory(data: string): void {
 }
 
 /**
- * Creates `path` and its missing parents. With `mkdirSync`'s own `recursive: true`, Node.js loops forever if a parent
- * exists but does not allow new entries, as in /proc.
+ * Creates `path` and its missing parents. This avoids `mkdirSync` with `recursive: true`, which loops forever if a
+ * parent exists but does not allow new entries, as in /proc.
  */
 function make(path: string): void {
   if (existsSync(path)) return;

@@ -21,7 +21,7 @@ export async function exportCounters(
   terminal: Terminal,
 ): Promise<number> {
   const [given] = parsed.positionals;
-  // "-" means standard output, as it means standard input for `raftally import`.
+  // A file name of "-" means standard output.
   const file = given === "-" ? undefined : given;
   const {
     fromBackup,
@@ -48,7 +48,7 @@ export async function exportCounters(
       else await write(lines, file);
       if (file !== undefined) terminal.error(`${counted.rows.toLocaleString("en")} counters in ${file}`);
       return EXIT.done;
-      // Close the generator: if it was not read to the end, it has not yet deleted the unpacked backup.
+      // Close the `rows` generator, so that it deletes the unpacked backup even if it was not read to the end.
     }).finally(() => rows?.return());
   });
 }

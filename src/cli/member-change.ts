@@ -153,8 +153,8 @@ export interface ChangeOptions {
 
 const POLL_MS = 250;
 /**
- * How long the client retries one request before the command reports what it is waiting for. This is slightly longer
- * than a node waits for a leader (3 s), so that the node's response arrives in time.
+ * How long one attempt at a membership change may take before the command prints what it is waiting for and tries
+ * again. A node waits up to 3 s for a leader before it responds, so this timeout is slightly longer.
  */
 const ATTEMPT_MS = 3_800;
 const POLL_TIMEOUT_MS = 2_000;
@@ -305,15 +305,16 @@ export class MemberChange {
     for (;;) {
       const members = (await this.#fetchMembers()) ?? [];
       const member = members.find((each) => each.id === id);
-      // A deposed leader may briefly report an outdated member list, so a single poll without the member proves
-      // nothing.
+      // Count consecutive polls in which a leader does not list the member. One such poll does not prove a removal,
+      // because a deposed leader may briefly report an outdated member list.
       missing = member === undefined && members.some(({ leads }) => leads) ? missing + 1 : 0;
       if (missing >= MISSING_POLLS) throw this.#removedError(id);
       const line = member === undefined ? `no leader tells how far ${id} is; waiting` : formatCatchUp(member);
-      // Only the leader knows a learner's progress. If `match` is missing, a follower responded, and the learner may
-      // still be behind.
+      // Only the leader knows a learner's progress (`match`, the last replicated log index). If `match` is missing, the
+      // response came from a follower, so keep waiting.
       if (member?.role === "voter" || (line === undefined && member?.match !== undefined)) return;
-      // The first connection to a new member takes a moment, so do not report it as unreachable yet.
+      // The leader needs a moment to connect to a new member, so do not report the member as unreachable during the
+      // first `LINK_MS`.
       const linking = member?.reachable === false && performance.now() - startedMs < LINK_MS;
       if (line !== undefined && !linking) this.#reportOnce(line);
       if (this.#isPastDeadline()) {

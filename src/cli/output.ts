@@ -1,4 +1,6 @@
-/** Terminal output: tables, wrapped text, and errors in the three-line form what / why / try. */
+/**
+ * Terminal output: tables, wrapped text, and three-line error messages that say what happened, why, and what to try.
+ */
 
 import { createInterface } from "node:readline/promises";
 import { certificateReason, visible } from "../base/index.ts";

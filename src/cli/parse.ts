@@ -49,8 +49,8 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
 }
 
 /**
- * Rejects `-h HOST` (as in redis-cli) and suggests --url, if the line would be valid with --url. Otherwise `-h` shows
- * the help.
+ * Throws a usage error that suggests --url if the user typed `-h HOST`, as in redis-cli, and the command line would be
+ * valid with --url instead. In all other cases, `-h` shows the help.
  */
 function refuseHost(argv: readonly string[], environment: Environment): void {
   const withUrl = translateHostFlags(argv);
@@ -87,8 +87,8 @@ function isHelp(word: string | undefined): boolean {
 }
 
 /**
- * Returns the options that precede the command name, an order that kubectl and etcdctl also accept. Stops at a flag
- * that is unknown, or that takes a value in some commands but not in others.
+ * Returns the options that precede the command name, as in `raftally --json get KEY`. Stops at a flag that is unknown,
+ * or that takes a value in some commands but not in others.
  */
 function leadingFlags(argv: readonly string[]): readonly string[] {
   let end = 0;
@@ -230,7 +230,10 @@ function withTwoDashes(argv: readonly string[], byFlag: ReadonlyMap<string, unkn
   });
 }
 
-/** Returns true if the option has a fixed set of choices and `value`, such as `-value`, is among them. */
+/**
+ * Returns true if the option has a fixed set of choices and `value` is one of them. This distinguishes a value that
+ * starts with a dash, as in `--order -value`, from a flag.
+ */
 function isWord(option: Option<unknown>, value: string): boolean {
   return option.read(value).ok && !option.read("-").ok;
 }
@@ -307,8 +310,8 @@ function unknownFlag(
   const near = findFlagAlias(name, known) ?? (owner === undefined ? suggest(name, known) : undefined);
   if (near === undefined) {
     if (owner === undefined) return new UsageError(message, command.name);
-    // Suggest running the command that has this option, such as `list` for `get --prefix a:`, only if both commands are
-    // reads. A mistyped option must never lead to a suggested write.
+    // The flag belongs to another command (`owner`), as --prefix in `get --prefix a:` belongs to `list`. Suggest that
+    // command only if both commands are reads, because a mistyped option must never lead to a suggested write.
     const bothRead = [command, owner].every(({ options }) => "consistency" in options);
     const line = bothRead ? [owner.name, ...args] : undefined;
     return new UsageError(`${message}; it belongs to raftally ${owner.name}`, command.name, line);
@@ -349,7 +352,10 @@ function assignPositionals(command: Command, { args, flags, positionals: given }
   return { args, flags: all, positionals: given.slice(0, positionals.length) };
 }
 
-/** Returns the first of the command's `unflagged` options that accepts `word` as its value. */
+/**
+ * Returns the first option that accepts `word` as its value, among the command's options that may be given without a
+ * flag.
+ */
 function findUnflaggedOption(command: Command, word: string): string | undefined {
   return command.unflagged?.find((name) => {
     // Any text is a valid glob, so treat a word as --match only if it contains a wildcard.

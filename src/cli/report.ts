@@ -12,8 +12,8 @@ export function isSupervised(): boolean {
 }
 
 export function sendReport(report: Report): void {
-  // The empty callback ignores send errors. If the launcher has just died, this process gets a "disconnect" event
-  // anyway.
+  // The empty callback ignores send errors. A send fails if the parent process (`raftally cluster`) has just died, and
+  // the "disconnect" event already handles that case.
   if (process.connected === true) process.send?.(report, undefined, undefined, () => {});
 }
 

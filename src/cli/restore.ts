@@ -124,8 +124,8 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
   const isOwn = parsed.source("clusterId") === "environment";
   const lost = outlook === undefined || outlook.identity.clusterId === parsed.values.clusterId;
   let clusterId = isOwn && lost ? undefined : parsed.values.clusterId;
-  // `outlook` is undefined when an interrupted recovery is resumed. That recovery was already confirmed and cannot be
-  // undone, and its cluster ID is fixed, so there is nothing to ask.
+  // Ask for confirmation, unless an interrupted recovery is being resumed (`outlook` is undefined). Such a recovery was
+  // already confirmed, cannot be undone, and already has its cluster ID.
   if (outlook !== undefined) {
     clusterId ??= `recovered-${randomBytes(4).toString("hex")}`;
     for (const line of warning(directory, outlook, clusterId)) terminal.error(line);

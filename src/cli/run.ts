@@ -39,8 +39,8 @@ export async function runCommandLine(
       return EXIT.refused;
     }
     if (!(error instanceof UsageError)) throw error;
-    // An error message may truncate or quote an argument, and a password in it would then escape the masking. So parse
-    // the masked arguments again, and print that error instead.
+    // Passwords are masked by searching the output for their exact text, which fails if an error message truncates or
+    // requotes an argument. So mask the arguments first, parse them again, and print the resulting error instead.
     const redacted = Object.fromEntries(variables.map(([name, text]) => [name, redact(text)]));
     const shown = findUsageError(argv.map(redact), { ...environment, ...redacted }) ?? error;
     terminal.error(`raftally: ${shown.message}`);

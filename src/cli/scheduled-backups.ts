@@ -91,8 +91,8 @@ async function sleepUnlessAborted(ms: number, signal: AbortSignal): Promise<bool
 }
 
 /**
- * Lists the backups, oldest first. Backups that a wrong clock dated in the future are ignored by the schedule and by
- * `--keep`.
+ * Lists the backups in `folder`, oldest first. Backups dated in the future (by a wrong clock) are left out, so that
+ * they affect neither the schedule nor `--keep`.
  */
 function listBackups(folder: string): readonly string[] {
   const now = Date.now();

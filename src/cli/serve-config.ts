@@ -158,8 +158,8 @@ function idFromHost(host: string): string {
 type Membership = Pick<ServeConfig, "members" | "join">;
 
 /**
- * A node that is listed in --members bootstraps the cluster even if --join is given, so that all nodes can share one
- * configuration.
+ * Decides whether the node joins an existing cluster or bootstraps a new one. A node that is listed in --members
+ * bootstraps even if --join is given, so that all nodes can share one configuration.
  */
 function joinOrBootstrap(id: string, values: ServeValues): Membership {
   if (values.members?.some((member) => member.id === id) === true) {
@@ -233,8 +233,9 @@ export function reachableOwnAddress(id: string, values: AddressValues, command?:
 }
 
 /**
- * Returns the secret from --secret or --secret-file. Surrounding quotes or a UTF-16 file cause a warning but are not
- * corrected, because running nodes already use the uncorrected secret and would reject the corrected one.
+ * Returns the secret from --secret or --secret-file. If the secret has quotes around it or its file is UTF-16, a
+ * warning is returned but the secret is used unchanged. Running nodes may already use the secret in that form, and
+ * would reject a corrected one.
  */
 export function resolveSecret(
   { secret, secretFile }: Pick<ServeValues, "secret" | "secretFile">,

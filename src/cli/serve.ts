@@ -52,13 +52,15 @@ export async function serve(
   const config = serveConfig(await withStoredIdentity(parsed.values));
   for (const warning of config.warnings) terminal.error(`raftally: warning: ${warning}`);
   const { logLevel: level, logFormat: format } = parsed.values;
-  // `server` is assigned after the log is opened, because it needs the log. Early log lines have no role or term.
+  // The log reads the role and term from `server`, but `server` needs the log and is created second. Lines logged
+  // before then have no role or term.
   let server: Server | undefined;
   const log = openLog({ level, format, node: config.id, extraFields: () => server?.roleAndTerm ?? {} });
   server = new Server(config, parsed.values, { log, terminal, adapt });
   const exitCode = await server.run();
   if (server.refusal !== undefined) terminal.error(`raftally: ${server.refusal}`);
-  // An open IPC channel to the launcher would keep the process alive.
+  // If `raftally cluster` started this node, close the IPC channel to it. An open channel would keep this process
+  // alive.
   if (process.connected === true) process.disconnect();
   return exitCode;
 }
@@ -89,10 +91,10 @@ async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
  * standard error and continues.
  */
 export const SERVE_FLAGS: readonly string[] = [
-  // With pretenuring, V8 allocates objects directly in the old generation if earlier objects from the same code lived
-  // long. After a burst of requests, V8 permanently treats per-request objects that way, so they are freed only by full
-  // collections. With pretenuring and 256 clients, a leader handled either 26,000 or 34,000 increments a second,
-  // depending on the load in its first seconds.
+  // Turn off pretenuring, with which V8 allocates objects directly in the old generation if earlier objects from the
+  // same code lived long. After a burst of requests, V8 would permanently pretenure per-request objects, and only full
+  // collections would free them. With pretenuring and 256 clients, a leader handled either 26,000 or 34,000 increments
+  // a second, depending on the load in its first seconds.
   "--no-allocation-site-pretenuring",
   // Let each thread collect its own young generation. V8's helper threads do not make a collection cheaper, and they
   // take cores away from the threads of the log and the state machine.
@@ -102,9 +104,9 @@ export const SERVE_FLAGS: readonly string[] = [
 ];
 
 /**
- * A V8 flag that limits the young generation to 8 MiB (two semi-spaces of 4 MiB) in threads that start after it is set.
- * That is enough for the store's threads, which create few long-lived objects. The front-end thread starts earlier, and
- * keeps the size from NODE_FLAGS that it needs.
+ * A V8 flag that limits the young generation to 8 MiB (two semi-spaces of 4 MiB) in threads that start after the flag
+ * is set. That is enough for the storage threads, which create few long-lived objects. The front-end (HTTP) thread
+ * needs the larger size from NODE_FLAGS, and keeps that size because it starts earlier.
  */
 export const STORE_FLAG = "--max-semi-space-size=4";
 
@@ -207,7 +209,8 @@ class Server {
   }
 
   /**
-   * Handles stop signals, the loss of the launcher, and uncaught errors. Returns a function that removes the handlers.
+   * Installs handlers for stop signals, uncaught errors, and the exit of a parent `raftally cluster` process. Returns a
+   * function that removes the handlers.
    */
   #watchProcess(): () => void {
     const requestStop = (why: string): void => this.#stop({ kind: "requested", why });

@@ -5,8 +5,8 @@ import { constants } from "node:os";
 import type { Parsed } from "./command.ts";
 
 /**
- * A signal that repeats within this time counts only once, because npm forwards a Ctrl-C that the terminal has already
- * sent.
+ * A signal that repeats within this time counts only once. Under npm, a single Ctrl-C arrives twice: once from the
+ * terminal, and once forwarded by npm.
  */
 const DUPLICATE_SIGNAL_MS = 400;
 
@@ -32,7 +32,8 @@ function ignoresHangup(): boolean {
 }
 
 /**
- * Ignores SIGHUP if this process was started with SIGHUP ignored, as by nohup. Node.js resets that setting at startup.
+ * Makes this process ignore SIGHUP if it was started with SIGHUP ignored, as by nohup. This is needed because Node.js
+ * restores the default signal handling at startup.
  */
 export function keepHangupIgnored(): void {
   if (!ignoresHangup()) return;

@@ -50,7 +50,10 @@ export async function survey(
   });
 }
 
-/** The minimum timeout for a node that is discovered shortly before the deadline. */
+/**
+ * A node whose URL is learned from another node's response gets at least this long to respond, even if the overall
+ * deadline is closer.
+ */
 const DISCOVERED_TIMEOUT_MS_MIN = 1_000;
 
 /**

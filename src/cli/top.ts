@@ -61,7 +61,8 @@ async function refresh(
         before = now;
       } catch (error) {
         if (signal.aborted) break;
-        // If the very first request fails, there is probably no cluster to wait for.
+        // Give up if the very first request fails (`before` is undefined), because there is probably no cluster at this
+        // URL.
         if (!(error instanceof RaftallyError) || before === undefined) throw error;
         const { what, why } = explain("read the greatest counters", error);
         screen.show([what, `  why: ${printable(why)}`]);

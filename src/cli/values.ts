@@ -26,8 +26,8 @@ export function invalid(expected: string, suggestion?: string): InvalidValue {
 }
 
 /**
- * `AROUND` matches white space and invisible characters around a value, and `QUOTED` matches a value in quotes. `docker
- * run --env-file` passes both on as part of a variable's value.
+ * `AROUND` matches white space and invisible characters around a value, and `QUOTED` matches a value in quotes. Such
+ * characters end up in environment variables because `docker run --env-file` does not strip them.
  */
 const AROUND = /^[\s\p{C}]+|[\s\p{C}]+$/gu;
 const QUOTED = /^(?:"(.*)"|'(.*)'|[“„«](.*)[”“»]|[‘‚](.*)[’‘])$/su;
@@ -42,8 +42,8 @@ export function unwrap(text: string): string {
 }
 
 /**
- * Parses `text` verbatim first, so that free text such as a secret is never altered. If that fails, retries after
- * {@link unwrap}.
+ * Parses `text` verbatim first, so that free text such as a secret is never altered. If that fails, strips surrounding
+ * quotes and white space ({@link unwrap}) and tries again.
  */
 export function readValue<T>(read: (text: string) => ValueResult<T>, text: string): ValueResult<T> {
   const verbatim = read(text);

@@ -1,7 +1,7 @@
 /**
- * The options of the commands whose implementation is loaded with `import()`. An implementation needs the types of its
- * options. Importing them from the command's declaration would create a cycle, because the declaration imports the
- * implementation.
+ * The options of the commands whose implementation is loaded with `import()`. Both a command's declaration and its
+ * implementation need the options. The declaration imports the implementation, so the options have their own file to
+ * avoid an import cycle.
  */
 
 import { FORMATS } from "../formats.ts";

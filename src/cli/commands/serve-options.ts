@@ -18,7 +18,8 @@ import {
 } from "../values.ts";
 
 /**
- * How a node joins: it waits for `raftally member add`, joins as a learner, or joins as a learner and is then promoted.
+ * How a new node joins a cluster. `wait`: only after `raftally member add`. `learner`: at once, without a vote.
+ * `voter`: as a learner that is promoted when it has caught up.
  */
 export type JoinAs = "wait" | "learner" | "voter";
 

@@ -47,8 +47,8 @@ export const ACCESS_GROUP: CommandGroup = {
 };
 
 /**
- * A longer default for --timeout, for the commands that change tokens or access. Such a change cannot be retried
- * safely.
+ * A longer default for --timeout, for the commands that change tokens or access settings. Such a change cannot be
+ * retried safely, so it is better to wait for the response than to time out.
  */
 const TOKEN_DEFAULTS = { timeout: "30s" } as const;
 
@@ -114,7 +114,10 @@ const tokenCreate = command({
   },
 });
 
-/** The timeout of the extra request with which `token create` checks whether to print `OPEN_ACCESS_NOTE`. */
+/**
+ * After creating a token, `raftally token create` asks the cluster whether tokens are required at all, and prints
+ * `OPEN_ACCESS_NOTE` if they are not. This is the timeout of that request.
+ */
 const HINT_TIMEOUT_MS = 1_000;
 const OPEN_ACCESS_NOTE = "everything is allowed without a token, until raftally access require";
 
@@ -205,7 +208,8 @@ async function collectTokens({
   const silent: string[] = [];
   const queryMember = async ({ id, api }: { readonly id: string; readonly api: string }): Promise<void> => {
     try {
-      // With "stale", `createClient` does not add the other nodes of a local cluster, so only this member can respond.
+      // Pass `consistency: "stale"` so that only this member is asked. Otherwise `createClient` would add the URLs of
+      // the other nodes of a local cluster.
       const own = createClient({ ...values, url: [api], timeout, consistency: "stale" });
       for (const { name, lastUsed = "" } of (await own.tokens()).tokens) {
         if (lastUsed > (seen.get(name) ?? "")) seen.set(name, lastUsed);
@@ -224,8 +228,8 @@ async function collectTokens({
 }
 
 /**
- * Every node picks up a change of tokens or access within this time. Commands wait this long before they report
- * success.
+ * Every node picks up a change to the tokens or access settings within this time. `token revoke` and the `access`
+ * commands wait this long before they report success.
  */
 const PROPAGATION_MS = 1_000;
 
@@ -347,7 +351,8 @@ function formatAnonymousAccess(anyone: Anyone): string {
 function formatPermissions(permissions: Rights): string {
   const parts = Object.entries(permissions).flatMap(([right, prefixes]) => {
     if (prefixes.length === 0) return [];
-    // An older token may have a key prefix for the operate permission. That prefix never had an effect, so omit it.
+    // Print no key pattern for `operate`. A token from an older version may have a key prefix for that permission, but
+    // the prefix never had an effect.
     return right === "operate" || prefixes.includes("")
       ? [right]
       : [[right, ...prefixes.map((prefix) => `${prefix}*`)].join(" ")];

@@ -9,8 +9,8 @@ import { bestInformed, type NodePoll, observe, type PolledStatus, type Respondin
 import { roundTrips } from "./round-trips.ts";
 
 /**
- * The largest clock offset that is not reported, in ms. A wrong clock affects log timestamps and certificate checks,
- * but counters do not depend on any one node's clock.
+ * The largest clock offset that `raftally doctor` tolerates without a warning, in ms. A wrong clock affects log
+ * timestamps and certificate checks, but counters do not depend on any one node's clock.
  */
 const CLOCK_MS_MAX = 2_000;
 
@@ -136,7 +136,8 @@ function digests(seen: readonly ObservedNode[]): readonly Finding[] {
  */
 function readiness({ status, failing, url }: RespondingNode, voters: readonly string[]): readonly Finding[] {
   if (status.state !== "running") {
-    // A voter that reports `forming` is not waiting for a new cluster: it is still reading its log after a start.
+    // A node also reports `forming` while it reads its log after a restart. If the node is already a voter, it is
+    // therefore starting up, not waiting for a new cluster to form.
     const isStarting = status.state === "forming" && voters.includes(status.id);
     return [
       {

@@ -13,7 +13,8 @@ export interface DirectoryInspection {
 /** Returns the findings about a data directory, in the order in which the operator should address them. */
 export function judgeDirectory({ report, syncs }: DirectoryInspection): readonly Finding[] {
   const { directory, disk, unfinished } = report;
-  // An interrupted restore or recovery leaves incomplete files, which must not be reported as lost or damaged.
+  // Skip these checks after an interrupted restore or recovery, whose incomplete files would be misreported as lost or
+  // damaged.
   const state =
     unfinished === undefined ? [...emptiness(report), ...damage(report), ...failingEntries(report)] : [];
   return [
@@ -89,8 +90,8 @@ function failingEntries({ directory, failing }: DirectoryReport): readonly Findi
       ? "If any node has run a newer version of Raftally, upgrade this node instead. "
       : "";
     const found = { ...fault, code: "failing-entry", section: "Skip a log entry" } as const;
-    // Do not print the entry's chain hash yet: `raftally skip-entry` accepts that hash as proof that the entry is
-    // committed.
+    // If the entry may be uncommitted, leave its chain hash (a hash of the log up to this entry) out of the message.
+    // `raftally skip-entry` would accept that hash as proof that the entry is committed.
     if (!isCommitted) {
       return {
         ...found,
@@ -185,7 +186,9 @@ function replayBacklog({ directory, log, state, disk }: DirectoryReport): readon
   ];
 }
 
-/** Capitalizes `text` and ends it with a period. A leading path keeps its case. */
+/**
+ * Capitalizes `text` and adds a full stop if needed. If the text starts with a file path, the path is not capitalized.
+ */
 function sentence(text: string): string {
   const isPath = /^\S*[./]\S/.test(text);
   const first = isPath ? text.charAt(0) : text.charAt(0).toUpperCase();

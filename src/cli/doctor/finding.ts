@@ -46,7 +46,10 @@ export function formatBytes(bytes: number): string {
   return `${Math.round(bytes / 1024 ** 2)} MiB`;
 }
 
-/** A disk is nearly full if its free space is below this fraction or below `FREE_BYTES_MIN`. */
+/**
+ * A disk is nearly full if the free fraction of its space is below this value, or if fewer than `FREE_BYTES_MIN` bytes
+ * are free.
+ */
 const FREE_SHARE_MIN = 0.05;
 const FREE_BYTES_MIN = 1024 ** 3;
 
@@ -77,7 +80,10 @@ export function diskSpaceFinding(
 
 /** A median fsync latency above this many ms slows down every write noticeably. */
 const SYNC_P50_MS_MAX = 25;
-/** A 99th percentile fsync latency above this many ms comes close to an election timeout. */
+/**
+ * A disk is reported as slow if its 99th percentile fsync latency exceeds this many ms, because such delays come close
+ * to an election timeout.
+ */
 const SYNC_P99_MS_MAX = 150;
 
 /** Percentiles of fsync latency, in ms. */

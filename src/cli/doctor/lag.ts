@@ -3,7 +3,10 @@
 import type { Finding } from "./finding.ts";
 import type { RespondingNode } from "./poll.ts";
 
-/** Matches the line of /readyz with which a node reports that it will not catch up, however long one waits. */
+/**
+ * Matches the line of a /readyz response in which a node reports that it cannot catch up with the leader. The group
+ * captures the reason.
+ */
 const CANNOT_CATCH_UP = /^catchup failed: this node cannot catch up: (.*)$/;
 
 /**

@@ -114,8 +114,8 @@ export function absentMembers(
 }
 
 /**
- * Reports the URLs in `urls` that do not respond and belong to no member. Clients that are configured with the same
- * URLs waste attempts on them.
+ * Reports the URLs in `urls` that do not respond and belong to no member. They matter because clients that use the same
+ * list of URLs waste attempts on them.
  */
 export function silentUrls(
   polls: readonly NodePoll[],

@@ -50,7 +50,7 @@ export interface RespondingNode extends NodePoll {
  * were committed at the first poll.
  */
 const POLL_INTERVAL_MS = 600;
-/** How long to wait for an election to finish, in ms. */
+/** If no node knows a leader, an election may be in progress, so polling continues for up to this many ms. */
 const ELECTION_MS = 3_000;
 
 /** Polls the nodes at these URLs, and all members that they list. */
@@ -161,8 +161,8 @@ export async function fetchStatuses(
     ask: (url, ms) => fetchStatus(url, ms, token),
     named: ({ status }) => status?.members.map(({ api }) => api) ?? [],
   });
-  // Drop the result for a node's advertised URL if the node responded at another URL that the user gave. The advertised
-  // URL then does not have to be reachable.
+  // A node may have responded at a URL that differs from the URL that it advertises. Drop the result for the advertised
+  // URL then, unless the user gave that URL, so that the node is not also reported as unreachable.
   const aliasedUrls = new Set(
     asked.flatMap(({ url, status }) => (status && status.apiUrl !== url ? status.apiUrl : [])),
   );
@@ -216,8 +216,8 @@ function ignoreFailure(error: unknown): undefined {
 }
 
 /**
- * Estimates a node's clock offset from the `Date` header of its response. The header is truncated to whole seconds, so
- * 500 ms, the average error, is added.
+ * Estimates a node's clock offset from the `Date` header of its response. The header is truncated to whole seconds,
+ * which loses 500 ms on average, so the estimate adds 500 ms.
  */
 function estimateClock(date: string | undefined, sentMs: number, receivedMs: number): NodePoll["clock"] {
   const nodeMs = Date.parse(date ?? "");
@@ -235,8 +235,8 @@ export async function failingChecks(url: string, timeoutMs: number): Promise<rea
 }
 
 /**
- * Reads a node's stream of status snapshots and returns the second one, because the statistics in the first snapshot
- * cover no time span. Returns undefined if the node sends no snapshot.
+ * Reads a node's stream of status snapshots and returns the second snapshot. Statistics such as fsync latency are
+ * measured between snapshots, so the first snapshot has none. Returns undefined if the node sends no snapshot.
  */
 async function fetchSnapshot(
   url: string,

@@ -8,7 +8,8 @@ import { type Finding, listed } from "./finding.ts";
 import type { PolledStatus } from "./poll.ts";
 
 /**
- * An election takes two round trips and two fsyncs, so the election timeout should be at least this many round trips.
+ * The election timeout should be at least this many times the round-trip time, because an election takes two round
+ * trips and two fsyncs.
  */
 const ROUND_TRIPS_MIN = 3;
 const ROUND_TRIPS_RECOMMENDED = 4;

@@ -24,7 +24,7 @@ export interface Checked {
 
 const EXAMPLES = 5;
 const NO_ZONE = /^[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ][0-9:.]+)?$/;
-/** PostgreSQL omits the minutes of a time zone offset of whole hours. */
+/** Matches a timestamp whose time zone offset has no minutes, such as `12:00:00+01`, as PostgreSQL writes it. */
 const WHOLE_HOURS = /(:[0-9.]+[+-][0-9]{2})$/;
 /** The labels that spreadsheets in several languages give to a row of totals. */
 const SUM = /^(?:grand )?(?:total|sum|summe|gesamt|insgesamt|somme|suma|totale)(?=\s|:?$)/i;
@@ -100,8 +100,8 @@ async function loadExpiryCheck(): Promise<(text: string) => boolean> {
 }
 
 /**
- * Finds the decimal mark of the value column. The first number that is valid with only one of the two marks, such as
- * `1,234.00`, decides for the whole column.
+ * Finds out whether the value column uses a point or a comma as its decimal mark. The first number that is valid with
+ * only one of the two marks, such as `1,234.00`, determines the mark for the whole column.
  */
 async function provenMark(layout: Layout): Promise<DecimalMark | undefined> {
   for await (const rows of layout.rows()) {

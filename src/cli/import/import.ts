@@ -95,8 +95,8 @@ async function importRedis(
 const FIRST_ANSWER_MS = 5_000;
 
 /**
- * Checks that the cluster responds, and returns a client for the import. A wrong URL should fail at once, whereas the
- * returned client waits out later outages.
+ * Checks with a short timeout that the cluster responds, so that a wrong URL fails quickly. Returns a client with the
+ * full timeout, so that the import can wait out later outages.
  */
 async function reached(values: ClientValues): Promise<RaftallyClient> {
   const first = createClient({ ...values, timeout: Math.min(values.timeout, FIRST_ANSWER_MS) });
@@ -151,7 +151,7 @@ function understood(
 }
 
 async function agreed(terminal: Terminal, file: string): Promise<boolean> {
-  // If the file came from standard input, the user cannot be prompted there.
+  // If the file is "-", standard input was used for the data and cannot be used for a prompt.
   const answer = file === "-" ? undefined : await terminal.ask?.('Type "yes" to write them: ');
   if (answer?.trim() === "yes") return true;
   terminal.error(answer === undefined ? "Nothing was written: say --yes." : "Nothing was written.");

@@ -1,6 +1,7 @@
 /**
- * Parses whole numbers as people and spreadsheets write them. `1.234` is 1234 in Berlin and a fraction in Boston, so
- * the decimal mark is chosen per column: one unambiguous number decides for all numbers in its column.
+ * Parses whole numbers as people and spreadsheets write them. `1.234` means 1234 in German and a fraction in English,
+ * so the decimal mark (point or comma) must be detected. One unambiguous number determines the mark for its whole
+ * column.
  */
 
 /** What separates the whole part from the fraction. */

@@ -50,7 +50,8 @@ function parseRedisUrl(text: string): { readonly host: string; readonly password
     // Without `//`, as in `redis:6379`, "redis" is a host name and not a scheme.
     const url = new URL(/^rediss?:\/\//.test(text) ? text : `redis://${text}`);
     const query = url.search.replace(/[?&](?:username|password)=[^&]*/g, "");
-    // An @ after the host means that a special character in the password made the host end too early.
+    // Reject a URL that has an @ after the host. It means that an unescaped `/`, `?` or `#` in the password made the
+    // parser take part of the credentials for the host.
     if (!`${url.pathname}${query}${url.hash}`.includes("@")) {
       const [, password] = [url.username, url.password].map(decodeURIComponent);
       return { host: url.host, password: password || (url.searchParams.get("password") ?? "") };
@@ -165,7 +166,7 @@ async function integersOf(
     else found.push({ key, value, ends });
   }
   const types = await Promise.all(others.map((key) => redis.type(key)));
-  // Keys of type "none" have expired in the meantime.
+  // Report the keys that are not strings. The type "none" means that the key no longer exists, so it is not reported.
   for (const [at, key] of others.entries())
     if (types[at] !== "none") skipped.push(`${visible(key)}: a ${types[at]}`);
   return found;

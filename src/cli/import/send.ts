@@ -30,7 +30,10 @@ const ORDERED = 200 * ENTRIES_MAX;
 export interface Sending {
   readonly client: RaftallyClient;
   readonly manner: Manner;
-  /** The key prefix of the marker counters, which record how many batches of this import have been written. */
+  /**
+   * The key prefix of the temporary counters that record how many batches of this import have been written, so that an
+   * interrupted import can resume.
+   */
   readonly marker: string;
   /** Called with the number of entries that are done. */
   readonly onDone: (entries: number) => void;
@@ -77,14 +80,14 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
   } finally {
     await Promise.allSettled(lanes.map(({ sent }) => sent));
   }
-  // All entries are written, so ignore a failure to delete the marker counters. An error message would make the user
-  // import the file again.
+  // Delete the counters that tracked the import's progress. Ignore a failure, because all entries are written and an
+  // error message would make the user import the file again.
   await client.batch(lanes.map(({ marker: key }) => ({ op: "delete", key }))).catch(() => undefined);
   const before = lanes.reduce((sum, lane) => sum + lane.before, 0);
   return Math.min(done, before * ENTRIES_MAX);
 }
 
-/** A sequence of batches that are sent one after the other. Different lanes are in flight at the same time. */
+/** A sequence of batches that are sent one after the other. An import runs several lanes concurrently. */
 interface Lane {
   /** The key of the counter that counts this lane's batches. */
   readonly marker: string;
@@ -123,10 +126,11 @@ async function write(
       return;
     } catch (error) {
       if (!(error instanceof Refused) || error.position === undefined) throw error;
-      // The marker counter (operation 0) is already at its `max`, so this batch was written before and only its
-      // response was lost.
+      // Operation 0 increments the counter that tracks the import's progress. If that counter is already at its `max`,
+      // this batch was written before and only the response was lost.
       if (error.position === 0 && error.code === "LIMIT_REACHED") return;
-      // Another client has created one of the counters in the meantime, so try again.
+      // With --if-absent, a revision mismatch means that another client has just created one of the counters. Retry
+      // without that counter.
       if (manner === "absent" && error.code === "REVISION_MISMATCH") continue;
       const entry = entries[error.position - 1];
       if (entry === undefined) throw error;

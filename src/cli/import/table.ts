@@ -78,8 +78,8 @@ async function beginningOf(source: Source): Promise<string> {
 /* Tables. */
 
 /**
- * The cell separators, in order of preference for when two fit a file equally well. The comma is last because it may be
- * part of a number, as in `visits;1,000`.
+ * The cell separators, in order of preference. If two separators fit a file equally well, the earlier one wins. The
+ * comma is last because it may be part of a number, as in `visits;1,000`.
  */
 const SEPARATORS = { ";": "semicolons", "\t": "tabs", "|": "bars", ",": "commas" } as const;
 type Separator = keyof typeof SEPARATORS;
@@ -91,7 +91,7 @@ interface Found {
 
 /** Matches the borders that `psql` and `sqlite3` draw around cells on a terminal. */
 const DRAWN = /^(?:[ |+]*-{3,}(?:[ |+]+-{3,})+[ |+]*\r?$|[┌╭╔])/m;
-/** The unaligned output of `psql` ends with the number of rows. */
+/** Matches the row count, such as `(3 rows)`, that `psql` prints after a table. */
 const FOOTER = /^\([0-9]+ rows?\)$/;
 
 async function tableLayout(source: Source, beginning: string, choice: ColumnChoice): Promise<Layout> {
@@ -148,7 +148,10 @@ function withoutGuard(key: string | undefined): string | undefined {
 
 const LIKE_A_NUMBER = /^\s*[-+\u2212]?[0-9][0-9.,'\u2019\s]*$/;
 
-/** Matches the first cell, `visits;1`, if `visits;1,000` is wrongly split at the comma inside its number. */
+/**
+ * Detects a line that was wrongly split at a comma inside a number. For example, splitting `visits;1,000` at the comma
+ * gives the first cell `visits;1`, which this pattern matches.
+ */
 const HALF_A_NUMBER = /[;\t|] *[-+\u2212]?[0-9]+$/;
 
 /**
@@ -184,10 +187,11 @@ async function firstRowsOf(beginning: string, separator: Separator): Promise<rea
   try {
     for await (const some of recordsOf(text(), separator)) found.push(...some);
   } catch (error) {
-    // Ignore a CSV error: the sample may end inside a quoted cell, or `separator` may be the wrong guess.
+    // Ignore a CSV error. The text is only the beginning of the file and may end inside a quoted cell, or `separator`
+    // may be the wrong guess.
     if (!(error instanceof ImportError)) throw error;
   }
-  // Drop the last row, which the end of the sample may have cut off.
+  // If `beginning` is only part of the file, drop its last row, which may be incomplete.
   return beginning.length < SAMPLE_LENGTH ? found : found.slice(0, -1);
 }
 
@@ -213,7 +217,8 @@ async function* recordsOf(
     on_record: (cells: string[], { lines }) => {
       found.push({ cells, line: lines });
       lastLine = lines;
-      // Return nothing, so that the parser's stream stays empty and need not be read.
+      // The record is already in `found`. Returning null keeps it out of the parser's output stream, which is never
+      // read.
       return null;
     },
   });
@@ -228,10 +233,11 @@ async function* recordsOf(
     yield await taken((done) => parser.end(done));
   } catch (error) {
     if (!(error instanceof Error && "code" in error && String(error.code).startsWith("CSV_"))) throw error;
-    // Yield the rows before the error, because they are needed to detect the layout.
+    // Before throwing, yield the rows that were parsed successfully. The caller may need them to detect the file's
+    // layout.
     yield found.splice(0);
-    // Report `lastLine`, the last line that was parsed. For an unclosed quote, the parser's own message would name the
-    // last line of the file.
+    // Name the last line that was parsed successfully (`lastLine`). For an unclosed quote, the parser's own message
+    // would point to the end of the file, far from the mistake.
     const why = QUOTES[String(error.code)] ?? error.message;
     throw new ImportError(
       `The table cannot be read after line ${lastLine}: ${why}.`,
@@ -297,12 +303,13 @@ function headerIn(rows: readonly Found[], choice: ColumnChoice): Header {
   }
   const isNumber = (cell: string | undefined): boolean => /^[-+]?[0-9]/.test((cell ?? "").trim());
   const filled = ({ cells }: Found): number => cells.filter((cell) => cell.trim() !== "").length;
-  // Skip title lines, which have only one non-empty cell. Spreadsheets pad a title with separators, so the total number
-  // of cells does not identify it.
+  // Skip title lines, which have only one non-empty cell. Empty cells are not counted, because spreadsheets pad a title
+  // line with them.
   const first = rows.find((row) => filled(row) > 1);
   const isWished = choice.key !== undefined || choice.value !== undefined;
   if (first !== undefined && !isWished && Math.max(...rows.map(filled)) === 2) {
-    // The first row is a header with unknown names, such as `page,views`, unless its second cell is a number.
+    // If the second cell of the first row is not a number, treat the row as a header with unrecognised column names,
+    // such as `page,views`.
     const hasHeader = !isNumber(first.cells[1]);
     const indexes = { key: 0, value: 1, expires: undefined };
     const width = first.cells.length;

@@ -19,9 +19,9 @@ interface ChaosOptions {
   readonly data: string;
   /** Builds the command line `raftally local WORDS` for this cluster. */
   readonly lineOf: (words: string) => string;
-  /** Prints a line on the launcher's terminal. */
+  /** Prints a line on the terminal of `raftally cluster`. */
   readonly print: (line: string) => void;
-  /** Aborted when the launcher stops. */
+  /** Aborted when `raftally cluster` stops. */
   readonly signal: AbortSignal;
 }
 
@@ -29,7 +29,7 @@ export class Chaos {
   readonly #options: ChaosOptions;
   readonly #listeners: Set<() => void> = new Set();
   #ready = false;
-  /** True from the start of a wipe until the new node has been started. */
+  /** True while `raftally local wipe` is in progress: from the request until the replacement node has been started. */
   #wiping = false;
 
   constructor(options: ChaosOptions) {
@@ -262,10 +262,13 @@ export interface LocalView {
     readonly cut: readonly (readonly [string, string])[];
     /** Pairs in which messages from the first node do not reach the second. The other direction works. */
     readonly oneWay: readonly (readonly [string, string])[];
-    /** The bytes that have passed over each link since the launcher started. */
+    /** The bytes sent over each link since `raftally cluster` started. */
     readonly passed: readonly { readonly from: string; readonly to: string; readonly bytes: number }[];
   };
-  /** True if actions are accepted: the cluster has come up and is not being stopped. */
+  /**
+   * True if actions such as kill and pause are accepted, which is from the end of the cluster's startup until its
+   * shutdown begins.
+   */
   readonly commands: boolean;
   readonly command: string;
 }
@@ -277,9 +280,9 @@ export interface LocalDone {
   readonly detail: string;
   /** The part of `detail` that says what happens next, or what undoes the action. */
   readonly next?: string;
-  /** The node that the action applied to. After a wipe, the id of the new node. */
+  /** The ID of the node that the action applied to. For `raftally local wipe`, the ID of the replacement node. */
   readonly node?: string;
-  /** After a wipe, the id of the node that is being replaced. */
+  /** For `raftally local wipe`, the ID of the node whose data was deleted. */
   readonly replaces?: string;
 }
 

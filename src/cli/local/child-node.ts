@@ -19,7 +19,7 @@ interface ChildOptions {
   /** More environment variables for the process. */
   readonly env?: Readonly<Record<string, string>>;
   readonly logPath: string;
-  /** Prints a line on the launcher's terminal. */
+  /** Prints a line on the terminal of `raftally cluster`. */
   readonly print: (line: string) => void;
   /** Called when the node's state or process changes. */
   readonly onChange?: () => void;
@@ -54,11 +54,13 @@ const LOG_BYTES_MAX = 16_777_216;
 const RESTART_KILL_AFTER_MS = 10_000;
 const RESTART_MS_MIN = 250;
 const RESTART_MS_MAX = 1_000;
-/** The signals that mean that the process crashed. Any other signal was sent from outside. */
+/**
+ * A process that dies from one of these signals has crashed. Any other signal is assumed to come from another process.
+ */
 const CRASHES: ReadonlySet<string> = new Set(["SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP"]);
 /** If a node's process has run for this long before it exits, the count of consecutive exits starts over. */
 const HEALTHY_MS = 10_000;
-/** The launcher gives up on a node that exits this many times before it has ever responded. */
+/** `raftally cluster` stops restarting a node that exits this many times without ever having responded. */
 const FIRST_DEATHS_MAX = 4;
 
 /** How a process exited. With neither a code nor a signal, it could not be spawned at all. */
@@ -114,9 +116,9 @@ export class ChildNode {
   #pendingRestart: PendingRestart | undefined;
   /** Whether the current process has responded yet. */
   #hasResponded = false;
-  /** Set while the node is paused: a helper process that resumes the node if the launcher dies. */
+  /** Set while the node is paused: a helper process that resumes the node if `raftally cluster` dies. */
   #paused: PauseGuard | undefined;
-  /** Set if the launcher killed the node: how long the node stays down after its process exits, in ms. */
+  /** Set by `killFor`: how long the node stays down after its process exits, in ms. */
   #holdMs: number | undefined;
   /** While the node waits for a restart, the `performance.now()` timestamp at which the restart is due. */
   #backAt: number | undefined;
@@ -288,7 +290,7 @@ export class ChildNode {
     return await restarted;
   }
 
-  /** Resumes a paused process, which would otherwise not handle the signal that is meant to stop it. */
+  /** Resumes the process if it is paused, because a paused process cannot handle SIGTERM. */
   #wake(child: ChildProcess): void {
     if (this.#paused === undefined) return;
     child.kill("SIGCONT");
@@ -368,7 +370,9 @@ export class ChildNode {
     this.#startAfter(restartPause(death, this.#failures));
   }
 
-  /** Restarts the node after `ms`. The launcher killed the node on request, so the exit does not count as a failure. */
+  /**
+   * Restarts the node after `ms`. The user asked for the node to be killed, so the exit does not count as a failure.
+   */
   #stayDown(ms: number): void {
     this.#finishRestart({ kind: "failed", sentence: "it was killed meanwhile." });
     this.#options.print(`${this.id} was killed as asked, and is started again in ${ms / 1_000} s.`);
@@ -392,7 +396,10 @@ export class ChildNode {
   }
 }
 
-/** Removes all RAFTALLY_ variables from the environment that a node inherits. The launcher passes settings as flags. */
+/**
+ * Removes all RAFTALLY_ variables from the environment that a node inherits, so that the node gets only the settings
+ * that `raftally cluster` passes to it.
+ */
 function withoutOurs(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith("RAFTALLY_")));
 }
@@ -408,19 +415,20 @@ function openLog(path: string): number {
 }
 
 /*
- * A helper process that resumes a paused node if the launcher dies. Otherwise the node would keep its port and its
- * directory lock forever. The helper is a shell that waits on a pipe, and the pipe closes when the launcher exits.
+ * A helper process that resumes a paused node if `raftally cluster` dies. Otherwise the node would keep its port and
+ * its directory lock forever. The helper is a shell that waits on a pipe, and the pipe closes when `raftally cluster`
+ * exits.
  */
 
 interface PauseGuard {
-  /** Stops the guard, once the node has been resumed or has exited. */
+  /** Ends the helper process. Call this once the node has been resumed or has exited. */
   dismiss(): void;
 }
 
 /** Starts a `PauseGuard` for the paused process `pid`. On a machine without /bin/sh, the guard does nothing. */
 function guardPaused(pid: number): PauseGuard {
-  // `detached` gives the guard its own session, so that Ctrl-C in the terminal does not kill the guard before the
-  // launcher has exited.
+  // `detached` gives the helper shell its own session, so that Ctrl-C in the terminal does not kill the shell before
+  // `raftally cluster` has exited.
   const guard = spawn("/bin/sh", ["-c", `read -r line || kill -CONT ${pid}`], {
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,

@@ -149,12 +149,13 @@ function readPlan(path: string): ClusterPlan | undefined {
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    // If part of the path is missing or is a file, the error is reported later, when the directory is created.
+    // Treat a missing path (ENOENT), or a path through a regular file (ENOTDIR), as "no cluster yet". An unusable path
+    // is reported later, when the data directory is created.
     const code = error instanceof Error && "code" in error ? error.code : undefined;
     if (code === "ENOENT" || code === "ENOTDIR") return undefined;
     throw new StartRefusal(`${path} cannot be read: ${systemReason(error)}.`);
   }
-  // An editor may have saved the file in another encoding.
+  // Detect the encoding, because an editor may have saved the file as UTF-16.
   const read = parseJson(new TextDecoder(encodingOf(bytes)).decode(bytes));
   if (!read.ok) throw damaged(path, read.fault);
   return checkPlan(path, read.value);

@@ -20,17 +20,20 @@ import type { LocalNodes } from "./nodes.ts";
 
 /** A node that is still running this long after SIGTERM is killed, because Ctrl-C must stop everything within 3 s. */
 const KILL_AFTER_MS = 2_200;
-/** How long the launcher waits for a leader before it prints the table of nodes anyway. */
+/** How long `raftally cluster` waits for a leader before it prints the table of nodes anyway. */
 const LEADER_WAIT_MS = 15_000;
 const POLL_MS = 100;
 /** The timeout for polling the other nodes when one node cannot start. */
 const POLL_TIMEOUT_MS = 2_000;
 /**
- * If a node cannot start and the other nodes cannot form a majority, the launcher gives up once their statuses have not
- * changed for this long.
+ * If a node cannot start and the other nodes cannot form a majority, `raftally cluster` exits once the statuses of the
+ * other nodes have not changed for this long.
  */
 const GIVE_UP_MS = 5_000;
-/** While the launcher waits for the remaining nodes to elect a leader, it prints their states at this interval. */
+/**
+ * If one node cannot start, `raftally cluster` waits for the other nodes to elect a leader, and prints their states at
+ * this interval.
+ */
 const EXPLAIN_MS = 10_000;
 
 /** Runs until a signal stops it. Throws StartRefusal if it cannot start. */
@@ -54,7 +57,7 @@ export async function cluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>, terminal
     running.signal.addEventListener("abort", () => resolve());
   });
   const ignore = onStopSignal(() => {
-    // A second signal ends everything at once.
+    // On a second signal, kill the nodes instead of waiting for them to stop gracefully.
     if (running.signal.aborted) for (const child of children()) child.kill();
     running.abort();
   });
@@ -102,8 +105,8 @@ async function refuseUnstartable(plan: ClusterPlan, data: string): Promise<void>
 }
 
 /**
- * Refuses to start if a node is already running. The launcher has no lock of its own, but each running node locks its
- * directory.
+ * Refuses to start if a node of this cluster is already running. A running node is detected by the lock on its data
+ * directory, because `raftally cluster` has no lock of its own.
  */
 function refuseRunning(plan: ClusterPlan, data: string): void {
   if (!plan.existed || !plan.members.some(({ id }) => isInUse(join(data, id)))) return;
@@ -244,14 +247,16 @@ async function othersLead(
     const urls = left.map(({ member }) => member.api);
     const all = await survey(urls, POLL_TIMEOUT_MS, nodes.token);
     if (all.some(({ view }) => view?.leader !== undefined)) return true;
-    // `survey` also queries the peers that the nodes name, including nodes that will not start. Leave those out.
+    // Keep only the results for `urls`. `survey` also queries every peer that a node reports, including the nodes that
+    // failed to start.
     const seen = all.filter(({ url }) => urls.includes(url));
     const now = performance.now();
     const picture = JSON.stringify(seen.map(({ view }) => [view?.state, view?.term, view?.commit]));
     if (picture !== before) changedAt = now;
     before = picture;
-    // The remaining nodes cannot elect a leader if they are no majority, or if a new cluster is still waiting for all
-    // its nodes. In an existing cluster, "forming" only means that a node is still reading its data.
+    // The remaining nodes cannot elect a leader if they are not a majority, or if they are waiting to bootstrap a new
+    // cluster, which needs all nodes. `isForming` applies only to a new cluster: in an existing cluster, a node reports
+    // "forming" while it reads its data.
     const isHopeless = left.length <= nodes.all.length / 2 || (nodes.plan.founding && isForming(seen));
     if (isHopeless && seen.every(({ view }) => view !== undefined) && now - changedAt > GIVE_UP_MS)
       return false;

@@ -19,8 +19,8 @@ export interface Endpoint {
 }
 
 /**
- * The launcher's two endpoints. They have the same URL, unless the launcher is of an earlier version that runs two
- * servers.
+ * The endpoints at which a running `raftally cluster` accepts requests. Both have the same URL, unless the process is
+ * an earlier version of raftally that runs two servers.
  */
 interface Endpoints {
   /** For `raftally rolling-restart`. */
@@ -72,8 +72,8 @@ export function readControlFile(data: string): Endpoints {
 }
 
 /**
- * Whether the launcher named in control.json is still running. If it has exited, another cluster may now be using the
- * same ports.
+ * Whether the `raftally cluster` process named in control.json is still running. If it has exited, the cluster's ports
+ * may now belong to another cluster.
  */
 export function isLaunched(data: string): boolean {
   try {

@@ -49,7 +49,10 @@ const HEARTBEAT_MS = 15_000;
 const BATCH_MS = 20;
 /** A client of the event stream is disconnected if more than this many bytes are waiting for it. It then reconnects. */
 const STREAM_BYTES_MAX = 1_048_576;
-/** When the server closes, a rolling restart gets this long to send its last line, ms. */
+/**
+ * When the server closes during a rolling restart, it waits up to this many ms for the last line of that response to be
+ * sent.
+ */
 const CLOSE_MS = 200;
 
 /** Restarts all nodes. Resolves with an error message if it could not restart them all. */
@@ -60,7 +63,7 @@ export type RestartLine =
   | { readonly kind: "line"; readonly line: string }
   | { readonly kind: "end"; readonly refusal?: string | undefined };
 
-/** What the server controls. */
+/** The operations on the local cluster that the control server exposes over HTTP. */
 export interface Controlled {
   readonly restart: Restart;
   /** Undefined without `--chaos`. */
@@ -121,7 +124,8 @@ export class ControlServer {
   close(): Promise<void> {
     for (const end of [...this.#streams]) end();
     return new Promise((resolve) => {
-      // The only response that can still be in progress is that of a rolling restart.
+      // Close all connections at once, unless a rolling restart is still streaming its response. No other response can
+      // still be in progress.
       const cut = setTimeout(() => this.#server.closeAllConnections(), this.#isRestarting ? CLOSE_MS : 0);
       this.#server.close(() => {
         clearTimeout(cut);
@@ -203,8 +207,7 @@ export class ControlServer {
     } else {
       const gone = new AbortController();
       response.once("close", () => gone.abort());
-      // Send the headers now, so that the client knows that the launcher is alive. The first progress line may come
-      // much later.
+      // Send the headers now, so that the client does not time out. The first progress line may come much later.
       response.flushHeaders();
       this.#isRestarting = true;
       try {

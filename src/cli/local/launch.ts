@@ -33,7 +33,7 @@ export interface Local {
 
 export interface Launcher {
   readonly terminal: Terminal;
-  /** Aborted when the launcher stops. */
+  /** Aborted when `raftally cluster` stops. */
   readonly signal: AbortSignal;
 }
 
@@ -92,8 +92,8 @@ function linesFor(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): {
 } {
   const { chaos, data } = parsed.values;
   const suffix = parsed.source("data") === "default" ? "" : ` --data ${quoted(data)}`;
-  // If npm started this process, it runs in a clone of the repository. There `raftally` is not on the PATH, but npx
-  // finds it.
+  // If npm started this process (`npm start`), the user is in a clone of the repository, where `raftally` is not on the
+  // PATH. Suggest `npx raftally` instead.
   const program = process.env["npm_command"] === undefined ? "raftally" : "npx raftally";
   const local = (words: string): string => `${program} local ${words}${suffix}`;
   const first = chaos
@@ -109,12 +109,18 @@ function quoted(text: string): string {
   return /^[A-Za-z0-9_./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** The environment variables with which a node gives its dashboard access to the control server. */
+/**
+ * Returns the environment variables that tell a node the URL and token of the control server. The node passes both on
+ * to its dashboard.
+ */
 function pageAccess({ url, token }: ControlServer): Readonly<Record<string, string>> {
   return { RAFTALLY_CONTROL_URL: url, RAFTALLY_CONTROL_TOKEN: token };
 }
 
-/** A rolling restart reports its progress both to the command that requested it and on the launcher's terminal. */
+/**
+ * Returns a function that performs a rolling restart. Progress is reported both to the command that requested the
+ * restart and on the terminal of `raftally cluster`.
+ */
 function restartOf(nodes: LocalNodes, printHere: (line: string) => void, stopping: AbortSignal): Restart {
   return async (reportProgress, gone) => {
     const print = (line: string): void => {
@@ -141,7 +147,7 @@ interface Resuming {
 function resumeReplacements({ nodes, data, signal, print }: Resuming): void {
   for (const { member, replaces } of nodes.all) {
     if (replaces === undefined) continue;
-    // The earlier launcher may have exited before it had deleted the old node's directory.
+    // Delete the replaced node's directory, in case the earlier `raftally cluster` exited before doing so.
     const left = join(data, replaces);
     void rm(left, { recursive: true, force: true }).catch((error: unknown) => {
       print(`${left}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);

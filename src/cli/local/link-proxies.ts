@@ -54,7 +54,10 @@ class LinkProxy {
     return this.#cut;
   }
 
-  /** Cutting closes the open connections and blocks new ones. Setting this to false allows connections again. */
+  /**
+   * Setting this to true simulates a network partition: it closes the open connections and refuses new ones. Setting it
+   * to false allows connections again.
+   */
   set isCut(cut: boolean) {
     this.#cut = cut;
     if (cut) this.#breakAll();
@@ -139,7 +142,7 @@ export class LinkProxies {
     return pairs.length === 0 ? undefined : pairs.join(",");
   }
 
-  /** Cuts exactly the given links, and heals all others. */
+  /** Blocks exactly the given links, and restores all other links. */
   cut(ways: readonly Direction[]): void {
     const names = new Set(ways.map(nameOf));
     for (const proxy of this.#proxies.values()) {

@@ -23,7 +23,7 @@ export interface LocalNode {
 interface LocalNodesOptions {
   readonly plan: ClusterPlan;
   readonly values: Pick<ServeValues, "data" | "writes" | "badges" | "allowOrigin" | "rateLimit">;
-  /** Prints a line on the launcher's terminal. */
+  /** Prints a line on the terminal of `raftally cluster`. */
   readonly print: (line: string) => void;
   /** Returns advice on how to replace node `id` after it has lost its data, as a clause for an error message. */
   readonly lostAdvice: (id: string) => string;
@@ -56,7 +56,7 @@ export class LocalNodes {
     return this.#plan;
   }
 
-  /** The operator token, which gives the launcher all permissions even if the cluster requires tokens. */
+  /** The operator token, which is derived from the cluster secret and has all permissions. */
   get token(): string {
     return operatorToken(this.#plan.secret);
   }
@@ -169,7 +169,8 @@ export class LocalNodes {
       secret,
       logPath: join(data, `${id}.log`),
       print: (line) => print(this.explain(id, line)),
-      // Bootstrap only until the node has responded once. After that, an empty directory means lost data.
+      // `firstArgs` are passed only until the node has responded once. After that, an empty data directory means lost
+      // data, and the node must not bootstrap a new cluster.
       firstArgs: founding ? bootstrapArgs(members.length) : [],
       args: [
         ...["--id", id, "--cluster-id", clusterId],
@@ -180,7 +181,8 @@ export class LocalNodes {
         ...(badges ? ["--badges"] : []),
         ...(allowOrigin === undefined ? [] : ["--allow-origin", allowOrigin.join(",")]),
         ...(rateLimit === undefined ? [] : ["--rate-limit", formatRate(rateLimit)]),
-        // After Ctrl-C the launcher kills the nodes in 2.2 s (`KILL_AFTER_MS`), so --stop-timeout must be shorter.
+        // After Ctrl-C, `raftally cluster` kills any node that is still running after 2.2 s (`KILL_AFTER_MS`), so
+        // --stop-timeout must be shorter than that.
         ...["--stop-timeout", "2s", "--log-format", "text"],
       ],
       ...(env === undefined ? {} : { env }),

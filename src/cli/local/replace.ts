@@ -1,4 +1,7 @@
-/** Replaces a wiped node with a fresh one: joins the new node to the cluster, and gives it the old node's vote. */
+/**
+ * Completes `raftally local wipe`: adds a new node to the cluster, and makes it a voter in place of the node whose data
+ * was deleted.
+ */
 
 import { readdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,13 +24,16 @@ const POLL_MS = 250;
 
 interface Replacing {
   readonly nodes: LocalNodes;
-  /** Aborted when the launcher stops. */
+  /** Aborted when `raftally cluster` stops. */
   readonly signal: AbortSignal;
-  /** Prints a line on the launcher's terminal. */
+  /** Prints a line on the terminal of `raftally cluster`. */
   readonly print: (line: string) => void;
 }
 
-/** Gives the vote of `old` to `by`, retrying for as long as it takes. Rejects only because of a bug. */
+/**
+ * Makes node `by` a voter in place of node `old`, retrying for as long as it takes. The promise rejects only if there
+ * is a bug.
+ */
 export async function replaceNode(
   { nodes, signal, print }: Replacing,
   old: string,
@@ -81,8 +87,8 @@ async function completeReplacement(replacement: Replacement): Promise<boolean> {
       if (typeof step !== "string") await client.change(step, { timeoutMs: CHANGE_MS, signal });
     } catch (error) {
       if (signal.aborted) return false;
-      // A client error means that the response was lost, another change is in progress, or there is no leader. The next
-      // poll of the member list shows whether the change took effect.
+      // Retry after a `RaftallyError`, which means that the response was lost, another change is in progress, or there
+      // is no leader. The next poll of the member list shows whether the change took effect.
       if (!(error instanceof RaftallyError)) throw error;
       reportProgress(`waiting: ${error.message}`);
     }
@@ -108,8 +114,8 @@ function nextStep(
 }
 
 /**
- * Returns why node `old` must not be wiped now, or undefined if it may be. The other nodes must form a majority, both
- * to keep all data and to admit the new node.
+ * Returns why the data of node `old` must not be deleted now, or undefined if deleting it is safe. The other nodes must
+ * form a majority, both to keep all data and to admit the replacement node.
  */
 export async function wipeProblem(nodes: LocalNodes, old: string): Promise<string | undefined> {
   const members = await fetchMembers(nodes);
@@ -128,8 +134,8 @@ export async function wipeProblem(nodes: LocalNodes, old: string): Promise<strin
 }
 
 /**
- * Whether a member is up. The state of its process is checked too, because the launcher knows sooner than the leader
- * that a node is paused or down.
+ * Whether a member is up. Besides the leader's report (`reachable`), this checks the member's child process, because
+ * the leader takes a while to notice that a node is paused or down.
  */
 function isUp(nodes: LocalNodes, { id, reachable }: MemberView): boolean {
   const own = nodes.find(id)?.node.child;

@@ -1,5 +1,6 @@
 /**
- * The commands that send requests to the launcher of a local cluster: `raftally local` and `raftally rolling-restart`.
+ * `raftally local` and `raftally rolling-restart`. Both send requests to the launcher, the `raftally cluster` process
+ * that runs the nodes of a local cluster.
  */
 
 import { type IncomingMessage, request } from "node:http";
@@ -16,14 +17,17 @@ import { type Endpoint, notRunning, readControlFile } from "./control-file.ts";
 import type { RestartLine } from "./control-server.ts";
 
 /**
- * The timeout for the launcher's response. It is long because a wipe kills a node and deletes the node's data before
- * the launcher responds, and the machine may be busy.
+ * The timeout for a response from the `raftally cluster` process. It is long because `raftally local wipe` is answered
+ * only after a node has been killed and its data deleted, and the machine may be busy.
  */
 const RESPONSE_MS = 60_000;
 
 type LocalArguments = Parsed<{ readonly data: string; readonly json: boolean }>;
 
-/** Runs until the launcher has restarted every node, or has reported why it cannot. */
+/**
+ * Asks the running `raftally cluster` process to restart every node, and waits until it has finished or has reported
+ * why it cannot.
+ */
 export async function rollingRestart(
   { values }: Parsed<{ readonly data: string }>,
   { out, error }: Terminal,

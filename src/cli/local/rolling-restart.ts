@@ -52,7 +52,7 @@ export async function restartAll(options: RollingRestart): Promise<string | unde
   const rolling = { ...options, nodes: members(options.nodes, before.statuses, print) };
   let left = rolling.nodes;
   const count = left.length;
-  // The cluster size includes members that this launcher did not start.
+  // Count all members of the cluster, including nodes that this `raftally cluster` process did not start.
   const size = memberIds(before.statuses).size;
   if (size < 3) print(`A cluster of ${size} cannot spare a node: requests wait while each restarts.`);
   while (left.length > 0) {
@@ -98,8 +98,8 @@ async function restartOne(
 }
 
 /**
- * The nodes to restart. Skips nodes that were removed from the cluster, and reports members that this launcher does not
- * run.
+ * Returns the nodes to restart, leaving out those that were removed from the cluster. Also prints a note about each
+ * member that this process did not start and so cannot restart.
  */
 function members(
   nodes: readonly Restartable[],
@@ -140,7 +140,8 @@ async function settled(
     if (problem === undefined || signal.aborted) return seen;
     const states = seen.silent.map(({ child }) => child.state);
     if (states.includes("gone") || states.includes("paused")) return seen;
-    // Do not time out while a node is starting or stopped: the launcher will either restart it or mark it as "gone".
+    // Do not time out while a node is starting or stopped: `ChildNode` will either restart the node or give up and set
+    // its state to "gone".
     const isStarting = states.includes("starting") || states.includes("stopped");
     if (isStarting || lacking !== before) since = performance.now();
     before = lacking;
@@ -163,7 +164,9 @@ function behind(id: string): (seen: Survey) => string | undefined {
   };
 }
 
-/** Polls the cluster repeatedly during one wait. */
+/**
+ * Polls the cluster's nodes while a rolling restart waits for them, and periodically prints the reason for the wait.
+ */
 class Poller {
   readonly #rolling: RollingRestart;
   #pollMs = POLL_TIMEOUT_MS;
@@ -195,7 +198,7 @@ class Poller {
 interface Survey {
   /** Why no node may be stopped now; undefined if the cluster is healthy. */
   readonly problem: string | undefined;
-  /** The launcher's nodes that are members and did not respond. */
+  /** The cluster members that this process started and that did not respond. */
   readonly silent: readonly Restartable[];
   readonly statuses: readonly PolledStatus[];
   readonly leader: PolledStatus | undefined;
@@ -211,7 +214,7 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
   const answers = options.flatMap(({ url, status }) => (status === undefined ? [] : [{ url, status }]));
   const statuses = answers.map(({ status }) => status);
   const known = memberIds(statuses);
-  // Ignore a silent node that is no longer a member, because a removed node is allowed to be down.
+  // Ignore an unresponsive node that is no longer a member, because a removed node is allowed to be down.
   const counts = (id: string | undefined): boolean => id === undefined || known.size === 0 || known.has(id);
   const missing = options.flatMap(({ url, status, reason }) => {
     const node = nodes.find(({ member }) => member.api === url);
@@ -223,7 +226,8 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
   const guide = bestInformed(statuses);
   const health = judgeHealth(observe(answers, guide?.members ?? []), guide);
   const leaderless = health.state === "led" ? undefined : "No node leads a majority.";
-  // A newly added voter may not have been polled, because it appears in the configuration before its URL is known.
+  // Look for a voter from which there is no status. A newly added voter can appear in the configuration before its URL
+  // is known, and is then not polled.
   const unseen = guide?.voters.find((id) => !statuses.some((status) => status.id === id));
   const unknown = unseen === undefined ? undefined : `${unseen} has a vote and does not answer.`;
   const problem = [...silence, ...unready, leaderless, unknown].find((sentence) => sentence !== undefined);
