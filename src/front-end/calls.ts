@@ -60,7 +60,7 @@ export interface FrontEndSettings {
   readonly reportsRequests: boolean;
 }
 
-/** A backup that the main thread holds until it is released. */
+/** A backup whose file the main thread keeps until the front-end thread calls `release` with this `id`. */
 interface HeldBackup extends Omit<Backup, "release"> {
   readonly id: number;
 }
@@ -128,9 +128,9 @@ export interface FrontEndCalls {
 }
 
 /**
- * The result of a batch of writes, packed for sending between threads. The most common batch contains only runs
- * (identical adds to one counter, merged) that all succeeded. For speed, its result is sent as a flat array: the first
- * value and revision of each run.
+ * The result of a batch of writes, packed for sending between threads. Identical adds to one counter are merged into
+ * one item, called a run, and most batches contain only runs that succeeded. For speed, the result of such a batch is
+ * sent as a flat array, with the value and the revision after the first add of each run.
  */
 export type PackedResult =
   | Exclude<BundleResult, { readonly kind: "applied" }>

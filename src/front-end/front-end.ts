@@ -27,8 +27,8 @@ export interface FrontEndOptions
 /** Callbacks for events in the front end. They run in the main thread. */
 interface FrontEndHooks {
   /**
-   * Called for an unexpected error while serving a request or while listening. `requestId` is set only in the first
-   * case.
+   * Called for an unexpected error while serving a request or while listening on a port. `requestId` is set only for an
+   * error in a request.
    */
   readonly onError: (error: Error, requestId?: string) => void;
   /** An invariant was violated, or a front-end thread exited unexpectedly. The process must stop. */

@@ -86,7 +86,7 @@ function remoteWrites(
 
 function remoteRead(node: Link<NodeCalls>): NodeService["read"] {
   // Add the batched reads to the next message to the main thread. All reads in one message are served from the same
-  // state, which watches rely on.
+  // state, and the API's watch streams rely on that to get a consistent result from several reads.
   const withNextMessage = (send: () => void): void => node.beforeFlush(send);
   const gets = {
     linearizable: new GetBatcher((query) => node.call("read", query, "linearizable"), withNextMessage),

@@ -60,7 +60,8 @@ export class CatchUp {
       this.#tracks.set(id, track);
       const ahead = snapshot === undefined ? 0 : Math.max(0, snapshot.index - match) * snapshot.share;
       track.points = track.points.filter(({ atMs }) => nowMs - atMs <= WINDOW_MS);
-      // After a snapshot transfer, `match` is outdated until the learner's next response, so keep the last position.
+      // Do not let the position move backwards: after a snapshot transfer, `match` is outdated until the learner's next
+      // response.
       const reached = snapshot === undefined ? (track.points.at(-1)?.position ?? 0) : 0;
       track.points.push({ atMs: nowMs, position: Math.max(match + ahead, reached) });
       track.last = last;

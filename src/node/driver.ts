@@ -52,8 +52,8 @@ export interface DriverOptions {
   /** The length of a tick, in ms. */
   readonly tickMs: number;
   /**
-   * Called when the cluster version is above `FIRST_VERSION`. Resolves once the data directory has recorded the
-   * version.
+   * Called when the cluster has been upgraded beyond `FIRST_VERSION`, the oldest cluster version. Resolves once the new
+   * version is recorded in the data directory.
    */
   readonly onLaterVersion: (version: number) => Promise<void>;
   readonly telemetry: Telemetry;
@@ -85,10 +85,14 @@ const LEAVE_MS_MAX = 2_000;
  * deferred to later ticks is done by then.
  */
 const IDLE_AFTER_MS = 100;
-/** An idle node may wake up this many ticks late without concluding that its process was paused. */
+/**
+ * An idle node's timer may fire this many ticks late without any tick being dropped. After a longer delay, the node may
+ * assume that its process was paused.
+ */
 const LATE_TICKS = 2;
 /**
- * Timers can fire up to 1 ms early, because Node.js rounds the current time down. This margin is added to each timeout.
+ * This many ms are added to each timeout. Timers can fire up to 1 ms early, because Node.js rounds the current time
+ * down.
  */
 const EARLY_MS = 1;
 
@@ -106,27 +110,35 @@ export class NodeDriver {
   readonly #periodic: readonly ((nowMs: number) => void)[];
   /** The protocol version of each peer whose link is up. */
   readonly #reachable: Map<NodeId, number> = new Map();
-  /** The peers to which this node has sent its wall clock in reply to theirs, since their link last came up. */
+  /** The peers whose first clock packet on the current link has been answered with this node's own wall clock. */
   readonly #clockReplied: Set<NodeId> = new Set();
   /** Which compacted entries the store was last told to keep on disk. */
   #retention: LogRetention | undefined;
   #totals: Totals;
-  /** The latest digest of this node's own state. */
+  /** The latest digest (hash) of this node's state. It is sent to each peer that connects. */
   #latestDigest: StateDigest | undefined;
   #timer: NodeJS.Timeout | undefined;
   #tickedMs = performance.now();
-  /** When the last event happened that was not routine (see `isRoutine`). */
+  /**
+   * When the driver last handled an event other than a tick, a heartbeat or similar background traffic (see
+   * `isRoutine`).
+   */
   #workedMs = performance.now();
-  /** While idle, the driver sleeps through several ticks and then feeds them together. */
+  /**
+   * Whether the node is idle. The driver then sleeps through several ticks, and passes them to the reducer together.
+   */
   #isIdle = false;
-  /** When the next ticks are due to be fed. */
+  /** When the next ticks must be passed to the reducer. */
   #untilMs = 0;
   #firesMs = 0;
   #drainScheduled = false;
   #closed = false;
   /** When this node learnt that it was removed. */
   #removedMs: number | undefined;
-  /** Set while the node is draining. Calling it resolves the promise of {@link drain}. */
+  /**
+   * Set while the node is finishing its pending requests before a shutdown. Calling the function ends the wait in
+   * {@link drain}.
+   */
   #endDrain: (() => void) | undefined;
 
   constructor(options: DriverOptions) {
@@ -297,8 +309,8 @@ export class NodeDriver {
   }
 
   /**
-   * Tells the store which compacted entries to keep for lagging peers. Their size limit is capped at the free disk
-   * space.
+   * Tells the store which compacted entries to keep on disk for lagging peers. The size limit for those entries is
+   * capped at the free disk space.
    */
   #retain(): void {
     const wanted = this.#reducer.retention;
@@ -396,8 +408,9 @@ export class NodeDriver {
   }
 
   /**
-   * Feeds the ticks that are due. Up to `catchUpTicks` missed ticks are made up for, as on a busy machine. Further
-   * ticks missed in a long pause are dropped, so that the node does not wrongly conclude that its peers were silent.
+   * Passes the ticks that are due to the reducer. Up to `catchUpTicks` missed ticks are delivered late, which covers a
+   * busy machine. Any further ticks that were missed in a long pause are dropped, so that the node does not wrongly
+   * conclude that its peers were silent.
    */
   #tick(): void {
     if (this.#closed) return;
@@ -414,8 +427,9 @@ export class NodeDriver {
   }
 
   /**
-   * Feeds the ticks that an idle node has slept through, so that the reducer sees them before the incoming event. Does
-   * nothing if the tick timer is overdue, because more messages may be waiting to be read first.
+   * Passes the ticks that an idle node has slept through to the reducer, before an incoming event is handled. Does
+   * nothing if the tick timer is overdue: heartbeats may then be waiting in the sockets, and must be read before the
+   * ticks count their sender as silent.
    */
   #tickIfIdle(): void {
     if (this.#isIdle && performance.now() < this.#untilMs) this.#tick();
@@ -464,7 +478,8 @@ export class NodeDriver {
   }
 
   /**
-   * Accepts a snapshot only if it is new and from the current leader. A delayed offer must not abort a valid transfer.
+   * Accepts an offered snapshot only if it comes from the current leader and is beyond this node's commit index.
+   * Otherwise a delayed offer could abort a valid transfer.
    */
   #offered(from: NodeId, offer: SnapshotOffer): void {
     const { leader, committed } = this.#reducer.status();

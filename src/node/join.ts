@@ -120,7 +120,7 @@ interface JoinHandlerOptions {
 /** How long a joining node should wait before it retries, in ms. */
 const RETRY_MS = 1_000;
 
-/** Handles the requests of nodes that want to join. A retried request gets the same reply. */
+/** Handles the requests of nodes that want to join. A retried request gets the same reply as the original request. */
 export class JoinHandler {
   readonly #options: JoinHandlerOptions;
 
@@ -143,8 +143,9 @@ export class JoinHandler {
   }
 
   /**
-   * Returns the reply to a join request if the committed configuration already determines it. Any member may reply in
-   * that case, because a committed configuration cannot be rolled back.
+   * Returns the reply to a join request if the committed configuration alone determines that reply, for example because
+   * the node is already a member. Even a follower may send such a reply, because a committed configuration cannot be
+   * rolled back.
    */
   #replyFromCommitted({ id, incarnation, clusterId }: JoinRequest): JoinReply | undefined {
     const { clusterId: own } = this.#options;

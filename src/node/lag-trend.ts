@@ -28,8 +28,8 @@ export class LagTrend {
   }
 
   sample({ entries, isBehind, term, isLoading }: LagSample, nowMs: number): void {
-    // Reset the history once the node has caught up, or when the term changes. A new leader has kept no compacted
-    // entries for this node, so needing one more snapshot is normal.
+    // Reset the history once the node has caught up, or when the term changes. A new leader has not kept the compacted
+    // entries that this node lacks, so one more snapshot after an election does not indicate a problem.
     if (!isBehind || term !== this.#term) {
       this.#term = term;
       this.#snapshots = 0;

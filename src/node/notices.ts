@@ -23,8 +23,8 @@ export class NoticeFilter {
   readonly #written: Map<string, { readonly sinceMs: number; times: number }> = new Map();
 
   /**
-   * Returns the notice to log, or undefined if it is suppressed. Changes of role or leader always pass, because
-   * `TraceFilter` has already filtered them.
+   * Returns the notice to log, or undefined if it is suppressed. Notices with a `term` report a change of role or
+   * leader, and always pass because `TraceFilter` has already removed their repeats.
    * @param nowMs - the time on a monotonic clock.
    */
   filter(notice: NodeNotice, nowMs: number): NodeNotice | undefined {
@@ -41,7 +41,8 @@ export class NoticeFilter {
     }
     const more = Math.max(0, (seen?.times ?? 0) - REPEATS_MAX);
     this.#written.delete(line);
-    // A notice that was suppressed in the previous `WINDOW_MS` window is logged only once in the new window.
+    // If the notice was suppressed in the previous window, start its count at the limit, so that it is logged only once
+    // in the new window.
     this.#written.set(line, { sinceMs: nowMs, times: more > 0 ? REPEATS_MAX : 1 });
     for (const oldest of this.#written.keys()) {
       if (this.#written.size <= REMEMBERED_MAX) break;

@@ -24,11 +24,14 @@ export interface JoinSettings {
 }
 
 export interface NodeOptions extends NodeInfo {
-  /** Makes a node with an empty data directory join a running cluster. On later starts only `as: "voter"` matters. */
+  /**
+   * Makes a node with an empty data directory join a running cluster. On later starts the option has only one effect:
+   * with `as: "voter"`, a learner keeps asking to be promoted.
+   */
   readonly join?: JoinSettings;
   /**
-   * On the first start of a new cluster, how many ms to listen for members of an existing cluster with the same cluster
-   * ID. The default of 0 is safe if the cluster ID is newly generated and random.
+   * On the first start of a new cluster, the node listens for this many ms in case a cluster with the same ID already
+   * exists. The default of 0 is safe if the cluster ID is newly generated and random.
    */
   readonly bootstrapMs?: number;
   /** As leader, this node removes members that have been silent for this many ms. By default it never does. */

@@ -28,9 +28,15 @@ interface PeersOptions {
    * addresses.
    */
   readonly hints: ReadonlyMap<NodeId, string>;
-  /** Called for each configuration change while the committed cluster version is above `FIRST_VERSION`. */
+  /**
+   * Called for each configuration change once the cluster has been upgraded beyond `FIRST_VERSION`, the oldest cluster
+   * version.
+   */
   readonly onLaterVersion: (version: number) => void;
-  /** Called instead of sending an announcement when this node is itself the leader. */
+  /**
+   * Receives this node's announcement of its addresses when this node is itself the leader, so that there is no peer to
+   * send the announcement to.
+   */
   readonly onOwnAnnouncement: (member: Member) => void;
 }
 
@@ -132,7 +138,8 @@ export function wantedPeers(
 
 /**
  * Whether this node is the only voter in both the current and the committed configuration, so that it can serve
- * requests alone. This is also true of a node that was wiped and then bootstrapped its cluster a second time.
+ * requests alone. A node that was wiped and then bootstrapped its cluster a second time also sees itself as the only
+ * voter.
  */
 export function isOnlyVoter(
   { configuration, committedConfiguration }: Configurations,

@@ -54,7 +54,10 @@ interface Running extends TelemetryParts {
   readonly own: Member;
 }
 
-/** A backup waits for the acknowledged writes to be applied for at most this many read timeouts. */
+/**
+ * A backup uses a read to wait until all acknowledged writes are applied. It gives up after this many of those reads
+ * have timed out.
+ */
 const BACKUP_READS = 10;
 
 export class LocalService implements NodeService, NodeView {
@@ -98,8 +101,8 @@ export class LocalService implements NodeService, NodeView {
   }
 
   read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {
-    // A new node that has not caught up may not have the cluster's access settings yet. Do not serve its empty
-    // settings, which would allow every client to do everything.
+    // A new node that has not caught up may not have the cluster's access settings yet. Do not serve the node's empty
+    // settings, because they would allow every client to do everything.
     if (query.kind === "settings" && consistency === "stale" && this.#lacksSettings()) {
       // A new cluster is about to elect its first leader. Wait for the election with a linearizable read instead of
       // refusing.
@@ -180,8 +183,8 @@ export class LocalService implements NodeService, NodeView {
   }
 
   /**
-   * Builds the `ClusterView` directly. This runs for every batch of Raft events, so calling `status()` would cost too
-   * much.
+   * Builds the `ClusterView` from the reducer's fields. This method runs for every batch of Raft events, so deriving
+   * the view from the full `status()` would cost too much.
    */
   #clusterView(): ClusterView {
     if (this.#running === undefined) return { ...this.#startingStatus(), isLeader: false };
@@ -408,7 +411,7 @@ function catchUpCheck(problem: string | undefined): Check {
 
 /** A node is not ready if its oldest log write has been waiting for the disk for more than this many ms. */
 const HANGING_MS = 1_000;
-/** With fewer free bytes than this, one of the next writes is likely to fail. */
+/** The disk check fails with fewer free bytes than this, because one of the next writes is then likely to fail. */
 const FREE_BYTES_MIN = 4_194_304;
 
 /** The disk that holds the data directory. */

@@ -119,8 +119,9 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Reports a failed transfer after a pause, so that the next attempt does not follow immediately. Attempts that fail
-   * at different offsets indicate a network problem, so they do not count as evidence of a damaged file.
+   * Reports a failed transfer after a pause, so that the next attempt does not follow immediately. Also counts the
+   * failures that suggest a damaged file (`fruitless`). Attempts that fail at different offsets are not counted,
+   * because they indicate a network problem.
    */
   #failed(to: NodeId, { meta, bytes }: SnapshotOffer, sentBytes: number): void {
     const last = this.#failures.get(to);
@@ -172,8 +173,8 @@ export class SnapshotTransfers {
   offered(from: NodeId, offer: SnapshotOffer): void {
     const current = this.#fetching;
     if (current !== undefined) {
-      // An offer from a different node comes from a later leader. That offer always replaces the running transfer,
-      // because the earlier leader may be gone.
+      // `ahead` is how much newer the snapshot being fetched is than the offered snapshot. An offer from a different
+      // node comes from a later leader, so it always counts as newer (-1): the earlier leader may be gone.
       const ahead = current.from === from ? current.offer.meta.index - offer.meta.index : -1;
       // The same snapshot was offered again after a reconnect. The result of the running fetch covers both offers.
       if (ahead === 0) return;

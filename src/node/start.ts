@@ -213,8 +213,9 @@ class Start {
   }
 
   /**
-   * Returns the peers from the log's configuration, or from the data directory if the log has none. `met` is false for
-   * a member whose addition could still be rolled back.
+   * Returns the peers from the log's configuration, or from the data directory if the log has no configuration. `met`
+   * is false for a member whose addition could still be rolled back, so that the transport allows its data directory ID
+   * (incarnation) to change.
    */
   #peersAtStart(reducer: NodeReducer): readonly Peer[] {
     const certain = [...reducer.committedConfiguration.members, ...this.#directory.identity.members];
@@ -258,8 +259,8 @@ class Start {
 
   #receive(from: NodeId, packet: Packet): void {
     if (this.#driver !== undefined) this.#driver.receive(from, packet);
-    // The driver has not started yet. Raft messages can be dropped, because Raft resends them. A state digest is sent
-    // only once per link, so it must be kept.
+    // The driver has not started yet. Raft messages can be dropped, because Raft resends them. A peer sends its latest
+    // state digest (hash) only once per link, so keep the digest for the driver.
     else if (packet.kind === "digest") this.#earlyDigests.set(from, packet);
   }
 

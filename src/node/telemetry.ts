@@ -124,7 +124,7 @@ export class Telemetry implements TelemetrySource {
   #digests: readonly StateDigest[] = [];
   #role = "follower";
   #term = 0;
-  /** The ID and term of the last known leader, joined by a space. */
+  /** The ID and term of the last known leader, joined by a space. Used to count leader changes. */
   #leadership = "";
   #hasLeader = false;
   /** When this node lost its leader; undefined while it knows one. */
@@ -167,7 +167,7 @@ export class Telemetry implements TelemetrySource {
     return this.#parts === undefined ? undefined : { term: this.#term, role: this.#role };
   }
 
-  // Methods for scrapes and subscribers.
+  // The following methods serve metrics scrapes and event subscribers.
 
   async measures(): Promise<NodeMeasures> {
     const diskBytes = (await this.#parts?.store.diskBytes()) ?? 0;
@@ -223,7 +223,8 @@ export class Telemetry implements TelemetrySource {
   }
 
   /**
-   * Returns the kept events after `afterSeq`, oldest first, and the sequence number of the oldest event that is kept.
+   * Returns the stored events after sequence number `afterSeq`, oldest first. `first` is the sequence number of the
+   * oldest event that is still stored.
    */
   events(afterSeq: number): { readonly events: readonly ClusterEvent[]; readonly first: number } {
     const first = this.#events[0]?.seq ?? this.#seq + 1;
@@ -379,7 +380,8 @@ export class Telemetry implements TelemetrySource {
       this.#term = event.term;
       this.#trackLeader(event.leader);
     } else if (event.kind === "configuration") {
-      // Raft emits no `role` event when a promoted learner becomes a follower.
+      // Reread the role, because Raft emits no `role` event when a configuration change promotes this node from learner
+      // to follower.
       this.#role = this.#parts?.reducer.status().role ?? this.#role;
     }
   }

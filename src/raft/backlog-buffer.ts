@@ -8,8 +8,8 @@ import { sliceByBytes } from "./log.ts";
 import { chainHash, type Entry, type Index, type SnapshotMeta } from "./types.ts";
 
 /**
- * An entry's index, term and chain hash, without its contents. An append message needs no more than this to identify
- * the entry that precedes its own entries.
+ * An entry's index, term and chain hash, without its contents. These fields are all that an append message needs in
+ * order to identify the preceding entry.
  */
 export type Position = Pick<SnapshotMeta, "index" | "term" | "chain">;
 

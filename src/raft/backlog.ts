@@ -9,7 +9,8 @@ import type { Leader, State } from "./state.ts";
 import { before, type Index, minIndex, type NodeId, next } from "./types.ts";
 
 /**
- * Keeps the entries after `position` on disk for a peer, even once compacted. Does nothing if `retainedBytesMax` is 0.
+ * Keeps the entries after `position` on disk for a peer, even after the log is compacted. Does nothing if
+ * `retainedBytesMax` is 0.
  */
 export function retainAfter(state: State, role: Leader, peer: NodeId, position: Position): void {
   if (state.settings.retainedBytesMax > 0) role.backlogs.set(peer, new Backlog(position));

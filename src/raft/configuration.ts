@@ -78,8 +78,8 @@ export function majority(size: number): number {
 type VoteTally = "won" | "lost" | "pending";
 
 /**
- * Returns the result of an election, given the votes so far. The election is lost as soon as a majority of the voters,
- * or of the outgoing voters, is out of reach.
+ * Returns the result of an election, given the votes so far. The election is lost as soon as the candidate can no
+ * longer win a majority of the voters, or a majority of the outgoing voters.
  */
 export function tally(configuration: Configuration, votes: ReadonlyMap<NodeId, boolean>): VoteTally {
   if (isQuorum(configuration, (id) => votes.get(id) === true)) return "won";

@@ -30,15 +30,18 @@ interface Outstanding {
 
 /**
  * Turns changes in memory into numbered disk writes, and tracks which writes are durable. Writes become durable in
- * order (P1).
+ * order (rule P1 in DESIGN.md).
  *
  * An index counts as durable only when the write that contains its current entry has completed. An older write proves
- * nothing if its entries have since been truncated and replaced (T20).
+ * nothing if its entries have since been truncated and replaced (known bug T20 in test/raft/bugs.ts).
  */
 export class DurabilityTracker {
   #seq = 0;
   #persisted = 0;
-  /** The value of `#persisted` when {@link giveUp} was last called. */
+  /**
+   * The value of `#persisted` when {@link giveUp} declared the disk stalled. The disk counts as stalled until
+   * `#persisted` advances.
+   */
   #givenUp: number | undefined;
   #outstanding: Outstanding[] = [];
   /** The term, vote and commit index that were most recently put into a write. */
@@ -133,8 +136,8 @@ export class DurabilityTracker {
     this.#truncateFrom = undefined;
     this.#compact = undefined;
     this.#emitted = meta.index;
-    // No part of the new log is durable until the write that installs the snapshot completes. This holds even for
-    // indexes that were durable in the old log.
+    // Lower the durable index: no part of the new log is durable until the write that installs the snapshot completes.
+    // This is true even of indexes that were durable in the old log.
     this.#durable = minIndex(this.#durable, before(meta.index));
     for (const write of this.#outstanding) write.through = undefined;
   }
@@ -156,7 +159,8 @@ export class DurabilityTracker {
     const voteChanged = state.term !== this.#written.term || state.vote !== this.#written.vote;
     const other = append.length > 0 || this.#truncateFrom !== undefined || this.#install !== undefined;
     if (!voteChanged && !other && this.#compact === undefined) return undefined;
-    // A new commit index alone never triggers a write. The commit index is stored only along with other changes (P8).
+    // A new commit index alone never triggers a write. The commit index is stored only along with other changes (rule
+    // P8 in DESIGN.md).
     const hardState = { term: state.term, vote: state.vote, commit: log.committed };
     const withHardState = voteChanged || hardState.commit !== this.#written.commit;
     const write: LogWrite = {
@@ -188,7 +192,9 @@ export class DurabilityTracker {
     this.#compact = undefined;
   }
 
-  /** All writes up to `seq` are durable. Duplicate and delayed calls are ignored (T19). */
+  /**
+   * All writes up to `seq` are durable. Duplicate and delayed calls are ignored (known bug T19 in test/raft/bugs.ts).
+   */
   persisted(seq: number): void {
     assert(seq <= this.#seq, "durability: only a write that was issued can be durable");
     if (seq <= this.#persisted) return;
@@ -213,7 +219,7 @@ export class DurabilityTracker {
 }
 
 /**
- * Holds each outgoing message until the state that it reports is durable (P2 to P5):
+ * Holds each outgoing message until the state that it reports is durable (rules P2 to P5 in DESIGN.md):
  *
  * | message                        | is sent when                                                 |
  * |--------------------------------|--------------------------------------------------------------|
@@ -261,7 +267,7 @@ function requiredSeq(message: Message, durability: DurabilityTracker): number {
       if (message.ok && message.match > durability.durable) return durability.latestSeq;
       return durability.hardStateSeq;
     default:
-      // This includes a granted vote: the vote is stored by the write numbered `hardStateSeq`.
+      // This case includes a granted vote, because the write numbered `hardStateSeq` stores both term and vote.
       return durability.hardStateSeq;
   }
 }

@@ -22,19 +22,20 @@ import {
 import { type MessageOf, type NodeId, type Term, term } from "./types.ts";
 
 /**
- * A candidate is assumed to have written its own vote to disk within this many election timeouts. `raftally doctor`
- * checks this assumption against the disk's latency (`timeoutAdvice`).
+ * After granting a pre-vote, a node withholds pre-votes from other candidates for this many election timeouts. The
+ * first candidate is assumed to have written its own vote to disk by then. `raftally doctor` checks this assumption
+ * against the disk's latency (`timeoutAdvice`).
  */
 const SUPPORT_TIMEOUTS = 4;
 /**
- * Once a voter has refused, a candidate sends at most this many rounds of vote requests in one term. The voters that
- * have not responded by then may be dead.
+ * Once a voter has refused, a candidate sends at most this many rounds of vote requests in one term. It then starts a
+ * new election, because the voters that have not responded may be dead.
  */
 const ROUNDS_MAX = 3;
 
 /**
- * Whether this node may campaign. It must be a voter in the current or the committed configuration
- * (R4), must not be installing a snapshot, and must have a working disk.
+ * Whether this node may campaign. It must be a voter in the current or the committed configuration (rule R4 in
+ * DESIGN.md), must not be installing a snapshot, and must have a working disk.
  */
 export function mayCampaign(state: State): boolean {
   const { log, durability, self } = state;
@@ -84,14 +85,15 @@ function requestPreVote(state: State, to: NodeId): void {
 /**
  * Handles a pre-vote request, without changing the term, vote or timer and without writing to disk. While this node has
  * a live leader, it ignores requests from all other nodes. A request from the leader itself is handled, because the
- * leader may have stepped down (T09).
+ * leader may have stepped down (known bug T09 in test/raft/bugs.ts).
  */
 export function handleRequestPreVote(state: State, message: MessageOf<"requestPreVote">): void {
   const leader = leaderOf(state);
   if (hasLiveLeader(state) && leader !== message.from && message.term >= state.term) return;
   const granted = message.term > state.term && isUpToDate(message.last, state.log.last);
   if (granted && !mayGrantPreVote(state, message)) return;
-  // A refusal carries our own term, so that a sender with an older term learns of it (T08).
+  // A refusal carries our own term, so that a sender with an older term learns of it (known bug T08 in
+  // test/raft/bugs.ts).
   const responseTerm = granted ? message.term : state.term;
   sendInTerm(state, message.from, { term: responseTerm, body: { kind: "preVoteResponse", granted } });
 }
@@ -102,25 +104,26 @@ function mayGrantPreVote(state: State, message: MessageOf<"requestPreVote">): bo
 }
 
 /**
- * Whether the vote that this node is still writing to disk could decide the election of the current term. A vote for
- * the sender of the pre-vote request cannot, because that sender has given up on the current term.
+ * Whether this node is still writing a vote to disk that could decide the current term's election. If so, a pre-vote
+ * for the next term is premature. The exception is a vote for the node that now requests the pre-vote, because that
+ * node has given up on the current term.
  */
 function mayBeDecided(state: State, { from, term: asked }: MessageOf<"requestPreVote">): boolean {
   return asked === state.term + 1 && from !== state.vote && isRecordingVote(state);
 }
 
 /**
- * Whether this node is also a pre-candidate and takes precedence over the sender. Two nodes often
- * time out together, and if each granted the other's pre-vote, both would campaign and split the
- * vote. So the node with the shorter log, or with equal logs the higher id, yields until its next
- * round.
+ * Whether this node is also a pre-candidate and takes precedence over the sender. Two nodes often time out together,
+ * and if each granted the other's pre-vote, both would campaign and split the vote. The node with the shorter log
+ * therefore yields until its next round. If the logs are equal, the node with the higher id yields.
  */
 function takesPrecedence(state: State, { from, term: asked, last }: MessageOf<"requestPreVote">): boolean {
   const { role, self, log } = state;
   if (role.kind !== "preCandidate") return false;
   const isFirst = asked === state.term + 1 && isUpToDate(log.last, last) && self < from;
   if (isFirst && !role.hasYielded && !role.votes.has(from)) {
-    // Ask again: the sender may have ignored the first request because it still had a leader then.
+    // Request the sender's pre-vote again. The sender may have ignored this node's first request, because the sender
+    // still had a leader then.
     requestPreVote(state, from);
     return true;
   }
@@ -168,8 +171,8 @@ function countPreVote(state: State, from: NodeId, granted: boolean): void {
 }
 
 /**
- * Enters the next term and votes for this node. The vote requests are sent once the vote and the
- * whole log are durable (P3).
+ * Enters the next term and votes for this node. The vote requests are sent once the vote and the whole log are durable
+ * (rule P3 in DESIGN.md).
  */
 function campaign(state: State, transfer: boolean): void {
   assert(state.role.kind !== "leader", "election: a leader does not campaign");
@@ -194,8 +197,8 @@ function campaign(state: State, transfer: boolean): void {
 }
 
 /**
- * Handles a leadership transfer by campaigning without a pre-vote, which the other nodes would
- * refuse while the leader is alive (T11).
+ * Handles a leadership transfer by campaigning without a pre-vote, which the other nodes would refuse while the leader
+ * is alive (known bug T11 in test/raft/bugs.ts).
  */
 export function handleTimeoutNow(state: State, message: MessageOf<"timeoutNow">): void {
   assert(message.term === state.term, "election: the message is of the current term");
@@ -218,8 +221,8 @@ export function retryCampaign(state: State): void {
   role.ticks = 0;
   role.timeout = randomTimeout(state);
   for (const id of otherVoters(state)) {
-    // Only the first round of vote requests sets `transfer`. If the old leader is still in office by now, a retry must
-    // not depose it.
+    // A retry never sets `transfer`, the flag that makes voters respond despite a live leader. If the old leader is
+    // still in office by now, the retry must not depose it.
     if (!role.votes.has(id))
       send(state, id, { kind: "requestVote", last: lastEntryId(state), transfer: false });
   }
@@ -238,7 +241,7 @@ export function handleRequestVote(state: State, message: MessageOf<"requestVote"
   assert(message.term === state.term, "election: the message is of the current term");
   const mayVote =
     state.vote === message.from || // The request is a retry.
-    (state.vote === undefined && leaderOf(state) === undefined); // No vote cast, no leader known (T06).
+    (state.vote === undefined && leaderOf(state) === undefined); // No vote or leader yet (test/raft/bugs.ts, T06).
   const granted = mayVote && isUpToDate(message.last, state.log.last); // Election restriction (§5.4.1).
   if (granted) {
     state.vote = message.from;
@@ -255,7 +258,7 @@ export function handleVoteResponse(state: State, message: MessageOf<"voteRespons
   countVote(state, message.from, message.granted);
 }
 
-/** Counts this node's own vote, once that vote and the whole log are durable (P3). */
+/** Counts this node's own vote, once that vote and the whole log are durable (rule P3 in DESIGN.md). */
 export function maybeVoteForSelf(state: State): void {
   const { role, self } = state;
   if (role.kind !== "candidate" || role.votes.has(self) || isRecordingVote(state)) return;

@@ -68,7 +68,10 @@ export type Event =
 export interface ConfirmedRead {
   readonly id: ReadId;
   readonly index: Index;
-  /** The leader's time, if its response to a forwarded read included it. */
+  /**
+   * The cluster time that the leader sent along with the read index, if any. Set only for reads that a follower
+   * forwarded.
+   */
   readonly time?: number;
 }
 
@@ -139,7 +142,7 @@ export type ProposalOutcome =
   | { readonly id: ProposalId; readonly kind: "unknown" };
 
 /**
- * Why a change of the configuration is refused.
+ * Why a change of the configuration is refused. The rules R1 and R7 are in DESIGN.md.
  *
  * - `notOpened`: this leader has not committed an entry of its term yet (R1). Retry in a moment.
  * - `changing`: another change is in progress (R1).
@@ -209,7 +212,10 @@ export interface RaftSettings {
   readonly trailingEntriesMax: number;
   /** The maximum total size in bytes of the entries that `trailingEntriesMax` keeps. */
   readonly trailingBytesMax: number;
-  /** A leader keeps up to this many bytes of compacted entries on disk for lagging peers (P14); 0 keeps none. */
+  /**
+   * A leader keeps up to this many bytes of compacted entries on disk for lagging peers (rule P14 in DESIGN.md); 0
+   * keeps none.
+   */
   readonly retainedBytesMax: number;
   /**
    * A snapshot transfer is aborted after this many ticks without progress. A leader also stops keeping compacted

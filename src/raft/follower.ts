@@ -31,7 +31,8 @@ export function handleAppend(state: State, message: MessageOf<"append">): void {
   const { previous, entries } = message;
   assertContiguous(previous.index, entries);
   if (previous.index < log.committed) {
-    // This is a delayed message. By Raft's leader completeness property, its entries agree with those committed here.
+    // This append is a delayed message that starts before this node's commit index. Committed entries always match the
+    // leader's log (Raft's leader completeness property), so report a match up to the commit index.
     return send(state, message.from, { kind: "appendResponse", ok: true, match: log.committed });
   }
   if (!log.matches(previous)) {
@@ -43,13 +44,17 @@ export function handleAppend(state: State, message: MessageOf<"append">): void {
     "follower: same index and term as the leader's, but another log behind it",
   );
   appendNew(state, entries);
-  // Only the entries that this message covers are known to match the leader's log (T16).
+  // Commit and acknowledge no further than the end of this message. Any later entries in this node's log are not known
+  // to match the leader's log (known bug T16 in test/raft/bugs.ts).
   const covered = index(previous.index + entries.length);
   followerCommitTo(state, minIndex(message.commit, covered));
   send(state, message.from, { kind: "appendResponse", ok: true, match: covered });
 }
 
-/** Asserts that the entries of an append have consecutive indexes. A gap would otherwise be stored unnoticed (T25). */
+/**
+ * Asserts that the entries of an append have consecutive indexes. A gap would otherwise be stored unnoticed (known bug
+ * T25 in test/raft/bugs.ts).
+ */
 function assertContiguous(previous: Index, entries: readonly Entry[]): void {
   for (const [at, entry] of entries.entries()) {
     assert(entry.index === previous + 1 + at, "follower: the entries of an append follow its previous one");
@@ -84,8 +89,8 @@ function followerCommitTo(state: State, to: Index): void {
 
 /**
  * Installs a snapshot whose file is already durable (§7). A log that contains the snapshot's last entry is kept, and
- * only the commit index advances. Any other log is replaced by the snapshot, even if the log is longer (T45). The
- * response goes to the current leader, whichever node sent the snapshot (T50).
+ * only the commit index advances. Any other log is replaced by the snapshot, even if the log is longer (known bug T45
+ * in test/raft/bugs.ts). The response goes to the current leader, whichever node sent the snapshot (known bug T50).
  */
 export function handleSnapshotReceived(state: State, snapshot: SnapshotMeta): void {
   const { log, durability } = state;

@@ -36,7 +36,8 @@
  * | progress.ts, reads.ts, proposals.ts | bookkeeping: each peer's log, pending reads, pending proposals |
  *
  * DESIGN.md explains where and why this departs from the paper. It also defines the rules (P1, R1,
- * …) and the bug numbers (T05, …) that comments refer to.
+ * …) that comments refer to. Numbers such as T05 are known bugs of other Raft implementations, which
+ * test/raft/bugs.ts lists.
  */
 
 export { Backoff } from "./backoff.ts";

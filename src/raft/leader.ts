@@ -165,8 +165,8 @@ function checkQuorum(state: State): boolean {
 /**
  * Updates a peer's progress after a quorum check. Messages in flight to a silent peer are probably lost, so the peer
  * returns to the `probe` state, in which one append is sent at a time. This also stops a silent learner from counting
- * as caught up (R7). The exception is a peer with a lot of data in flight: its link may just be slow, and resending
- * would slow the link further.
+ * as caught up (rule R7 in DESIGN.md). The exception is a peer with a lot of data in flight: its link may just be slow,
+ * and resending would slow the link further.
  */
 function afterCheck(progress: Progress): Progress {
   const isSilent = !progress.active && progress.state === "replicate";
@@ -211,7 +211,7 @@ function broadcastHeartbeat(state: State): void {
   role.heartbeatTicks = 0;
   for (const [id, progress] of role.progress) {
     // Cap the commit index at the last entry that the peer is known to have. Otherwise the peer would commit entries
-    // that it lacks (T16, T17).
+    // that it lacks (known bugs T16 and T17 in test/raft/bugs.ts).
     const commit = minIndex(progress.match, state.log.committed);
     send(state, id, {
       kind: "heartbeat",
@@ -229,7 +229,7 @@ export function handleHeartbeatResponse(state: State, message: MessageOf<"heartb
   role.reads.answered(message.from, message.round);
   role.progress.set(message.from, resumeProbe(withActive(progress, true)));
   // The peer is alive. If it still lacks entries, assume that the last append or the response to that append was lost,
-  // and send again (T23, T27).
+  // and send again (known bugs T23 and T27 in test/raft/bugs.ts).
   if (progress.match < state.log.last.index || progress.state === "probe")
     replicate(state, message.from, true);
   maybeConfirmReads(state);
@@ -247,7 +247,7 @@ type ProposalRefusal = "notLeader" | "transferring" | "overloaded";
 
 /**
  * Appends a proposal to the log, or returns the reason for refusing it. `uncommittedBytesMax` limits the total size of
- * the uncommitted proposals (T26).
+ * the uncommitted proposals (known bug T26 in test/raft/bugs.ts).
  */
 export function propose(
   state: State,
@@ -257,8 +257,8 @@ export function propose(
   if (role.kind !== "leader") return "notLeader";
   if (isHandingOver(state)) return "transferring";
   const body = { kind: "command", data: proposal.data, crc: proposal.crc } as const;
-  // Count the size with `entryBytes`, as `maybeCommit` does when it subtracts, so that `uncommittedBytes` returns to 0
-  // (T26).
+  // Measure the proposal with `entryBytes`. `maybeCommit` subtracts the same measure, so `uncommittedBytes` returns to
+  // 0 once everything is committed (known bug T26 in test/raft/bugs.ts).
   const full = state.uncommittedBytes + entryBytes(body) > settings.uncommittedBytesMax;
   if (full && state.uncommittedBytes > 0) return "overloaded";
   const entry = state.log.extend(state.term, body);
@@ -273,9 +273,9 @@ function replicateToAll(state: State): void {
 }
 
 /**
- * Sends a peer the entries that it lacks, as far as its in-flight window allows. With
- * `evenIfEmpty`, an empty append is sent even if the peer lacks nothing or its window is full. The
- * response reveals the peer's log position, even if earlier responses were lost (T23).
+ * Sends a peer the entries that it lacks, as far as its in-flight window allows. With `evenIfEmpty`, an empty append is
+ * sent even if the peer lacks nothing or its window is full. The response reveals the peer's log position, even if
+ * earlier responses were lost (known bug T23 in test/raft/bugs.ts).
  */
 function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
   const max = { messages: state.settings.inflightMessagesMax, bytes: state.settings.inflightBytesMax };
@@ -291,8 +291,8 @@ function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
     if (source === backlog && progress.next > backlog.last.index) return loadMore(state, to, backlog);
     const lacks = !isFull && progress.next <= state.log.last.index;
     const hasCommit = progress.sentCommit >= state.log.committed;
-    // Send a message just for a new commit index only if no pending response will trigger another
-    // append.
+    // `sendsCommit` means that an append is sent only to deliver a new commit index. This is needed only if no append
+    // is in flight, because a response would trigger another append anyway.
     const sendsCommit = !hasCommit && state.settings.commitNewsTicks === 0 && isIdle(progress);
     if (!lacks && !sendsCommit && !force) return;
     force = false;
@@ -312,8 +312,8 @@ function sourceAfter(state: State, to: NodeId, previous: Index): RaftLog | Backl
 }
 
 /**
- * Whether the peer is replicating and has no append in flight, so no response will trigger the next
- * append.
+ * Whether the peer is in the `replicate` state with no append in flight. No response is then due that would trigger the
+ * next append.
  */
 function isIdle(progress: Progress): boolean {
   return progress.state === "replicate" && progress.inflight.length === 0;
@@ -321,7 +321,7 @@ function isIdle(progress: Progress): boolean {
 
 /**
  * Sends the commit index to each peer that lacks it and has no append in flight. Under load, a regular append usually
- * delivers the commit index before this runs, which saves half of all messages.
+ * delivers the commit index before this function runs, which saves half of all messages.
  */
 function sendCommit(state: State): void {
   const role = leaderRole(state);
@@ -391,7 +391,8 @@ export function handleEntriesLoaded(state: State, event: Event & { kind: "entrie
   const { to, from, entries } = event;
   if (role.kind !== "leader" || !role.progress.has(to)) return;
   const backlog = role.backlogs.get(to);
-  // Ignore a stale result: the load may have been requested for a backlog that has since been dropped or replaced.
+  // Ignore a stale result. Since the load was requested, the peer's buffer of compacted entries (`backlog`) may have
+  // been dropped or replaced.
   if (backlog === undefined || from !== next(backlog.last.index)) return;
   backlog.isLoading = false;
   if (entries.length === 0) role.backlogs.delete(to);
@@ -412,14 +413,14 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
   assert(match <= state.log.last.index, "replication: a peer cannot match more than there is");
   const after = accepted(before, match);
   const known = after ?? before;
-  // A late response to an earlier append must not count as the response to the current probe. Otherwise each late
-  // response would make the leader resend all unacknowledged appends, which would cause more late responses: a message
-  // storm.
+  // A late response to an earlier append must not count as the response to the current probe, the append that tests
+  // where the peer's log matches. Otherwise each late response would make the leader resend all unacknowledged appends,
+  // which would cause more late responses: a message storm.
   const answersProbe = after !== undefined || known.next > state.log.last.index;
   if (known.state === "probe") setProgress(state, from, answersProbe ? toReplicate(known) : known);
   else if (known.state === "snapshot" && sourceAfter(state, from, known.match) !== undefined) {
     // Resume replication as soon as the peer reports a position that the leader's log can continue from. It does not
-    // matter which snapshot brought the peer to that position (T50).
+    // matter which snapshot brought the peer to that position (known bug T50 in test/raft/bugs.ts).
     setProgress(state, from, toReplicate(known));
   } else setProgress(state, from, known);
   if (after !== undefined && maybeCommit(state)) replicateToAll(state);
@@ -440,17 +441,20 @@ function handleRefused(state: State, message: MessageOf<"appendResponse"> & { ok
   replicate(state, message.from, true);
 }
 
-/** Called when the leader's own entries have become durable. Only then do they count towards a quorum (P6). */
+/**
+ * Called when the leader's own entries have become durable. Only then do they count towards a quorum (rule P6 in
+ * DESIGN.md).
+ */
 export function handleOwnProgress(state: State): void {
   leaderRole(state).outpacedTicks = 0;
   if (maybeCommit(state)) replicateToAll(state);
 }
 
 /**
- * Advances the commit index to the highest index stored on a quorum, if that entry is from the
- * current term. Entries of earlier terms are committed only indirectly, by a later entry of this
- * term (§5.4.2, figure 8; T15). The leader counts only its durable entries (P6), and the followers
- * can form a quorum without it (P7).
+ * Advances the commit index to the highest index stored on a quorum, if that entry is from the current term. Entries of
+ * earlier terms are committed only indirectly, by a later entry of this term (§5.4.2, figure 8; known bug T15 in
+ * test/raft/bugs.ts). The leader counts only its durable entries (rule P6 in DESIGN.md), and the followers can form a
+ * quorum without it (rule P7).
  */
 function maybeCommit(state: State): boolean {
   const { log, durability, self } = state;
@@ -475,13 +479,14 @@ function maybeCommit(state: State): boolean {
 export function handleUnreachable(state: State, peer: NodeId): void {
   if (state.role.kind !== "leader") return;
   const progress = state.role.progress.get(peer);
-  // Messages in flight are probably lost: find out what the peer holds before sending more.
+  // Messages in flight are probably lost, so return to the `probe` state, which finds out where the peer's log ends
+  // before more is sent.
   if (progress?.state === "replicate") setProgress(state, peer, toProbe(progress));
 }
 
 /**
  * Restarts the timeout of a snapshot transfer, because the peer is still receiving or verifying the file. A transfer
- * that makes progress may take any length of time (T47).
+ * that makes progress may take any length of time (known bug T47 in test/raft/bugs.ts).
  */
 export function handleSnapshotProgress(state: State, to: NodeId): void {
   if (state.role.kind !== "leader") return;
@@ -528,7 +533,8 @@ export function addRead(state: State, read: { readonly id: ReadId; readonly orig
 
 /**
  * Starts a heartbeat round to confirm the waiting reads, but only once an entry of this term is committed. Until then
- * the leader may not know of every acknowledged write (T28), even in a single-node cluster (T29).
+ * the leader may not know of every acknowledged write (known bug T28 in test/raft/bugs.ts), even in a single-node
+ * cluster (known bug T29).
  */
 export function maybeBeginReads(state: State): void {
   const role = leaderRole(state);
@@ -561,7 +567,10 @@ export function transfer(state: State, to: NodeId | undefined): void {
   if (!maybeFinishTransfer(state)) replicate(state, target, true);
 }
 
-/** Tells the target of a leadership transfer to campaign, once the target has the leader's whole log (T12). */
+/**
+ * Tells the target of a leadership transfer to campaign, once the target has the leader's whole log (known bug T12 in
+ * test/raft/bugs.ts).
+ */
 function maybeFinishTransfer(state: State): boolean {
   const role = leaderRole(state);
   if (role.transfer === undefined) return false;
@@ -595,8 +604,9 @@ export function proposeConfiguration(
   const { role, log } = state;
   if (role.kind !== "leader") return "notLeader";
   if (isHandingOver(state)) return "transferring";
-  // Until it has committed an entry of its term, a leader may have an outdated configuration, and
-  // could start a change whose quorums do not overlap with those of another change (R1, T34).
+  // Until it has committed an entry of its term, a leader may have an outdated configuration, and could start a change
+  // whose quorums do not overlap with those of another change (rule R1 in DESIGN.md; known bug T34 in
+  // test/raft/bugs.ts).
   if (log.committed < role.opened) return "notOpened";
   if (!log.isConfigurationCommitted || log.configuration.outgoing.length > 0) return "changing";
   if (changeProblem(log.configuration, change) !== undefined) return "invalid";
@@ -606,7 +616,10 @@ export function proposeConfiguration(
   return undefined;
 }
 
-/** Whether a learner is close enough to the leader's log that promoting it would not delay commits (R7, T43). */
+/**
+ * Whether a learner is close enough to the leader's log that promoting it would not delay commits (rule R7 in
+ * DESIGN.md; known bug T43 in test/raft/bugs.ts).
+ */
 export function hasCaughtUp({ progress, earlierCommit }: Leader, id: NodeId): boolean {
   const known = progress.get(id);
   return known?.state === "replicate" && known.match >= earlierCommit;
@@ -614,7 +627,7 @@ export function hasCaughtUp({ progress, earlierCommit }: Leader, id: NodeId): bo
 
 /**
  * Appends a configuration entry. The new configuration takes effect immediately: the leader replicates to the new set
- * of members, and computes quorums from the new voters (R2).
+ * of members, and computes quorums from the new voters (rule R2 in DESIGN.md).
  */
 function appendConfiguration(
   state: State,
@@ -633,8 +646,8 @@ function appendConfiguration(
 
 /**
  * Called after every event to continue a membership change. Once a joint configuration is committed, the leader appends
- * the final configuration (R3, T36, T37). If the leader is not a voter in the committed final configuration, it
- * transfers leadership and steps down (R6).
+ * the final configuration (rule R3 in DESIGN.md; known bugs T36 and T37 in test/raft/bugs.ts). If the leader is not a
+ * voter in the committed final configuration, it transfers leadership and steps down (rule R6).
  */
 export function continueMembershipChange(state: State): void {
   const role = leaderRole(state);

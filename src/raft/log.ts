@@ -59,14 +59,12 @@ export class RaftLog {
     this.appliedTo(reached.applied);
   }
 
-  /**
-   * The position before the first entry, with the metadata needed to continue the log from there.
-   */
+  /** The position just before the first entry in memory, with the metadata needed to continue the log from there. */
   get base(): SnapshotMeta {
     return this.#base;
   }
 
-  /** The latest entry, or the base if there is none. */
+  /** The latest entry, or the position `base` if the log in memory is empty. */
   get last(): EntryId {
     return this.#entries.at(-1) ?? this.#base;
   }
@@ -103,8 +101,8 @@ export class RaftLog {
   }
 
   /**
-   * Whether the active configuration is committed. No other configuration may be appended until it
-   * is (R1).
+   * Whether the active configuration is committed. Until then, no other configuration may be appended (rule R1 in
+   * DESIGN.md).
    */
   get isConfigurationCommitted(): boolean {
     return this.configurationIndex <= this.#committed;
@@ -151,9 +149,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the latest position up to `from` whose term is at most `limit`. No later position can match a peer's log
-   * that has term `limit` at `from`. Searching by term skips a whole conflicting term in one round trip (§5.3, last
-   * paragraph).
+   * Finds the latest position at which this log may match a peer's log, given that the peer's entry at index `from` has
+   * term `limit`. The result is the latest position up to `from` whose term is at most `limit`. Searching by term skips
+   * a whole conflicting term in one round trip (§5.3, last paragraph).
    */
   findConflictByTerm(from: Index, limit: Term): EntryId {
     let at = from < this.last.index ? from : this.last.index;
@@ -239,7 +237,8 @@ export class RaftLog {
   appliedTo(to: Index): void {
     if (to <= this.#applied) return;
     assert(to <= this.#applying, "log: only what was handed out can have been applied");
-    // Start no earlier than the base: `install` has already removed the entries before it from `#unappliedBytes`.
+    // Skip the entries up to `#base`. If a snapshot replaced them, `install` has already subtracted their size from
+    // `#unappliedBytes`.
     const from = this.#applied > this.#base.index ? this.#applied : this.#base.index;
     for (let at = from; at < to; at = next(at)) {
       this.#unappliedBytes -= entryBytes(
@@ -262,8 +261,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the index up to which the log can be compacted, given a durable snapshot at index `snapshot` (P11). The
-   * last entries before the snapshot stay in the log, within the limits in `keep`.
+   * Returns the index up to which the log can be compacted, given a durable snapshot at index `snapshot` (rule P11 in
+   * DESIGN.md). The last entries before the snapshot stay in the log, within the limits in `keep`.
    */
   compactionPoint(snapshot: Index, keep: { readonly entries: number; readonly bytes: number }): Index {
     let at = snapshot;

@@ -59,7 +59,7 @@ export function isPaused(progress: Progress, max: { messages: number; bytes: num
 
 /**
  * Sums the sizes of the unacknowledged appends. The sum is not cached, because a cached total could go stale when the
- * peer's state changes (T23).
+ * peer's state changes (known bug T23 in test/raft/bugs.ts).
  */
 export function inflightBytes(inflight: readonly Inflight[]): number {
   let bytes = 0;

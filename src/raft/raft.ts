@@ -296,7 +296,7 @@ export class Raft {
     return this.#state.log.committedConfiguration;
   }
 
-  /** The compacted entries that the store has to keep; undefined for none. */
+  /** The compacted entries that the store must keep on disk for lagging peers; undefined if no peer needs any. */
   get retention(): LogRetention | undefined {
     const { role, settings } = this.#state;
     const from = role.kind === "leader" ? firstRetained(role) : undefined;
@@ -415,9 +415,10 @@ export class Raft {
     switch (message.kind) {
       case "append":
       case "heartbeat": {
-        // Reply so that a stale leader learns of the current term. Otherwise that leader might never be replaced (T07).
-        // The sender may since have become leader of the current term. The reply therefore rejects index 0, which the
-        // sender cannot mistake for the rejection of a current append.
+        // Reply so that a stale leader learns of the current term. Otherwise that leader might never be replaced (known
+        // bug T07 in test/raft/bugs.ts). By the time the reply arrives, the same node may have become leader of the
+        // current term. The reply therefore rejects index 0, so that it cannot be mistaken for the rejection of a
+        // current append.
         return send(state, message.from, {
           kind: "appendResponse",
           ok: false,
@@ -464,7 +465,10 @@ export class Raft {
     }
   }
 
-  /** The sender leads this term: a candidate steps down, and a follower restarts its election timer. */
+  /**
+   * Accepts the message's sender as the leader of this term. A candidate steps down, and a follower restarts its
+   * election timer.
+   */
   #followSender(message: MessageOf<"append" | "heartbeat">): void {
     const state = this.#state;
     assert(state.role.kind !== "leader", "raft: two leaders in one term (election safety, §5.2)");
@@ -492,7 +496,7 @@ export interface RaftStatus {
   readonly configuration: Configuration;
   /** The index of the configuration's entry; 0 for the initial configuration. */
   readonly configurationIndex: Index;
-  /** The learners that may be promoted (R7). Empty unless this node is the leader. */
+  /** The learners that may be promoted (rule R7 in DESIGN.md). Empty unless this node is the leader. */
   readonly caughtUp: readonly NodeId[];
   /**
    * Whether this leader is giving up leadership, because a transfer was requested or because it is leaving the cluster.
@@ -539,7 +543,8 @@ function isWaiting({ log, self }: State, role: State["role"]): role is Exclude<S
 }
 
 /**
- * Drops the entries that a durable snapshot covers, except for the last few, which slow followers may need (§7, P11).
+ * Drops the entries that a durable snapshot covers, except for the last few, which slow followers may need (§7; rule
+ * P11 in DESIGN.md).
  */
 function compact(state: State, snapshot: SnapshotMeta): void {
   const { log, role, settings } = state;
@@ -571,8 +576,8 @@ function compact(state: State, snapshot: SnapshotMeta): void {
  * @throws {InvariantViolation} if the state of the core contradicts itself.
  */
 function checkInvariants({ log, durability, role, term, vote, self, snapshot }: State): void {
-  // Compare with `applying`, not `applied`: between installing a snapshot and restoring it, the
-  // state machine is behind the log's base.
+  // Compare the log's start (`base`) with `applying`, not with `applied`. After a leader's snapshot has replaced the
+  // log, `applied` stays below `base` until the state machine has been restored from that snapshot.
   assert(log.base.index <= log.applying, "invariant: only what was handed out is compacted away (I10)");
   assert(log.applied <= log.applying, "invariant: nothing is applied that was not handed out");
   assert(log.applying <= log.committed, "invariant: only committed entries are applied");

@@ -1,7 +1,7 @@
 /**
- * Linearizable reads with ReadIndex (thesis §6.4), on the leader and on followers. One round of
- * heartbeats confirms the leadership for all reads that were waiting when the round started.
- * Responses to earlier rounds do not count for those reads (T30).
+ * Linearizable reads with ReadIndex (thesis §6.4), on the leader and on followers. One round of heartbeats confirms the
+ * leadership for all reads that were waiting when the round started. Responses to earlier rounds do not count for those
+ * reads (known bug T30 in test/raft/bugs.ts).
  */
 
 import { isQuorum } from "./configuration.ts";
@@ -26,7 +26,7 @@ export class ReadRounds {
   #number = 0;
   #answered = new Map<NodeId, number>();
 
-  /** The number of the latest round, which is sent in every heartbeat; 0 before the first round. */
+  /** The number of the latest heartbeat round, which is sent in every heartbeat; 0 before the first round. */
   get number(): number {
     return this.#number;
   }

@@ -20,7 +20,10 @@ export interface State {
   readonly durability: DurabilityTracker;
   readonly outbox: Outbox;
   readonly proposals: Proposals;
-  /** How many ticks this node, as leader, tolerates its disk being much slower than a voter's. */
+  /**
+   * How many ticks this node, as leader, waits before it steps down because its disk is much slower than another
+   * voter's.
+   */
   readonly diskBackoff: Backoff;
   /** Ticks since this process started. */
   uptimeTicks: number;
@@ -36,7 +39,7 @@ export interface State {
   /**
    * An offset added to the id of each read that is forwarded to the leader. The offset is random for each process,
    * because read ids start again after a restart, and a late response to the previous process must not match a new read
-   * (T30).
+   * (known bug T30 in test/raft/bugs.ts).
    */
   readonly forwardedBase: number;
   /** This field and the following ones collect the output of the next `Raft.ready` call. */
@@ -100,7 +103,10 @@ export interface Leader {
   heartbeatTicks: number;
   quorumTicks: number;
   commitTicks: number;
-  /** The commit index at the latest quorum check. A learner whose log reaches this index counts as caught up (R7). */
+  /**
+   * The commit index at the latest quorum check. A learner whose log reaches this index counts as caught up (rule R7 in
+   * DESIGN.md).
+   */
   earlierCommit: Index;
   /**
    * For how many ticks another voter has had more entries on disk than this leader. The count restarts whenever one of
@@ -115,7 +121,7 @@ interface Transfer {
   ticks: number;
 }
 
-/** Enters the follower role. Only a higher term clears the vote (T05). */
+/** Enters the follower role. Only a higher term clears the vote (known bug T05 in test/raft/bugs.ts). */
 export function becomeFollower(
   state: State,
   into: { readonly term: Term; readonly leader: NodeId | undefined; readonly why: string },
@@ -170,13 +176,17 @@ export function hasLiveLeader(state: State): boolean {
 
 /**
  * Whether this leader refuses proposals, because it is transferring leadership or because the active configuration
- * removes it (R6). A removed leader would never learn the outcome of later proposals, since no node replicates to it.
+ * removes it (rule R6 in DESIGN.md). A removed leader would never learn the outcome of later proposals, since no node
+ * replicates to it.
  */
 export function isHandingOver({ role, log, self }: State): boolean {
   return role.kind === "leader" && (role.transfer !== undefined || !isVoter(log.configuration, self));
 }
 
-/** Picks a new random election timeout each time, so that split votes resolve (§5.2, T13). */
+/**
+ * Picks a new random election timeout each time, so that split votes resolve (§5.2; known bug T13 in
+ * test/raft/bugs.ts).
+ */
 export function randomTimeout({ prng, settings }: State): number {
   return prng.between(settings.electionTicks, 2 * settings.electionTicks - 1);
 }

@@ -32,7 +32,10 @@ interface EntryBase extends EntryId {
   readonly chain: Hash52;
 }
 
-/** A `noop` is the first entry of each term (§8). A `configuration` is in force once appended (§6). */
+/**
+ * A log entry. A leader appends a `noop` as the first entry of its term (§8). A `configuration` takes effect as soon as
+ * it is appended (§6).
+ */
 export type Entry =
   | (EntryBase & { readonly kind: "noop" })
   | (EntryBase & { readonly kind: "command"; readonly data: Uint8Array; readonly crc: number })
@@ -50,7 +53,7 @@ export interface HardState {
   readonly vote: NodeId | undefined;
   /**
    * A lower bound of the commit index. The stored value may lag, because it is written only along with other changes
-   * (P8).
+   * (rule P8 in DESIGN.md).
    */
   readonly commit: Index;
 }
@@ -75,7 +78,9 @@ export interface Member {
   readonly api: string;
 }
 
-/** A former member. Its id and its data directory (`incarnation`) can never rejoin the cluster (R9). */
+/**
+ * A former member. Its id and its data directory (`incarnation`) can never rejoin the cluster (rule R9 in DESIGN.md).
+ */
 export type RemovedMember = Pick<Member, "id" | "incarnation">;
 
 /**
@@ -92,7 +97,8 @@ export interface Configuration {
   readonly removed: readonly RemovedMember[];
   /**
    * The cluster version: a protocol version that every member supports, which determines what the log may contain (see
-   * `src/base/versions.ts`). The version never decreases. The field is absent in the first version, which predates it.
+   * `src/base/versions.ts`). The version never decreases. An absent field means `FIRST_VERSION`, which did not have
+   * this field yet.
    */
   readonly version?: number;
 }
@@ -104,11 +110,11 @@ export interface Configuration {
 export interface ConfigurationChange {
   /** New learners, with ids that this cluster has never used. */
   readonly add: readonly Member[];
-  /** Learners to make voters. They must have caught up (R7). */
+  /** Learners to make voters. They must have caught up (rule R7 in DESIGN.md). */
   readonly promote: readonly NodeId[];
   /** Voters or learners to remove permanently. */
   readonly remove: readonly NodeId[];
-  /** Members with new addresses. Id and incarnation stay the same. */
+  /** Members with new addresses. A member's id and data directory (`incarnation`) must stay the same. */
   readonly move: readonly Member[];
   /** The cluster version to upgrade to. */
   readonly version?: number;
@@ -169,7 +175,10 @@ type Heartbeat = Envelope & {
    * have.
    */
   readonly commit: Index;
-  /** The leader's commit index. It only tells a follower how far it lags, and commits nothing (T16). */
+  /**
+   * The leader's commit index. A follower uses it only to measure its own lag, and must not commit up to it (known bug
+   * T16 in test/raft/bugs.ts).
+   */
   readonly leaderCommit: Index;
   readonly round: number;
 };

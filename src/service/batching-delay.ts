@@ -13,8 +13,8 @@
 /** The next batch of writes is delayed only if the previous batch had at least this many writes. */
 const LARGE_BUNDLE = 16;
 /**
- * The delay ends when the number of waiting writes reaches this fraction of the previous batch's size. Waiting for the
- * full size would always time out.
+ * The delay ends when the number of waiting writes reaches this fraction of the previous batch's size. The fraction is
+ * below 1 because a wait for the full size would always time out.
  */
 const ENOUGH_FRACTION = 15 / 16;
 /** The next batch of writes waits at most this many ms for the results of the previous batch. */

@@ -13,14 +13,14 @@ import { BatchingDelay } from "./batching-delay.ts";
 import type { BundleResult, WriteResult } from "./types.ts";
 
 /**
- * The maximum number of commands in a bundle (batch of writes). The limit lets the receiving thread do other work
- * between two bundles.
+ * The maximum number of commands in a bundle (batch of writes). The limit keeps each bundle short, so that the main
+ * thread can do other work between two bundles.
  */
 const COMMANDS_MAX = 256;
-/** A bundle is full as soon as it reaches this many bytes. */
+/** A bundle (batch of writes) is full as soon as it reaches this many bytes. */
 const BYTES_MAX = 262_144;
 
-/** Receives the result of the bundle that contains the caller's commands. */
+/** Receives the result of the bundle (batch of writes) that contains the caller's commands. */
 type ResultCallback = (result: BundleResult) => void;
 
 interface PendingBundle {
@@ -29,8 +29,8 @@ interface PendingBundle {
 }
 
 /**
- * Submits a bundle, and calls `onResult` once with its result. For a full bundle, the returned promise resolves when the next
- * bundle may be submitted, which is usually before the result arrives.
+ * Submits a bundle (batch of writes), and calls `onResult` once with its result. For a full bundle, the returned
+ * promise resolves when the next bundle may be submitted, which is usually before the result arrives.
  */
 export type SubmitBundle = (
   bundle: Bundle,
@@ -75,7 +75,9 @@ export class Bundler {
     });
   }
 
-  /** Writes commands that the caller has already bundled. */
+  /**
+   * Submits commands that the caller has already collected into a batch. They may be merged with other callers' writes.
+   */
   writeAll(bundle: Bundle): Promise<BundleResult> {
     return new Promise((resolve) => {
       const tickets = this.#combiner.join(bundle);
@@ -140,8 +142,9 @@ export class Bundler {
     this.#latestSize = bundle.commands;
     const onResult = (result: BundleResult): void => {
       this.#inFlight -= 1;
-      // Do not schedule `#check` here. The next write schedules it, and by the time it runs, the other callers of this
-      // bundle have sent their next writes too.
+      // Only deliver the results, without scheduling `#check` to send the next batch. The next write schedules
+      // `#check`. By the time `#check` runs, the other callers in this batch have sent their next writes too, and all
+      // those writes share one batch.
       for (const callback of callbacks) callback(result);
     };
     await this.#submit(bundle, onResult, isFull);

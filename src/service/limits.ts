@@ -39,8 +39,8 @@ export interface NodeLimits {
 }
 
 /**
- * The maximum number of client addresses with their own rate-limit account. Further addresses share `SHARED_ACCOUNTS`
- * accounts until older accounts expire.
+ * The maximum number of client addresses that are rate-limited individually, each with its own account. Further
+ * addresses are spread over `SHARED_ACCOUNTS` shared accounts until older accounts expire.
  */
 const CLIENTS_MAX = 100_000;
 const SHARED_ACCOUNTS = 1_024;
@@ -118,7 +118,10 @@ export class Clients {
   readonly #windowMs: number;
   readonly #max: number;
   readonly #now: () => number;
-  /** The clients seen in the current and in the previous window. An account expires after one window. */
+  /**
+   * The clients seen in the current rate-limit window (`#recent`) and in the previous one (`#earlier`). Older clients
+   * can be forgotten, because their accounts expire after one window.
+   */
   #recent = new Set<string>();
   #earlier = new Set<string>();
   #sinceMs: number;
@@ -130,7 +133,10 @@ export class Clients {
     this.#sinceMs = now();
   }
 
-  /** Returns the client's own account if there is room, and a shared account otherwise. */
+  /**
+   * Returns the name of the rate-limit account to charge: the client's own account, or a shared account if the maximum
+   * number of accounts is reached.
+   */
   accountOf(client: string): string {
     this.#rotate();
     if (this.#recent.has(client)) return client;

@@ -93,7 +93,10 @@ export const COUNTS = {
     name: "changes_acknowledged",
     help: "Changes of counters in the writes that this node acknowledged, without replays.",
   },
-  /** Like `changesAcknowledged`, but a counter that one command changes several times counts once. It has no metric. */
+  /**
+   * Like `changesAcknowledged`, but a counter that one command changes several times counts once. The value is
+   * undefined because this count is not exported as a metric.
+   */
   revisionsAcknowledged: undefined,
   replays: {
     name: "idempotency_replays",

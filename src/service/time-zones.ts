@@ -7,9 +7,12 @@ import { defined } from "../base/index.ts";
 import type { Period, PeriodUnit } from "../counter/index.ts";
 
 interface Unit {
-  /** The length of the prefix of an ISO 8601 local time that names the period. */
+  /**
+   * An hour, day or month is named by this many leading characters of the ISO 8601 local time, such as 10 for
+   * "2026-03-01".
+   */
   readonly characters: number;
-  /** An upper limit for the length of a period, in minutes. */
+  /** An upper limit for the length of one such hour, day or month, in minutes. */
   readonly minutes: number;
 }
 
@@ -41,19 +44,19 @@ export function isTimeZone(text: string): boolean {
 }
 
 interface CachedPeriod extends Period {
-  /** The start of the range for which this cached period is known to be valid, ms since 1970. */
+  /** The cached hour, day or month is known to cover the time from this timestamp (ms since 1970) to `until`. */
   readonly from: number;
 }
 
-/** The most recently computed period for each `per`, which is a unit and a time zone, such as "day UTC". */
+/** Caches the most recently computed hour, day or month. The key is a unit and a time zone, such as "day UTC". */
 const latest = new Map<string, CachedPeriod>();
 
 /** The type of {@link periodAt}. */
 export type PeriodAt = (per: string, time: number) => Period;
 
 /**
- * Returns the period that contains `time`.
- * @param per - the unit and the time zone, separated by a space.
+ * Returns the hour, day or month that contains `time`.
+ * @param per - the unit and the time zone, separated by a space, such as "day UTC".
  * @param time - ms since 1970.
  * @throws {RangeError} if there is no such time zone.
  */
@@ -75,7 +78,8 @@ function findPeriod(per: string, time: number): CachedPeriod {
     // When daylight saving time ends, one local hour occurs twice. The second occurrence gets the suffix "b".
     return unit === "hour" && local(at - HOUR_MS) === name ? `${name}b` : name;
   };
-  // Round down to the minute. This is exact, because time zones change their offset only at whole minutes.
+  // Round down to the minute. The minute lies entirely within one local hour, because time zones change their offset
+  // only at whole minutes.
   const from = Math.floor(time / MINUTE_MS) * MINUTE_MS;
   const name = nameAt(from);
   let [inside, outside] = [0, minutes];

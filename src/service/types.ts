@@ -39,8 +39,8 @@ export interface NodeService {
   planMembership(request: MembershipRequest): Promise<PlanResult>;
   /**
    * Transfers leadership to `to`, or to the voter with the longest log. Resolves when the target is the leader.
-   * @param from - used without `to`: transfer only if `from` is the leader, and otherwise return the current leader. A retry after a
-   *   lost response then does not transfer twice.
+   * @param from - applies only if `to` is undefined. Leadership is transferred only if `from` is the leader; otherwise
+   * the current leader is returned. A retry after a lost response then does not transfer twice.
    */
   transferLeadership(to: NodeId | undefined, from?: NodeId): Promise<TransferResult>;
   /** Takes a snapshot of this node's state. @throws {StorageFailure} (rejects) the disk failed. */
@@ -192,8 +192,8 @@ export interface Backup {
 }
 
 /**
- * A node's status as the node reports it. Before responding, the API adds `accessRequired`, and hides `digest` from
- * callers without permission to see it.
+ * A node's status as the node reports it. Before responding, the API adds `accessRequired`, and hides `digest` (the
+ * hash of the state) from callers without permission to see it.
  */
 export interface NodeStatus
   extends Omit<

@@ -8,7 +8,7 @@ import type { NodeService, WriteResult } from "./types.ts";
 const RETRY_MS = 250;
 /** How long a command waits for a leader, in ms. The value equals the default `holdMs` in src/node/decide/events.ts. */
 const ELECTION_MS = 3_000;
-/** How long a command waits for an upgrade that is under way, ms. */
+/** How long a command waits for a cluster version upgrade that is under way, in ms. */
 const UPGRADE_MS = 1_000;
 
 /**
@@ -34,7 +34,8 @@ export function withUpgradeGate(
     version = Math.max(version, view.clusterVersion);
     return required <= version ? write(command) : upgradePending(view);
   };
-  // This function is not `async`, because an extra promise for each increment measurably slows writes.
+  // The returned function is deliberately not `async`, because an extra promise for each increment measurably slows
+  // writes.
   return (command) => {
     const required = requiredVersion(command.operation);
     return required <= version ? write(command) : checkAndWrite(command, required);

@@ -67,8 +67,8 @@ export class Link<Peer extends Calls<keyof Peer>> {
 
   /**
    * Passes the calls of the other thread to `dispatch`, and starts to receive replies.
-   * @param onError - receives whatever a call throws or rejects with, and that call gets no reply. Without `onError`, a
-   * rejected promise is reported to the caller, and a synchronous exception is left uncaught.
+   * @param onError - if set, receives the error of each call that throws or rejects, and the failed call gets no reply.
+   * Without `onError`, a rejected promise is reported to the caller, and a synchronous exception is left uncaught.
    */
   listen(dispatch: Dispatch, onError?: OnError): void {
     this.#port.on("message", (message: Message) => {

@@ -26,8 +26,8 @@ interface HandOut {
   /** False if this node's state is known to differ from the majority's. */
   readonly isStateValid: boolean;
   /**
-   * Whether applying an entry may be postponed if its writes have already been answered from cached counter values.
-   * True when no request needs the state.
+   * Whether an entry may be applied later if its writes have already been answered from cached counter values. True
+   * when no request needs to read the state machine.
    */
   readonly mayDefer: boolean;
 }

@@ -69,7 +69,10 @@ export class ClusterClock {
     return record.aheadMs + nowMs - Math.max(this.at(nowMs), this.#agreed(voters, nowMs)?.least ?? 0);
   }
 
-  /** Returns two bounds: a majority of the voters' clocks has reached `least`, and a majority is not past `most`. */
+  /**
+   * Returns the range of times that the voters' clocks agree on. A majority of the clocks shows `least` or later, and a
+   * majority shows `most` or earlier.
+   */
   #agreed(
     voters: readonly NodeId[],
     nowMs: number,

@@ -201,7 +201,7 @@ export class ClusterChanges {
     }
   }
 
-  /** Whether the request should wait, because it is not yet clear whether the member that it names is running. */
+  /** Whether a membership request should wait, because it is not yet clear whether the affected member is running. */
   #isUncertain(request: Change): boolean {
     switch (request.kind) {
       case "move":
@@ -277,8 +277,8 @@ export class ClusterChanges {
     const status = this.#raft.status();
     const { leader, configuration } = status;
     if (leader === undefined) return NO_LEADER_NOW;
-    // A real request would wait until the member that it names has responded very recently. A dry run does not wait,
-    // and treats every reachable member as responsive.
+    // This is a dry run, so treat every reachable member as responsive. A real request would instead wait for a fresh
+    // message from the affected member.
     const view = { ...this.#view(status), responsive: this.isReachable };
     if (leader === this.#self) return { kind: "planned", plan: planChange(view, request) };
     const url = memberOf(configuration, leader)?.api;
@@ -368,8 +368,8 @@ class MembershipQueue {
   #waiting: PendingChange[] = [];
   readonly #proposed: Map<ProposalId, PendingChange> = new Map();
   /**
-   * Committed changes that await their response. `isOwn` is false if the entry at index `at` was proposed by an earlier
-   * request for the same change.
+   * Changes that are in the log and await their response. `at` is the index of the change's entry. `isOwn` is false if
+   * an earlier request for the same change proposed that entry.
    */
   #completing: { readonly change: PendingChange; readonly at: number; readonly isOwn: boolean }[] = [];
   /** Proposed changes whose requests have timed out. Raft will still report their outcomes. */
@@ -490,8 +490,8 @@ class MembershipQueue {
       } else if (isOwn) {
         this.#respond(change, unknown("it was committed, but a later change has undone it"));
       } else if (change.id !== undefined) {
-        // This request was waiting for an earlier request's entry, which another leader has overwritten or a later
-        // change has undone. Validate the request again.
+        // This request was waiting for the entry of an earlier, identical request. That entry has been overwritten by
+        // another leader or undone by a later change, so queue this request to be validated again.
         this.#waiting.push(change);
       }
     }
@@ -564,7 +564,10 @@ function notYet(heldMs: number): MembershipRefusal {
 class Autoremove {
   readonly #limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">;
   readonly #lastContact: LastContact;
-  /** When this leader began to wait for each member, by the `LastContact` clock. Empty unless this node leads. */
+  /**
+   * When this leader began to expect messages from each member, on the scale of `LastContact.nowMs`. Empty unless this
+   * node is the leader.
+   */
   #since: Map<NodeId, number> = new Map();
 
   constructor(limits: Pick<NodeSettings, "autoremoveMs" | "wantedVoters">, lastContact: LastContact) {

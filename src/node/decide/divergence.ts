@@ -51,7 +51,7 @@ export class DivergenceCheck {
   ): { readonly alarm: string | undefined; readonly wrong: boolean } {
     const nothing = { alarm: undefined, wrong: false };
     const verdict = this.#watch.add(from, digest, configuration);
-    // Clear the alarm once all nodes that differed have left the cluster.
+    // Clear the alarm once all nodes whose state differed from this node's have left the cluster.
     if (
       !this.#diverged &&
       !this.#differing.some((id) => configuration.members.some((member) => member.id === id))
@@ -68,7 +68,10 @@ export class DivergenceCheck {
   }
 }
 
-/** Digests are kept for this many log indexes. A peer that lags further behind is compared at a later index. */
+/**
+ * State digests (hashes) are kept for this many log indexes. A peer that lags further behind is compared once it
+ * reports a digest for a more recent index.
+ */
 const KEPT = 32;
 
 type DigestVerdict =

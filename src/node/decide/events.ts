@@ -45,7 +45,10 @@ export type NodeEvent =
   | { readonly kind: "persisted"; readonly seq: number }
   /** The oldest pending `apply` or `restore` effect has finished. */
   | { readonly kind: "applied"; readonly applied: Applied }
-  /** The state machine has returned the results of the `queries` effect with this ticket. */
+  /**
+   * The state machine has returned the results of a batch of queries. `ticket` is the batch's number in
+   * `Effects.queries`.
+   */
   | { readonly kind: "queried"; readonly ticket: number; readonly answers: QueryAnswers }
   /** A backup is about to read the state, so every acknowledged write must be applied now. */
   | { readonly kind: "stateLookedAt" }
@@ -107,14 +110,16 @@ export interface Effects {
   readonly write: LogWrite | undefined;
   /** Send these messages immediately, without waiting for `write` to be durable. */
   readonly send: readonly Message[];
-  /** Replace the state with the local snapshot at this position, then report `applied`. */
+  /**
+   * Replace the state machine's contents with this snapshot, whose file is on the local disk. Then report `applied`.
+   */
   readonly restore: SnapshotMeta | undefined;
   /** Apply these entries; report `applied`. */
   readonly apply: { readonly entries: readonly Entry[]; readonly wantOutcomes: boolean } | undefined;
   /** Run these queries after all earlier applies, then report `queried`. */
   readonly queries: readonly { readonly ticket: number; readonly queries: readonly Query[] }[];
   readonly responses: readonly Response[];
-  /** Send these digests to every peer. */
+  /** Send these state digests (hashes) to every peer, so that the replicas can be compared. */
   readonly digests: readonly StateDigest[];
   /** Take a snapshot, then report `snapshotTaken`. This flag is never set while another snapshot is in progress. */
   readonly takeSnapshot: boolean;
@@ -135,7 +140,7 @@ export type NodeTrace =
   | { readonly kind: "alarm"; readonly text: string };
 
 export interface NodeSettings {
-  /** A write waits this many ms for a leader before it is refused. */
+  /** A write is refused if no leader has been found after this many ms. */
   readonly holdMs: number;
   /** A proposed write fails with `OUTCOME_UNKNOWN` if it still has no result this many ms after it arrived. */
   readonly writeMs: number;
@@ -168,8 +173,7 @@ export interface NodeSettings {
    */
   readonly snapshotBytes: number;
   /**
-   * Caps the size of the last snapshot in the rule for `snapshotBytes`, so that a large snapshot cannot delay the next
-   * one beyond this many bytes of log.
+   * A snapshot is always due once the log has grown by this many bytes, even if the last snapshot was larger than that.
    */
   readonly snapshotBytesMax: number;
   /** A snapshot is also due when the log has grown by this many entries. */

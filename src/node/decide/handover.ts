@@ -27,7 +27,7 @@ export class Handover {
   readonly #applyStallMs: number;
   readonly #isReachable: (id: NodeId) => boolean;
   readonly #backoff: Backoff;
-  /** Whether a transfer caused by a stalled state machine is in progress. */
+  /** Whether this node is transferring leadership because its state machine has stalled. */
   #isAttempting = false;
   #nextAttemptMs = 0;
   /** The successors that this leader has tried in `term`, most recent last. */
@@ -41,9 +41,9 @@ export class Handover {
   }
 
   /**
-   * Whether this node accepts a leadership transfer. It declines once its state machine has stalled for half of
-   * `applyStallMs`, the time after which a leader hands over. The threshold is lower because a follower starts to apply
-   * an entry slightly later than its leader.
+   * Whether this node accepts a leadership transfer. A leader hands over once its state machine has stalled for
+   * `applyStallMs`, but a follower declines after half that time. The follower's threshold is lower because it starts
+   * to apply each entry slightly later than the leader.
    */
   accepts({ mustLeave, applyWaitMs }: Fitness): boolean {
     return !mustLeave && applyWaitMs < this.#applyStallMs / 2;
@@ -83,8 +83,8 @@ export class Handover {
   }
 
   /**
-   * Chooses among the reachable voters, if there are any. The voter tried least recently wins, and the longer log
-   * breaks a tie.
+   * Chooses the next leader among the reachable voters, or among all voters if none is reachable. The voter that was
+   * tried least recently is preferred, and the longer log breaks a tie.
    */
   #chooseSuccessor(tried: readonly NodeId[]): NodeId | undefined {
     const { progress, configuration } = this.#raft.status();

@@ -96,7 +96,10 @@ function votersAfter(configuration: Configuration, request: MembershipRequest): 
   return leaveJoint(configurationAfter(configuration, toConfigurationChange(configuration, request))).voters;
 }
 
-/** Whether the configuration already satisfies the request. This makes retries harmless. */
+/**
+ * Whether the configuration already contains the requested change. Such a request succeeds without a new log entry,
+ * which makes retries harmless.
+ */
 export function isSatisfied(configuration: Configuration, request: Change): boolean {
   const isGone = (id: NodeId): boolean => configuration.removed.some((gone) => gone.id === id);
   switch (request.kind) {
@@ -117,7 +120,7 @@ export function isSatisfied(configuration: Configuration, request: Change): bool
   }
 }
 
-/** Whether two member records have the same ID, incarnation and addresses. */
+/** Whether two member records have the same ID, incarnation (data directory ID) and addresses. */
 export function isSameMember(a: Member, b: Member): boolean {
   return a.id === b.id && a.incarnation === b.incarnation && a.peer === b.peer && a.api === b.api;
 }
@@ -241,8 +244,8 @@ function notCaughtUp(
 }
 
 /**
- * Refuses to promote a learner that has not responded very recently. The learner may have just stopped, and the joint
- * configuration might not commit without it.
+ * Refuses to promote a learner that has not responded within about two heartbeats. The learner may have just stopped,
+ * and the promotion might then never commit, because the new quorum can depend on that learner.
  */
 function notResponsive(
   { responsive }: LeaderView,

@@ -22,9 +22,12 @@ import type { RequestId, Response } from "./events.ts";
 interface WaitingRead {
   readonly id: RequestId;
   query: Query;
-  /** The cluster time that the leader sent with the read index. */
+  /**
+   * The cluster time that the leader sent with the read index. It determines the current hour, day or month for a
+   * counter that restarts in each such period.
+   */
   time?: number | undefined;
-  /** For a read of a per-period counter (hourly, daily or monthly), the key of the counter for the current period. */
+  /** If the counter restarts every hour, day or month, the key under which the current hour, day or month is stored. */
   counter?: string;
   readonly arrivedMs: number;
   /** The read waits until this log index has been applied. */
@@ -123,8 +126,8 @@ export class ReadQueue {
   }
 
   /**
-   * Adds a stale read, which needs no read index. The age of the state is measured later, when the query is handed to
-   * the state machine.
+   * Adds a stale read, which is served from the local state without asking the leader for a read index. The age of the
+   * state is measured later, when the query is handed to the state machine.
    */
   addStale({ id, query, nowMs, minIndex }: NewRead): void {
     this.#size += requestCount(query);
@@ -139,7 +142,10 @@ export class ReadQueue {
     this.#responses.push({ kind: "read", id, reads: requestCount(query), result });
   }
 
-  /** Starts one attempt for all reads that need a read index. @returns its ID, or undefined if no read is waiting. */
+  /**
+   * Starts one attempt to get a read index for all waiting reads.
+   * @returns the attempt's ID, or undefined if no read is waiting.
+   */
   beginAttempt(): ReadId | undefined {
     const open = this.#stillOpen(this.#waiting);
     this.#waiting = [];
@@ -164,7 +170,7 @@ export class ReadQueue {
     for (const read of later) this.#confirmed.push({ index: read.minIndex, reads: [read] });
   }
 
-  /** Requeues the reads of a failed attempt for the next attempt. */
+  /** Handles a failed attempt to get a read index: its reads wait for the next attempt. */
   fail(id: ReadId): void {
     const reads = this.#awaitingIndex.get(id);
     assert(reads !== undefined, "reads: each attempt ends exactly once");
@@ -193,8 +199,8 @@ export class ReadQueue {
   }
 
   /**
-   * Rewrites a read of a per-period counter to use the key of the current hour, day or month. Refuses the read if the
-   * cluster time is unknown.
+   * Rewrites a read of an hourly, daily or monthly counter to use the key of the current hour, day or month. Refuses
+   * the read if the cluster time is unknown.
    */
   #findPeriod(read: WaitingRead, node: NodeState): void {
     const { query } = read;
@@ -314,7 +320,8 @@ function timedOut(readMs: number): NodeRefusal {
 }
 
 /**
- * The maximum length of `Contact.#awaited`. A longer list would only make the reported age of the state more precise.
+ * `Contact` remembers at most this many commit indexes that are not applied yet. Remembering more would only make the
+ * age that stale reads report more precise.
  */
 const AWAITED_MAX = 64;
 
@@ -347,7 +354,8 @@ export class Contact {
       this.#awaited = [];
       return;
     }
-    // When the list is full, replace the newest element, because the oldest ones are needed first.
+    // When the list is full, replace its newest element. The oldest commit indexes are applied first, so they are the
+    // next to update `#freshMs`.
     if (this.#awaited.length === AWAITED_MAX) this.#awaited.pop();
     this.#awaited.push({ commit, atMs: nowMs });
   }

@@ -223,8 +223,8 @@ export class NodeReducer {
   }
 
   /**
-   * The maximum number of ticks that the driver may feed at once after a delay. This many ticks are too few to start an
-   * election or to make a leader step down.
+   * The maximum number of missed ticks that the driver may deliver at once after a delay. The limit is half an election
+   * timeout, so that the burst can neither start an election nor make a leader step down.
    */
   get catchUpTicks(): number {
     return Math.ceil(this.electionTicks / 2);
@@ -245,7 +245,10 @@ export class NodeReducer {
     return this.#raft.entry(index(at));
   }
 
-  /** If `drain` threw while computing an entry's results ahead of the state machine, this is that entry. */
+  /**
+   * If `drain` threw while computing the results of an entry from cached counter values, returns that entry so that the
+   * error can name it.
+   */
   get failedPrediction(): Entry | undefined {
     const at = this.#applies.predicting;
     return at === undefined ? undefined : this.entry(at);
@@ -425,7 +428,8 @@ export class NodeReducer {
       return this.#reads.refuse(id, query, overloaded("reads"));
     const read = { id, query, nowMs, minIndex };
     if (event.consistency === "linearizable") return this.#reads.addLinearizable(read);
-    // Even a stale read must see every write that this node has acknowledged.
+    // Even a stale read must see every write that this node has acknowledged. A write can be acknowledged before it is
+    // applied, so wait until the last such entry (`answeredAhead`) has been applied.
     this.#reads.addStale({ ...read, minIndex: Math.max(minIndex, this.#applies.answeredAhead) });
   }
 
@@ -474,8 +478,9 @@ export class NodeReducer {
     // A time of 0 means that the cluster time is unknown. A majority of voters must report their clocks first, which
     // happens shortly after the first election.
     if (time === 0) return false;
-    // A write that needs the cluster time is accepted only after an upgrade to a cluster version that has it. A new
-    // leader may not know that the upgrade is committed until its own first commit, so the write waits until then.
+    // Writes to hourly, daily or monthly counters need the cluster time, which entries carry only after a cluster
+    // version upgrade. Such a write is accepted only after that upgrade, but a new leader may not know that the upgrade
+    // is committed until its own first commit. The write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
     const entry = this.#writes.propose({
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
@@ -506,7 +511,8 @@ export class NodeReducer {
   }
 
   /**
-   * Adds the cluster time to a read index response. The follower needs it to find the current period, such as "today".
+   * Adds the cluster time to a read index response. The follower needs the time to read the right hour, day or month of
+   * a counter that restarts in each such period.
    */
   #withTime(message: Message, nowMs: number): Message {
     if (message.kind !== "readIndexResponse" || !message.ok) return message;
@@ -582,11 +588,11 @@ function allVoters({ voters, outgoing }: Configuration): readonly NodeId[] {
 }
 
 /**
- * Measures log time, the sum of the intervals recorded in the entries. Each entry records how many ms have passed on
- * the leader's clock since that leader's previous entry.
+ * Measures how many ms have passed on the leader's clock since that leader's previous entry. Each entry records this
+ * interval, and the state machine adds the intervals up to get a deterministic clock, called log time.
  */
 class LogTime {
-  /** The timestamp, in ms, up to which the entries of `term` have accounted for elapsed time. */
+  /** The timestamp, in ms, up to which elapsed time has already been recorded in the entries of `term`. */
   #stamped: { readonly term: Term; readonly atMs: number } | undefined;
 
   /**

@@ -23,7 +23,7 @@ interface PendingTransfer extends TransferTarget {
   readonly arrivedMs: number;
   /** The term in which Raft began the transfer; undefined while the request is waiting. */
   begunIn: Term | undefined;
-  /** Whether this node has sent a `timeoutNow` since the transfer began. */
+  /** Whether this node has sent `timeoutNow`, which tells the successor to campaign, since the transfer began. */
   isSent: boolean;
 }
 
@@ -71,7 +71,10 @@ export class TransferQueue {
     this.#respond((transfer) => (transfer.begunIn === undefined ? this.#begin(transfer) : undefined));
   }
 
-  /** Checks the outgoing Raft messages for a `timeoutNow`, and responds to the transfers that have finished. */
+  /**
+   * Records whether the outgoing Raft messages tell a successor to campaign (`timeoutNow`), and responds to the
+   * transfer requests that have finished.
+   */
   sent(messages: readonly Message[]): void {
     this.#respond((transfer) => {
       if (transfer.begunIn === undefined) return undefined;

@@ -18,8 +18,8 @@ import {
 } from "../../raft/index.ts";
 
 /**
- * The messages that are withheld from a peer too old for the cluster version in this node's log. Responses are not
- * listed, because they go to peers of any version.
+ * The kinds of message that are not sent to a peer whose software is too old for the cluster version in this node's
+ * log. Responses are not listed, because they go to peers of any version.
  */
 const LOG_DEPENDENT_MESSAGES: ReadonlySet<MessageKind> = new Set([
   "append",

@@ -41,7 +41,8 @@ interface EntryParameters {
 }
 
 /**
- * The batches of writes (bundles) that share one log entry. `tickets` locates each item of a bundle within the entry.
+ * The batches of writes (bundles) that share one log entry. For each item of a bundle, `tickets` gives that item's
+ * position within the entry.
  */
 interface Group {
   readonly proposal: ProposalId;
@@ -91,8 +92,8 @@ export class WriteQueue {
   }
 
   /**
-   * Whether a waiting write changes a per-period counter. Its entry then needs the cluster time, which determines the
-   * current hour, day or month.
+   * Whether a waiting write changes an hourly, daily or monthly counter. The write's entry then needs the cluster time,
+   * which determines the current hour, day or month.
    */
   get needsTime(): boolean {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
@@ -246,7 +247,8 @@ export class WriteQueue {
     const groups = [...this.#proposed.values(), ...[...this.#committed.values()].map(({ group }) => group)];
     for (const { writes } of groups) {
       for (const { write } of writes) {
-        // Only the caller stops waiting: the entry may still be applied.
+        // The timeout only ends the caller's wait. The entry may still be applied, so the outcome is reported as
+        // unknown.
         if (late(write, limits.writeMs))
           this.#respond(write, unknown("no majority has confirmed the write in time"));
       }

@@ -176,8 +176,8 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
 };
 
 /**
- * Returns the row of `EVENTS` for this event, or undefined if there is no row. Pass the same event to the row's
- * functions.
+ * Returns how this kind of event is reported, or undefined if it is not reported. The functions in the result accept
+ * only events of that kind, although their type allows any event.
  */
 export function findReporting(event: TelemetryEvent): Reporting | undefined {
   return EVENTS[event.kind] as Reporting | undefined;

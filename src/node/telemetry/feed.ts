@@ -57,7 +57,10 @@ export class TelemetryFeed {
     this.#viewer?.close();
   }
 
-  /** Returns the sequence number to continue after. Sends `resync` if events after `lastId` are no longer available. */
+  /**
+   * Returns the sequence number after which the subscriber's stream continues. If some events after `lastId` are no
+   * longer available, the subscriber is told so with a `resync` update.
+   */
   #resume(lastId: string | undefined): number {
     if (lastId === undefined || lastId === "") return 0;
     const { run } = this.#telemetry;

@@ -10,7 +10,7 @@ import { Buckets, type Histogram } from "../../base/index.ts";
 /** How often the delay is measured for the histogram, in ms. Timers have a resolution of 1 ms. */
 const PROBE_MS = 2;
 
-/** Measuring for the histogram stops when the histogram has not been read for this many ms. */
+/** If the histogram has not been read for this many ms, no more measurements are added to it. */
 export const LOOP_WATCHED_MS = 600_000;
 
 /** A delay counts as at most this many ms. A longer one probably means that the machine was suspended. */
@@ -79,8 +79,8 @@ export class LoopDelay {
     return setInterval(() => {
       const nowMs = performance.now();
       if (intervalMs === SAMPLE_MS || nowMs >= sampleDueMs) {
-        // Measure from the later of the two due times. A timer that runs every `PROBE_MS` can pass `sampleDueMs` by up
-        // to one interval, which is not a delay of the event loop.
+        // Measure the delay from the later of `dueMs` and `sampleDueMs`. A punctual timer that runs every `PROBE_MS`
+        // can overshoot `sampleDueMs` by up to one interval, and that overshoot is not a delay of the event loop.
         this.#onSample?.(Math.max(0, nowMs - Math.max(dueMs, sampleDueMs)));
         sampleDueMs = nowMs + SAMPLE_MS;
       }

@@ -1,7 +1,7 @@
 import type { Term } from "../../raft/index.ts";
 import type { TelemetryEvent } from "./events.ts";
 
-/** A node that stays without a leader reports its pre-vote again at this interval, in ms. */
+/** A node that stays without a leader keeps starting pre-votes. At most one of them is reported in this many ms. */
 const REPEAT_MS = 60_000;
 
 /**
