@@ -167,8 +167,8 @@ function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], g
   const requestMethod = context.req.method === "HEAD" ? "GET" : context.req.method;
   const matching = candidates.find(({ method }) => method === requestMethod);
   if (matching !== undefined) {
-    // The path and the method fit a route, so the router must have rejected the request because a path parameter is
-    // empty. Below /v1, `parse` throws a more specific error for that parameter than the 404 that follows.
+    // The request has the shape of a known route, but one of its path parameters is empty. Under /v1, `parse` throws an
+    // error that names the parameter. Other paths get the general 404 below.
     if (path.startsWith("/v1/")) matching.param?.parse(call);
     const detail = `there is no ${path.slice(0, 200)}: a part of it is empty`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());

@@ -338,7 +338,7 @@ export class Combining {
     }
   }
 
-  /** Sends a request. If one of its sums is refused, the others are sent again. Never rejects. */
+  /** Sends a batch with one summed increment per key. If one increment is refused, resends the others. Never rejects. */
   async #deliver(combined: CombinedRequest): Promise<void> {
     let left: readonly PendingSum[] = combined.sums;
     while (left.length > 0) left = await this.#attempt(combined, left);

@@ -37,7 +37,7 @@ function operationParts(operation: Exclude<Operation, OpenSession>): (number | s
 }
 
 /**
- * The values to hash for one change. Each kind of change has a fixed number of values, so that different lists of
+ * The values to hash for one change. Each change starts with a word that tells its kind and form, so that different lists of
  * changes never produce the same sequence.
  */
 function changeParts(change: Change): (number | string)[] {

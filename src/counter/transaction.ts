@@ -281,8 +281,8 @@ export class WriteSet {
   }
 
   /**
-   * The current state of the hold (a temporary add) in an expiry row. Undefined if the hold no longer exists, for
-   * example because its counter was deleted.
+   * Takes an expiry row that the table has for a held ID, and returns that ID's hold after this entry's commands so far.
+   * Returns undefined if the ID is not held any more, for example because its counter was deleted.
    */
   heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
     const { id = "" } = hold ?? {};

@@ -43,8 +43,8 @@ export interface Add {
    */
   readonly per?: string;
   /**
-   * Follows Redis's INCREX: the result must lie within both limits, whatever the value was before, and adding 0 creates
-   * the counter. With `saturate`, the counter is set to the limit that the result would exceed. `once` is ignored.
+   * Follows Redis's INCREX. An ordinary add checks only the limit that it moves towards; a strict add checks both. Adding 0
+   * creates the counter. With `saturate`, the counter is set to the limit that the result would exceed. `once` is ignored.
    */
   readonly strict?: true;
 }

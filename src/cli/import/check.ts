@@ -49,8 +49,8 @@ class MarkFound extends Error {
 }
 
 /**
- * Wraps a layout so that reading its rows throws {@link MarkFound} at the first value that contains a point or a comma.
- * Most files have no such value, so they need no extra pass to find the decimal mark.
+ * Wraps a layout for a first pass that assumes plain digits. At the first value with a point or a comma it throws
+ * {@link MarkFound}, and the caller then makes an extra pass to find the decimal mark. Most files never need that pass.
  */
 function plain(layout: Layout): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {

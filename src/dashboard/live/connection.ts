@@ -68,7 +68,8 @@ class NodeStream {
           // The client doubles its timeout with each attempt to connect. Make it give up, so that the enclosing loop
           // starts over with a short timeout.
           giveUpMs: SILENT_MS,
-          // Ignore a disconnect that `silenceMs` caused, so that a paused node is not shown as dead.
+          // The client also drops a stream that has been silent for SILENT_MS. Such a node may only be paused, so report
+          // a disconnect only if it comes sooner than that.
           onConnection: ({ kind }) => {
             if (kind === "lost" && Date.now() - this.#lastEventAtMs < SILENT_MS) this.#onDisconnect();
           },

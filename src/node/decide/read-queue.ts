@@ -27,7 +27,7 @@ interface WaitingRead {
    * counter that restarts in each such period.
    */
   time?: number | undefined;
-  /** If the counter restarts every hour, day or month, the key under which the current hour, day or month is stored. */
+  /** For a read of the current hour, day or month: the key of that period's counter, such as `visits:2026-12-24`. */
   counter?: string;
   readonly arrivedMs: number;
   /** The read waits until this log index has been applied. */

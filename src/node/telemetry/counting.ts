@@ -70,8 +70,8 @@ function countChanges(counts: MutableCounts, outcome: Outcome): void {
 
 /**
  * Returns how many revisions one command created, given the revision of each of its changes. A counter that the command
- * changes twice has the same revision both times. Each new revision is higher than all earlier ones, so counting only
- * the increases skips such duplicates.
+ * changes twice has the same revision both times. A new revision is higher than all earlier ones, so this counts the
+ * revisions that exceed the highest seen so far.
  */
 function distinctRevisions(revisions: readonly number[] | Float64Array): number {
   let [count, highest] = [0, 0];

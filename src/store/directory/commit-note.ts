@@ -19,7 +19,7 @@ export function writeCommitNote(directory: string, { index, chain }: EntryName):
   try {
     writeFileSync(join(directory, NOTE_FILE), `${JSON.stringify({ index, chain })}\n`, { mode: 0o640 });
   } catch {
-    // Ignore the write error, so that the node reports the failing log entry instead.
+    // This runs while the node exits because it cannot apply a log entry. A write error must not hide that reason.
   }
 }
 
