@@ -22,6 +22,7 @@ beforeAll(() => {
     "test/counter",
     "test/store",
     "test/support",
+    "test/transport",
     "package.json",
   ]) {
     cpSync(join(ROOT, part), join(broken, part), { recursive: true });
