@@ -20,6 +20,7 @@ beforeAll(() => {
     "chaos",
     "test/sim",
     "test/counter",
+    "test/raft",
     "test/store",
     "test/support",
     "test/transport",
