@@ -111,8 +111,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     };
   const route = routeTo(api, tls);
   const serve = inOrder(route);
-  // `requireHostHeader` is off, because Node's own check sends an error without a body. `hostProblem` checks the Host
-  // header instead.
+  // Node's own check of the Host header sends an error without a body, so `hostProblem` checks it instead.
   const settings = { ...LIMITS, ...options.limits, noDelay: true, requireHostHeader: false };
   // Without `httpAllowHalfOpen`, Node would close a connection as soon as the client half-closes it, and drop the
   // pending responses.
@@ -139,8 +138,7 @@ export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServ
     if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
     else lane.take(socket);
   };
-  // With TLS, `SecurePort` calls `accept` only when requests can be read from the connection, that is, after any
-  // handshake.
+  // With TLS, `SecurePort` calls `accept` only after the handshake, when requests can be read.
   const secure =
     tls === undefined
       ? undefined
