@@ -12,8 +12,9 @@ import { readDurations } from "./durations.ts";
 /** The number of parts in the rotation. More parts make each run shorter. */
 export const PARTS = 8;
 
-/** The long test files of every run: crashes, the upgrade from the last release, and the installed package. */
+/** The long test files of every run: the simulator, crashes, the upgrade from the first release, and the installed package. */
 export const ALWAYS_FILES: readonly string[] = [
+  "test/sim/seeds-1-to-250.test.ts",
   "test/store/*crash.test.ts",
   "test/e2e/upgrade.test.ts",
   "test/cli/package.test.ts",
@@ -23,7 +24,7 @@ const ALWAYS_COMMANDS = ["npm run chaos -- kill-leader", "npm run chaos -- power
 
 const ROTATING_COMMANDS = [
   "npm run example",
-  // `npm test` runs seeds 1 to 250.
+  // Every run has seeds 1 to 250, in ALWAYS_FILES.
   "npm run sim -- --from 251 --seeds 250",
   "npm run fuzz -- --seed 1 --inputs 50000",
   "npm run chaos -- isolate-leader",

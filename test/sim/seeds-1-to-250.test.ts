@@ -1,10 +1,16 @@
 import { describe, expect, it } from "vitest";
+import { requires } from "../support/capability.ts";
 import { range, runBatch } from "./batch.ts";
 
-const MINUTES = 900_000;
+const LONG = { timeout: 900_000 };
 
-describe("the simulated cluster, seeds 1 to 250", () => {
-  it("keeps every promise, and everything that is counted has happened", { timeout: MINUTES }, () => {
+describe("the simulated cluster", () => {
+  it("keeps every promise with seeds 1 to 25", LONG, () => {
+    expect(runBatch(range(1, 25)).results).toHaveLength(25);
+  });
+
+  it("keeps every promise with seeds 1 to 250, and everything that is counted happens", LONG, (context) => {
+    requires(context, "patience");
     const { coverage, results } = runBatch(range(1, 250));
     expect(coverage.missing, "never happened").toEqual([]);
     expect(results).toHaveLength(250);

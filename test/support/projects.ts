@@ -44,4 +44,12 @@ export const LONG: readonly string[] = [
   // Tests that start a cluster of processes for each case.
   "test/cli/{doctor-real,growing,local,package,rolling-restart,saving}.test.ts",
   "test/docs/runbook.test.ts",
+  "test/cli/{access,cluster,doctor,https,import,request,scheduled-backups,serve,serve-log}.test.ts",
+  "test/{access/file-modes,client/real-node,front-end/threads,node/divergence.integration}.test.ts",
+  "test/resp/{every-node,like-redis}.test.ts",
+  // Tests that start a worker thread or a process for each case.
+  "test/store/*crash.test.ts",
+  "test/store/{open,recovery,restore,snapshot-receive,snapshot-store,state-commit,state-scans,state-store}.test.ts",
+  // Further runs of the simulator.
+  "test/sim/{determinism,failover}.test.ts",
 ];
