@@ -141,8 +141,10 @@ describe.each([
         ["/docs", "/v1/counters/"],
         ["/docs/operations", "Replace a lost disk"],
       ] as const) {
-        const answer = await Promise.any(urls.map((url) => fetch(`${url}${page}`)));
-        expect(await answer.text()).toContain(text);
+        // Read every body: Node's `fetch` throws an uncaught error if the server closes while a large one is unread.
+        const bodies = urls.map(async (url) => (await fetch(`${url}${page}`)).text());
+        await Promise.allSettled(bodies);
+        expect(await Promise.any(bodies)).toContain(text);
       }
     } finally {
       cluster.kill("SIGTERM");
@@ -249,6 +251,7 @@ describe("the packed file", () => {
     const script = /src="(\/assets\/[^"]+\.js)"/.exec(await page.text())?.[1] ?? "";
     const answer = await fetch(`http://127.0.0.1:${port}${script}`);
     expect(answer.headers.get("content-type")).toBe("text/javascript; charset=utf-8");
+    expect(await answer.text()).not.toBe("");
   });
 
   it.for([
