@@ -1,5 +1,5 @@
 /**
- * Encodes log entries, bundles of requests, and the outcomes remembered for retries. All are MessagePack arrays.
+ * Encodes and decodes the payloads of log entries, as MessagePack arrays.
  *
  *     payload   [format, elapsed, [item ...], time?, periods?]        format 1, 2 or 3: see `Payload`
  *     periods   [per, name, until, per, name, until, ...]
@@ -29,14 +29,6 @@
  *
  * A known operation with an invalid field does not stop a node: it decodes as an `InvalidItem`, which every node refuses.
  * The ranges that the decoder accepts are therefore replicated state. Never widen or narrow them within a format.
- *
- *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?]
- *               [format, 1, code, detail, position, value?, expiry?]   refused
- *               [format, 2, [outcome ...], time]                       list
- *
- * There is one `applied` per saturating add, and one `expiry` per result (null for none). Only the keys of periods are stored: an
- * outcome is only returned for the operation that produced it, which has the other keys. The digest covers these bytes, so equal
- * outcomes must have equal bytes on every node, and any change to them changes the format of the replicated state.
  */
 
 import { assertNever, defined, plainFault, TIMED_VERSION } from "../base/index.ts";
@@ -45,7 +37,6 @@ import type {
   Batch,
   Bundle,
   Change,
-  Changed,
   Command,
   DecodedPayload,
   Delete,
@@ -58,11 +49,8 @@ import type {
   ListedOperation,
   OpenSession,
   Operation,
-  Outcome,
   Payload,
   Period,
-  Read,
-  RefusalCode,
   SetSetting,
   SetValue,
   Watched,
@@ -70,6 +58,7 @@ import type {
 import { BATCH_MAX } from "./validate.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes, type Wire } from "./wire.ts";
+import { WireWriter } from "./wire-writer.ts";
 
 /** The payload formats. Formats 2 and 3 have the same encoding, and differ only in the rules for applying commands. */
 const FORMAT = 1;
@@ -116,6 +105,9 @@ export const EXPIRY_MS_MAX = 4_000_000_000_000_000;
 /** A batch with up to this many distinct changes stores each index of its `order` in one byte. */
 const BYTE_VALUES = 256;
 
+/** The buffer for all encoding in this file. Each use starts by clearing it, because the previous use may have thrown. */
+const scratch = new WireWriter();
+
 /** The format of new entries in a cluster of this version; undefined for format 1. */
 export function payloadFormat(clusterVersion: number): Payload["format"] {
   if (clusterVersion < TIMED_VERSION) return undefined;
@@ -128,16 +120,31 @@ export function payloadFormat(clusterVersion: number): Payload["format"] {
  * ahead of real time.
  */
 export function encodePayload(payload: Omit<Payload, "items"> & Pick<Bundle, "items">): Uint8Array {
-  const { elapsed, time, periods, items } = payload;
-  const format = payload.format ?? FORMAT;
-  const named =
-    periods === undefined ? undefined : [...periods].flatMap(([per, { name, until }]) => [per, name, until]);
-  const tail = named === undefined ? [time] : [time, named];
-  const plain = items.filter((item): item is Item => item.kind !== "packed");
-  if (plain.length === items.length)
-    return wire.pack(wire.wireTuple([format, elapsed, plain.map(encodeItem), ...tail]));
-  const parts = items.map((item) => (item.kind === "packed" ? item.bytes : wire.pack(encodeItem(item))));
-  return wire.packWithItems([format, elapsed], parts, time === undefined ? [] : tail);
+  const { items } = payload;
+  return encodePayloadWith(payload, items.length, (out) => {
+    for (const item of items) {
+      if (item.kind === "packed") out.raw(item.bytes);
+      else writeItem(out, item);
+    }
+  });
+}
+
+/** Like {@link encodePayload}. `writeItems` must append `count` items, with {@link writeItem} or as encoded bytes. */
+export function encodePayloadWith(
+  { format, elapsed, time, periods }: Omit<Payload, "items">,
+  count: number,
+  writeItems: (out: WireWriter) => void,
+): Uint8Array {
+  scratch.clear();
+  scratch.array(periods !== undefined ? 5 : time !== undefined ? 4 : 3);
+  scratch.number(format ?? FORMAT);
+  scratch.number(elapsed);
+  scratch.array(count);
+  writeItems(scratch);
+  if (time !== undefined || periods !== undefined) scratch.value(time);
+  if (periods !== undefined)
+    scratch.value([...periods].flatMap(([per, { name, until }]) => [per, name, until]));
+  return scratch.take();
 }
 
 /**
@@ -148,7 +155,10 @@ export function packBundle({ items }: Pick<Bundle, "items">): Uint8Array {
   return wire.pack(
     items.map((item) => {
       if (item.kind === "run") return [wire.wireString(item.key), wire.wireInt64(item.by), item.count];
-      return item.kind === "packed" ? item.bytes : wire.pack(encodeItem(item));
+      if (item.kind === "packed") return item.bytes;
+      scratch.clear();
+      writeItem(scratch, item);
+      return scratch.take();
     }),
   );
 }
@@ -228,15 +238,59 @@ function assertKnownOperation(value: unknown, kinds: readonly unknown[]): void {
     for (const part of wire.decodeArray(parts)) assertKnownOperation(part, CHANGE_KINDS);
 }
 
-/** Why the decoder would reject this command, or undefined. Finds out by encoding the command and decoding it again. */
-export function encodingProblem(command: Command): string | undefined {
+/** Why the decoder would reject this command, or undefined. */
+export function encodingProblem({ operation, idempotency }: Command): string | undefined {
   try {
-    decodeItem(encodeItem({ kind: "command", command }));
+    checkOperation(operation);
+    if (idempotency?.kind === "session") decodeIdempotency(encodeSessionToken(idempotency));
     return undefined;
   } catch (error) {
     if (error instanceof MalformedBytes) return error.message;
     throw error;
   }
+}
+
+/** Throws the error that the decoder would throw, by passing the fields to the decoder's own functions. */
+function checkOperation(operation: Operation): void {
+  if (operation.kind === "add") checkAdd(operation);
+  else if (operation.kind === "batch") {
+    const { changes, order } = operation;
+    for (const change of changes) checkOperation(change);
+    checkBatchSize(changes);
+    if (order !== undefined) decodeOrder(encodeOrder(order, changes.length), changes.length);
+  } else if (operation.kind === "list") {
+    for (const listed of operation.operations) checkOperation(listed);
+    checkListSize(operation.operations);
+    for (const { revision } of operation.watched ?? []) wire.decodeCount(revision);
+  } else decodeOperation(encodeSimple(operation));
+}
+
+function checkAdd(add: Add): void {
+  const { by, min, max, expiry } = add;
+  wire.decodeInt64(by);
+  if (min !== undefined) wire.decodeInt64(min);
+  if (max !== undefined) wire.decodeInt64(max);
+  checkSaturation(add);
+  if (expiry !== undefined) decodeMs("at" in expiry ? expiry.at : expiry.afterMs);
+  checkHold(add);
+}
+
+function checkSaturation({ saturate, strict, min, max }: Add): void {
+  if (saturate === true && strict !== true && min === undefined && max === undefined)
+    throw new MalformedBytes("an add that saturates has a bound");
+}
+
+function checkHold({ expiry, once }: Add): void {
+  if (expiry?.holds === true && once === undefined)
+    throw new MalformedBytes("an add that holds has a member");
+}
+
+function checkBatchSize({ length }: readonly Change[]): void {
+  if (length === 0 || length > BATCH_MAX) throw new MalformedBytes("a batch of a wrong size");
+}
+
+function checkListSize({ length }: List["operations"]): void {
+  if (length > LIST_MAX) throw new MalformedBytes("a list that is too long");
 }
 
 function hasPeriods(item: Item, periods: Payload["periods"]): boolean {
@@ -256,11 +310,29 @@ function decodePeriods(value: unknown): ReadonlyMap<string, Period> {
   return periods;
 }
 
-function encodeItem(item: Item): Wire {
-  if (item.kind === "run") return [RUN, wire.wireString(item.key), wire.wireInt64(item.by), item.count];
-  const { operation, idempotency } = item.command;
-  if (idempotency === undefined) return [COMMAND, encodeOperation(operation)];
-  return [COMMAND, encodeOperation(operation), encodeIdempotency(idempotency)];
+/** Appends an item as it is stored in the log. A command must have passed `commandProblem`. */
+export function writeItem(out: WireWriter, item: Item): void {
+  if (item.kind === "run") writeRun(out, item.key, item.by, item.count);
+  else writeCommand(out, item.command);
+}
+
+/** Like {@link writeItem}, for a run: `count` adds of `by` to one counter. */
+export function writeRun(out: WireWriter, key: string, by: bigint, count: number): void {
+  out.array(4);
+  out.number(RUN);
+  out.string(key);
+  out.int64(by);
+  out.number(count);
+}
+
+/** Like {@link writeItem}, for a command. */
+export function writeCommand(out: WireWriter, { operation, idempotency }: Command): void {
+  out.array(idempotency === undefined ? 2 : 3);
+  out.number(COMMAND);
+  writeOperation(out, operation);
+  if (idempotency === undefined) return;
+  if (idempotency.kind === "key") out.string(idempotency.key);
+  else out.value(encodeSessionToken(idempotency));
 }
 
 function decodeItem(value: unknown): Item {
@@ -281,7 +353,9 @@ function decodeCommand(operation: unknown, idempotency: unknown): Command {
 
 /** Encodes an operation that a follower forwards to the leader. */
 export function packOperation(operation: Operation): Uint8Array {
-  return wire.pack(encodeOperation(operation));
+  scratch.clear();
+  writeOperation(scratch, operation);
+  return scratch.take();
 }
 
 /** @throws {MalformedBytes} unless the bytes are a valid operation that this version knows. */
@@ -291,10 +365,64 @@ export function unpackOperation(bytes: Uint8Array): Operation {
   return decodeOperation(wire.unpackArray(bytes));
 }
 
-function encodeOperation(operation: Operation): Wire {
+function writeOperation(out: WireWriter, operation: Operation): void {
+  if (operation.kind === "add") writeAdd(out, operation);
+  else if (operation.kind === "batch") {
+    const { changes, order } = operation;
+    if (order === undefined) writeGroup(out, BATCH, changes, undefined);
+    else writeGroup(out, REPEATING_BATCH, changes, encodeOrder(order, changes.length));
+  } else if (operation.kind === "list") {
+    const watched = operation.watched?.flatMap(({ key, revision }) => [wire.wireString(key), revision]);
+    writeGroup(out, LIST, operation.operations, watched);
+  } else out.value(encodeSimple(operation));
+}
+
+/** Writes a batch or a list: `[tag, [operation ...], last?]`. */
+function writeGroup(out: WireWriter, tag: number, operations: readonly Operation[], last: Wire): void {
+  out.array(last === undefined ? 2 : 3);
+  out.number(tag);
+  out.array(operations.length);
+  for (const operation of operations) writeOperation(out, operation);
+  if (last !== undefined) out.value(last);
+}
+
+function writeAdd(out: WireWriter, add: Add): void {
+  const { min, max, once, expiry, per } = add;
+  const isExtended = expiry !== undefined || per !== undefined || add.strict !== undefined;
+  // Absent fields at the end are left out.
+  const basicLength = once !== undefined ? 6 : max !== undefined ? 5 : min !== undefined ? 4 : 3;
+  const length = per !== undefined ? 9 : isExtended ? 8 : basicLength;
+  out.array(length);
+  out.number(isExtended ? EXTENDED_ADD : add.saturate === true ? SATURATING_ADD : ADD);
+  out.string(add.key);
+  out.int64(add.by);
+  if (length > 3) out.int64(min);
+  if (length > 4) out.int64(max);
+  if (length > 5) out.string(once);
+  if (!isExtended) return;
+  out.value(encodeExpiry(expiry));
+  out.number(
+    (add.saturate === true ? SATURATES : 0) +
+      (expiry?.renews === true ? RENEWS : 0) +
+      (expiry?.holds === true ? HOLDS : 0) +
+      (add.strict === true ? STRICT : 0),
+  );
+  if (per !== undefined) out.value(per);
+}
+
+function encodeOrder(order: Uint16Array<ArrayBuffer>, changes: number): Uint8Array {
+  if (changes <= BYTE_VALUES) return new Uint8Array(order);
+  const bytes = new Uint8Array(2 * order.length);
+  for (const [at, index] of order.entries()) {
+    bytes[2 * at] = index % BYTE_VALUES;
+    bytes[2 * at + 1] = Math.floor(index / BYTE_VALUES);
+  }
+  return bytes;
+}
+
+/** Encodes an operation that is not an add and contains no other operations. */
+function encodeSimple(operation: Exclude<Operation, Add | Batch | List>): Wire {
   switch (operation.kind) {
-    case "batch":
-      return encodeBatch(operation);
     case "openSession":
       return [OPEN_SESSION];
     case "read":
@@ -303,49 +431,14 @@ function encodeOperation(operation: Operation): Wire {
       const value = operation.value === undefined ? undefined : wire.wireString(operation.value);
       return wire.wireTuple([SETTING, wire.wireString(operation.name), value, operation.ifAbsent]);
     }
-    case "list": {
-      const watched = operation.watched?.flatMap(({ key, revision }) => [wire.wireString(key), revision]);
-      return wire.wireTuple([LIST, operation.operations.map(encodeOperation), watched]);
-    }
     default:
       return encodeChange(operation);
   }
 }
 
-function encodeBatch({ changes, order }: Batch): Wire {
-  const encoded = changes.map(encodeChange);
-  if (order === undefined) return [BATCH, encoded];
-  if (changes.length <= BYTE_VALUES) return [REPEATING_BATCH, encoded, Uint8Array.from(order)];
-  const bytes = new Uint8Array(2 * order.length);
-  for (const [at, index] of order.entries()) {
-    bytes[2 * at] = index % BYTE_VALUES;
-    bytes[2 * at + 1] = Math.floor(index / BYTE_VALUES);
-  }
-  return [REPEATING_BATCH, encoded, bytes];
-}
-
-function encodeChange(change: Change): Wire {
+function encodeChange(change: Exclude<Change, Add>): Wire {
   const key = wire.wireString(change.key);
   switch (change.kind) {
-    case "add": {
-      const fields = [
-        key,
-        wire.wireInt64(change.by),
-        change.min === undefined ? undefined : wire.wireInt64(change.min),
-        change.max === undefined ? undefined : wire.wireInt64(change.max),
-        change.once === undefined ? undefined : wire.wireString(change.once),
-      ];
-      const { expiry, per, strict } = change;
-      if (expiry === undefined && per === undefined && strict === undefined)
-        return wire.wireTuple([change.saturate === true ? SATURATING_ADD : ADD, ...fields]);
-      const { renews, holds } = expiry ?? {};
-      const flags =
-        (change.saturate === true ? SATURATES : 0) +
-        (renews === true ? RENEWS : 0) +
-        (holds === true ? HOLDS : 0) +
-        (strict === true ? STRICT : 0);
-      return wire.wireTuple([EXTENDED_ADD, ...fields, encodeExpiry(expiry), flags, per]);
-    }
     case "set": {
       const fields = [key, wire.wireInt64(change.value), encodeExpected(change.ifRevision)];
       if (change.expiry === undefined && change.keepExpiry === undefined)
@@ -375,10 +468,13 @@ function encodeExpiry(expiry: Expiry | undefined): Wire | undefined {
 }
 
 function decodeExpiry(value: unknown): Expiry {
-  const ms: unknown = Array.isArray(value) ? value[0] : value;
+  return Array.isArray(value) ? { afterMs: decodeMs(value[0]) } : { at: decodeMs(value) };
+}
+
+function decodeMs(ms: unknown): number {
   if (typeof ms === "number" && (ms < 0 || ms > EXPIRY_MS_MAX))
     throw new MalformedBytes(`an expiry must be between 0 and ${EXPIRY_MS_MAX} ms`);
-  return Array.isArray(value) ? { afterMs: wire.decodeCount(ms) } : { at: wire.decodeCount(ms) };
+  return wire.decodeCount(ms);
 }
 
 /**
@@ -405,7 +501,7 @@ function decodeOperation(value: unknown): Operation {
 
 function decodeList(list: unknown, watched: unknown): List {
   const operations = wire.decodeArray(list).map((one) => decodeListed(wire.decodeArray(one)));
-  if (operations.length > LIST_MAX) throw new MalformedBytes("a list that is too long");
+  checkListSize(operations);
   const pairs = wire.decodeOptional(watched, wire.decodeArray);
   if (pairs === undefined) return { kind: "list", operations };
   const revisions: Watched[] = [];
@@ -428,14 +524,17 @@ function decodeListed(fields: readonly unknown[]): ListedOperation {
 
 function decodeBatch(list: unknown): Batch {
   const changes = wire.decodeArray(list).map(decodeChange);
-  if (changes.length === 0 || changes.length > BATCH_MAX) throw new MalformedBytes("a batch of a wrong size");
+  checkBatchSize(changes);
   return { kind: "batch", changes };
 }
 
 function decodeRepeatingBatch(list: unknown, written: unknown): Batch {
   const { changes } = decodeBatch(list);
-  const bytes = wire.decodeBytes(written);
-  const width = changes.length <= BYTE_VALUES ? 1 : 2;
+  return { kind: "batch", changes, order: decodeOrder(wire.decodeBytes(written), changes.length) };
+}
+
+function decodeOrder(bytes: Uint8Array, changes: number): Uint16Array<ArrayBuffer> {
+  const width = changes <= BYTE_VALUES ? 1 : 2;
   const size = bytes.length / width;
   if (!Number.isInteger(size) || size > BATCH_MAX) throw new MalformedBytes("a batch of a wrong size");
   const order = new Uint16Array(size);
@@ -443,9 +542,8 @@ function decodeRepeatingBatch(list: unknown, written: unknown): Batch {
     const low = bytes[at * width] ?? 0;
     order[at] = width === 1 ? low : low + BYTE_VALUES * (bytes[at * width + 1] ?? 0);
   }
-  if (!isCanonicalOrder(order, changes.length))
-    throw new MalformedBytes("a batch repeats what it does not hold");
-  return { kind: "batch", changes, order };
+  if (!isCanonicalOrder(order, changes)) throw new MalformedBytes("a batch repeats what it does not hold");
+  return order;
 }
 
 /**
@@ -571,8 +669,7 @@ function decodeSaturatingAdd(fields: readonly unknown[]): Add {
   return { ...add, saturate: true };
 }
 
-function encodeIdempotency(token: IdempotencyToken): Wire {
-  if (token.kind === "key") return wire.wireString(token.key);
+function encodeSessionToken(token: Extract<IdempotencyToken, { kind: "session" }>): Wire {
   return [token.session, token.seq, token.firstUnanswered];
 }
 
@@ -588,163 +685,6 @@ function decodeIdempotency(value: unknown): IdempotencyToken {
     seq: wire.decodeCount(seq),
     firstUnanswered: wire.decodeCount(firstUnanswered),
   };
-}
-
-const OUTCOME_FORMAT = 1;
-
-const DONE = 0;
-const REFUSED = 1;
-const DONE_LIST = 2;
-
-/** The stored number of each refusal code. Never reuse a number. */
-const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
-  COUNTER_OVERFLOW: 1,
-  LIMIT_REACHED: 2,
-  REVISION_MISMATCH: 3,
-  COUNTER_NOT_FOUND: 4,
-  IDEMPOTENCY_KEY_REUSED: 5,
-  IDEMPOTENCY_CAPACITY: 6,
-  SESSION_EXPIRED: 7,
-  HOLD_NOT_FOUND: 8,
-  SETTINGS_LIMIT: 9,
-  INVALID_BODY: 10,
-};
-
-const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
-  Object.entries(CODE_NUMBERS).map(([code, number]) => [number, code as RefusalCode]),
-);
-
-/**
- * Encodes an outcome so that it can be remembered for retries.
- * @param operation - the operation that produced the outcome.
- */
-export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
-  return wire.pack(encodeOutcomeFields(outcome, operation));
-}
-
-function encodeOutcomeFields(outcome: Outcome, operation: Operation): Wire {
-  if (outcome.kind === "refused") {
-    const { code, detail, position, limit } = outcome;
-    const met = limit === undefined ? [] : [wire.wireInt64(limit.value), limit.expiry?.at];
-    return wire.wireTuple([OUTCOME_FORMAT, REFUSED, CODE_NUMBERS[code], detail, position, ...met]);
-  }
-  if (operation.kind === "list") {
-    const parts = operation.operations.map((one, at) =>
-      encodeOutcomeFields(defined(outcome.parts?.[at], "list: each operation has an outcome"), one),
-    );
-    return [OUTCOME_FORMAT, DONE_LIST, parts, outcome.time ?? 0];
-  }
-  const results: Wire[] = [];
-  const amounts: Wire[] = [];
-  const hasExpiries = outcome.results.some(({ expiresAt: expiries }) => expiries !== undefined);
-  const expiries = hasExpiries ? outcome.results.map((result) => result.expiresAt ?? null) : undefined;
-  for (const { value, revision, changed, applied } of outcome.results) {
-    results.push(wire.wireInt64(value), revision, changed);
-    if (applied !== undefined) amounts.push(wire.wireInt64(applied));
-  }
-  const saturated = amounts.length > 0 ? amounts : undefined;
-  const keys = changesOf(operation).flatMap((change, at) =>
-    isInPeriod(change) ? (outcome.results[at]?.key ?? []) : [],
-  );
-  const named = keys.length > 0 ? keys.map(wire.wireString) : undefined;
-  return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, expiries, named]);
-}
-
-/** Thrown if an outcome that was stored for retries is well-formed, but does not fit the operation being retried. */
-export class OutcomeMismatch extends MalformedBytes {
-  constructor() {
-    super("a remembered outcome does not fit its operation");
-  }
-}
-
-/**
- * Decodes an outcome and marks it as replayed.
- * @param operation - the operation that produced it.
- * @param time - the current cluster time, ms since 1970.
- * @throws {MalformedBytes} if the bytes are not an outcome of this operation, or have a newer format.
- */
-export function decodeOutcome(bytes: Uint8Array, operation: Operation, time = 0): Outcome {
-  return decodeOutcomeFields(wire.unpackArray(bytes), operation, time);
-}
-
-function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, time: number): Outcome {
-  const [format, kind, first, second, third, fourth, fifth] = fields;
-  if (format !== OUTCOME_FORMAT)
-    throw new MalformedBytes("a remembered outcome has a format that is not known");
-  if (kind === DONE_LIST && operation.kind === "list") {
-    const written = wire.decodeArray(first);
-    if (written.length !== operation.operations.length) throw new OutcomeMismatch();
-    const parts = operation.operations.map((one, at) =>
-      decodeOutcomeFields(wire.decodeArray(written[at]), one, time),
-    );
-    return { kind: "done", results: [], parts, time: wire.decodeCount(second), replayed: true };
-  }
-  if (kind === DONE_LIST || (kind === DONE && operation.kind === "list")) throw new OutcomeMismatch();
-  if (kind === DONE) {
-    const amounts = wire.decodeOptional(third, wire.decodeArray) ?? [];
-    const expiries = wire.decodeOptional(fourth, wire.decodeArray) ?? [];
-    const keys = wire.decodeOptional(fifth, wire.decodeArray) ?? [];
-    return decodeDone(wire.decodeArray(first), second, { operation, amounts, expiries, keys });
-  }
-  if (kind !== REFUSED) throw new MalformedBytes("a remembered outcome is neither done nor refused");
-  const code = CODES.get(first);
-  if (code === undefined) throw new MalformedBytes("a remembered refusal has an unknown code");
-  const refusal = {
-    code,
-    detail: wire.decodeString(second),
-    position: wire.decodeCount(third),
-    replayed: true,
-  };
-  const value = wire.decodeOptional(fourth, wire.decodeInt64);
-  if (value === undefined) return { kind: "refused", ...refusal };
-  const at = wire.decodeOptional(fifth, wire.decodeCount);
-  const limit = at === undefined ? { value } : { value, expiry: { at, inMs: at - time } };
-  return { kind: "refused", ...refusal, limit };
-}
-
-/** The operation, and the optional fields of its encoded outcome. */
-interface Extras {
-  readonly operation: Operation;
-  /** How much each saturating add added. */
-  readonly amounts: readonly unknown[];
-  /** The expiry of each result's counter; empty if no counter has one. */
-  readonly expiries: readonly unknown[];
-  /** The full key, such as "visits:2026-12-24", of each add that counts per hour, day or month (the `per` option). */
-  readonly keys: readonly unknown[];
-}
-
-function decodeDone(
-  fields: readonly unknown[],
-  session: unknown,
-  { operation, amounts, expiries, keys }: Extras,
-): Outcome {
-  const changes: readonly (Change | Read)[] = operation.kind === "read" ? [operation] : changesOf(operation);
-  const saturating = changes.filter(isSaturating);
-  const fits = amounts.length === saturating.length && keys.length === changes.filter(isInPeriod).length;
-  const opened = wire.decodeOptional(session, wire.decodeCount);
-  const lacksSession = operation.kind === "openSession" && opened === undefined;
-  if (fields.length !== changes.length * 3 || !fits || lacksSession) throw new OutcomeMismatch();
-  const [left, named] = [amounts.values(), keys.values()];
-  const results = changes.map((change, at): Changed => {
-    const changed = fields[at * 3 + 2];
-    if (typeof changed !== "boolean") throw new MalformedBytes("a boolean was expected");
-    const value = wire.decodeInt64(fields[at * 3]);
-    const revision = wire.decodeCount(fields[at * 3 + 1]);
-    const expiry = wire.decodeOptional(expiries[at], wire.decodeCount);
-    const key = isInPeriod(change) ? wire.decodeString(named.next().value) : change.key;
-    const result = { key, value, revision, changed, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
-    return isSaturating(change) ? { ...result, applied: wire.decodeInt64(left.next().value) } : result;
-  });
-  if (opened === undefined) return { kind: "done", results, replayed: true };
-  return { kind: "done", results, session: opened, replayed: true };
-}
-
-function isSaturating(change: Change | Read): boolean {
-  return change.kind === "add" && change.saturate === true;
-}
-
-function isInPeriod(change: Change | Read): boolean {
-  return change.kind === "add" && change.per !== undefined;
 }
 
 /** All changes of an operation in order, including the repeats in a batch. */

@@ -4,9 +4,9 @@
  */
 
 import { digestAdd, digestRemove, type Hash52 } from "../base/index.ts";
-import { decodeOutcome, encodeOutcome, OutcomeMismatch } from "./codec.ts";
 import { outcomeRowHash, sessionResponse, sessionRowHash } from "./digest.ts";
 import { fingerprintOf } from "./fingerprint.ts";
+import { decodeOutcome, encodeOutcome, OutcomeMismatch } from "./outcome-codec.ts";
 import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
 import type {
   IdempotencyToken,

@@ -23,7 +23,8 @@
  * | validate.ts | checks of keys, `once` IDs, settings and idempotency keys |
  * | admission.ts | which commands may enter the log, and the cluster version that each needs |
  * | combiner.ts | combines equal adds to one key into a single log item, a run |
- * | codec.ts, wire.ts | the bytes of payloads, bundles and remembered outcomes |
+ * | codec.ts, outcome-codec.ts | the bytes of payloads; the bytes of remembered outcomes |
+ * | wire.ts, wire-writer.ts | MessagePack |
  * | outcome-columns.ts | packs outcomes for other threads |
  * | apply.ts, transaction.ts | applies an entry; the state while it is applied |
  * | add.ts, changes.ts, results.ts | what an add does; what the other changes do; their results |
@@ -52,10 +53,8 @@ export {
 export { applyPayload } from "./apply.ts";
 export {
   changesOf,
-  decodeOutcome,
   decodePayload,
   EXPIRY_MS_MAX,
-  encodeOutcome,
   encodePayload,
   LIST_MAX,
   packBundle,
@@ -77,6 +76,7 @@ export {
 } from "./digest.ts";
 export { Foresight } from "./foresight.ts";
 export { sessionBytes } from "./idempotency.ts";
+export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
 export { type PackedOutcomes, packOutcomes, unpackOutcomes } from "./outcome-columns.ts";
 export {
   keyInPeriod,

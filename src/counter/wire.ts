@@ -24,36 +24,12 @@ const packr: Packr = new Packr({ useRecords: false, structuredClone: false });
 const BYTE_ORDER_MARK = 0xfeff;
 
 export function pack(value: Wire): Uint8Array {
-  return new Uint8Array(packr.pack(value) as Uint8Array);
+  return new Uint8Array(packWithMsgpackr(value));
 }
 
-/** Packs `[...head, items, ...tail]`, where each of the items is already packed. */
-export function packWithItems(
-  head: readonly Wire[],
-  items: readonly Uint8Array[],
-  tail: readonly Wire[] = [],
-): Uint8Array {
-  const rest = tail.map(pack);
-  const start = pack([...head, [], ...tail]);
-  // Keep everything before the empty placeholder array, which the items replace.
-  const before = start.subarray(0, -1 - rest.reduce((sum, { length }) => sum + length, 0));
-  const length = arrayHead(items.length);
-  const bytes = new Uint8Array(
-    [...items, ...rest].reduce((sum, item) => sum + item.length, before.length + length.length),
-  );
-  let at = 0;
-  for (const part of [before, length, ...items, ...rest]) {
-    bytes.set(part, at);
-    at += part.length;
-  }
-  return bytes;
-}
-
-/** Encodes the header of a MessagePack array of this length, in the shortest form. */
-function arrayHead(length: number): Uint8Array {
-  if (length < 16) return Uint8Array.of(0x90 + length);
-  if (length < 65_536) return Uint8Array.of(0xdc, length >> 8, length & 255);
-  return Uint8Array.of(0xdd, length >>> 24, (length >> 16) & 255, (length >> 8) & 255, length & 255);
+/** Like {@link pack}, but returns a view of msgpackr's shared buffer, which the caller must copy. */
+export function packWithMsgpackr(value: Wire): Uint8Array {
+  return packr.pack(value) as Uint8Array;
 }
 
 /**

@@ -1,4 +1,6 @@
+import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { encodingProblem } from "../../src/counter/codec.ts";
 import {
   applyPayload,
   type Change,
@@ -13,7 +15,9 @@ import {
   LIST_MAX,
   type Operation,
 } from "../../src/counter/index.ts";
+import { cases } from "../support/cases.ts";
 import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
+import { extremeCommand } from "./extreme-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const UNDECODABLE: readonly (readonly [string, Command])[] = [
@@ -34,6 +38,23 @@ describe("a command that the decoder would reject", () => {
     const combiner = new Combiner();
     expect(() => combiner.add(invalid)).toThrow(InvalidCommand);
     expect(combiner.take()).toEqual({ items: [], commands: 0, bytes: 0 });
+  });
+
+  it("is recognised without encoding it, for the reason that the decoder gives", () => {
+    const periods = new Map(["day utc", "hour asia/tokyo"].map((per) => [per, { name: "1", until: 1 }]));
+    fc.assert(
+      fc.property(extremeCommand, (one) => {
+        const entry = encodePayload({
+          format: 3,
+          elapsed: 0,
+          periods,
+          items: [{ kind: "command", command: one }],
+        });
+        const [decoded] = decodePayload(entry).items;
+        expect(encodingProblem(one)).toBe(decoded?.kind === "invalid" ? decoded.reason : undefined);
+      }),
+      { seed: 20_261_225, numRuns: cases(10_000) },
+    );
   });
 
   it.each(UNDECODABLE)("is refused alone if it is in the log already: %s", (_, invalid) => {

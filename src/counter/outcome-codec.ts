@@ -1,0 +1,174 @@
+/**
+ * Encodes the outcomes that are remembered for retries, as MessagePack arrays.
+ *
+ *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?]
+ *               [format, 1, code, detail, position, value?, expiry?]   refused
+ *               [format, 2, [outcome ...], time]                       list
+ *
+ * There is one `applied` per saturating add, and one `expiry` per result (null for none). Only the keys of periods are stored: an
+ * outcome is only returned for the operation that produced it, which has the other keys. The digest covers these bytes, so equal
+ * outcomes must have equal bytes on every node, and any change to them changes the format of the replicated state.
+ */
+
+import { defined } from "../base/index.ts";
+import { changesOf } from "./codec.ts";
+import type { Change, Changed, Operation, Outcome, Read, RefusalCode } from "./types.ts";
+import * as wire from "./wire.ts";
+import { MalformedBytes, type Wire } from "./wire.ts";
+
+const OUTCOME_FORMAT = 1;
+
+const DONE = 0;
+const REFUSED = 1;
+const DONE_LIST = 2;
+
+/** The stored number of each refusal code. Never reuse a number. */
+const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
+  COUNTER_OVERFLOW: 1,
+  LIMIT_REACHED: 2,
+  REVISION_MISMATCH: 3,
+  COUNTER_NOT_FOUND: 4,
+  IDEMPOTENCY_KEY_REUSED: 5,
+  IDEMPOTENCY_CAPACITY: 6,
+  SESSION_EXPIRED: 7,
+  HOLD_NOT_FOUND: 8,
+  SETTINGS_LIMIT: 9,
+  INVALID_BODY: 10,
+};
+
+const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
+  Object.entries(CODE_NUMBERS).map(([code, number]) => [number, code as RefusalCode]),
+);
+
+/**
+ * Encodes an outcome so that it can be remembered for retries.
+ * @param operation - the operation that produced the outcome.
+ */
+export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
+  return wire.pack(encodeOutcomeFields(outcome, operation));
+}
+
+function encodeOutcomeFields(outcome: Outcome, operation: Operation): Wire {
+  if (outcome.kind === "refused") {
+    const { code, detail, position, limit } = outcome;
+    const met = limit === undefined ? [] : [wire.wireInt64(limit.value), limit.expiry?.at];
+    return wire.wireTuple([OUTCOME_FORMAT, REFUSED, CODE_NUMBERS[code], detail, position, ...met]);
+  }
+  if (operation.kind === "list") {
+    const parts = operation.operations.map((one, at) =>
+      encodeOutcomeFields(defined(outcome.parts?.[at], "list: each operation has an outcome"), one),
+    );
+    return [OUTCOME_FORMAT, DONE_LIST, parts, outcome.time ?? 0];
+  }
+  const results: Wire[] = [];
+  const amounts: Wire[] = [];
+  const hasExpiries = outcome.results.some(({ expiresAt: expiries }) => expiries !== undefined);
+  const expiries = hasExpiries ? outcome.results.map((result) => result.expiresAt ?? null) : undefined;
+  for (const { value, revision, changed, applied } of outcome.results) {
+    results.push(wire.wireInt64(value), revision, changed);
+    if (applied !== undefined) amounts.push(wire.wireInt64(applied));
+  }
+  const saturated = amounts.length > 0 ? amounts : undefined;
+  const keys = changesOf(operation).flatMap((change, at) =>
+    isInPeriod(change) ? (outcome.results[at]?.key ?? []) : [],
+  );
+  const named = keys.length > 0 ? keys.map(wire.wireString) : undefined;
+  return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, expiries, named]);
+}
+
+/** Thrown if an outcome that was stored for retries is well-formed, but does not fit the operation being retried. */
+export class OutcomeMismatch extends MalformedBytes {
+  constructor() {
+    super("a remembered outcome does not fit its operation");
+  }
+}
+
+/**
+ * Decodes an outcome and marks it as replayed.
+ * @param operation - the operation that produced it.
+ * @param time - the current cluster time, ms since 1970.
+ * @throws {MalformedBytes} if the bytes are not an outcome of this operation, or have a newer format.
+ */
+export function decodeOutcome(bytes: Uint8Array, operation: Operation, time = 0): Outcome {
+  return decodeOutcomeFields(wire.unpackArray(bytes), operation, time);
+}
+
+function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, time: number): Outcome {
+  const [format, kind, first, second, third, fourth, fifth] = fields;
+  if (format !== OUTCOME_FORMAT)
+    throw new MalformedBytes("a remembered outcome has a format that is not known");
+  if (kind === DONE_LIST && operation.kind === "list") {
+    const written = wire.decodeArray(first);
+    if (written.length !== operation.operations.length) throw new OutcomeMismatch();
+    const parts = operation.operations.map((one, at) =>
+      decodeOutcomeFields(wire.decodeArray(written[at]), one, time),
+    );
+    return { kind: "done", results: [], parts, time: wire.decodeCount(second), replayed: true };
+  }
+  if (kind === DONE_LIST || (kind === DONE && operation.kind === "list")) throw new OutcomeMismatch();
+  if (kind === DONE) {
+    const amounts = wire.decodeOptional(third, wire.decodeArray) ?? [];
+    const expiries = wire.decodeOptional(fourth, wire.decodeArray) ?? [];
+    const keys = wire.decodeOptional(fifth, wire.decodeArray) ?? [];
+    return decodeDone(wire.decodeArray(first), second, { operation, amounts, expiries, keys });
+  }
+  if (kind !== REFUSED) throw new MalformedBytes("a remembered outcome is neither done nor refused");
+  const code = CODES.get(first);
+  if (code === undefined) throw new MalformedBytes("a remembered refusal has an unknown code");
+  const refusal = {
+    code,
+    detail: wire.decodeString(second),
+    position: wire.decodeCount(third),
+    replayed: true,
+  };
+  const value = wire.decodeOptional(fourth, wire.decodeInt64);
+  if (value === undefined) return { kind: "refused", ...refusal };
+  const at = wire.decodeOptional(fifth, wire.decodeCount);
+  const limit = at === undefined ? { value } : { value, expiry: { at, inMs: at - time } };
+  return { kind: "refused", ...refusal, limit };
+}
+
+/** The operation, and the optional fields of its encoded outcome. */
+interface Extras {
+  readonly operation: Operation;
+  /** How much each saturating add added. */
+  readonly amounts: readonly unknown[];
+  /** The expiry of each result's counter; empty if no counter has one. */
+  readonly expiries: readonly unknown[];
+  /** The full key, such as "visits:2026-12-24", of each add that counts per hour, day or month (the `per` option). */
+  readonly keys: readonly unknown[];
+}
+
+function decodeDone(
+  fields: readonly unknown[],
+  session: unknown,
+  { operation, amounts, expiries, keys }: Extras,
+): Outcome {
+  const changes: readonly (Change | Read)[] = operation.kind === "read" ? [operation] : changesOf(operation);
+  const saturating = changes.filter(isSaturating);
+  const fits = amounts.length === saturating.length && keys.length === changes.filter(isInPeriod).length;
+  const opened = wire.decodeOptional(session, wire.decodeCount);
+  const lacksSession = operation.kind === "openSession" && opened === undefined;
+  if (fields.length !== changes.length * 3 || !fits || lacksSession) throw new OutcomeMismatch();
+  const [left, named] = [amounts.values(), keys.values()];
+  const results = changes.map((change, at): Changed => {
+    const changed = fields[at * 3 + 2];
+    if (typeof changed !== "boolean") throw new MalformedBytes("a boolean was expected");
+    const value = wire.decodeInt64(fields[at * 3]);
+    const revision = wire.decodeCount(fields[at * 3 + 1]);
+    const expiry = wire.decodeOptional(expiries[at], wire.decodeCount);
+    const key = isInPeriod(change) ? wire.decodeString(named.next().value) : change.key;
+    const result = { key, value, revision, changed, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
+    return isSaturating(change) ? { ...result, applied: wire.decodeInt64(left.next().value) } : result;
+  });
+  if (opened === undefined) return { kind: "done", results, replayed: true };
+  return { kind: "done", results, session: opened, replayed: true };
+}
+
+function isSaturating(change: Change | Read): boolean {
+  return change.kind === "add" && change.saturate === true;
+}
+
+function isInPeriod(change: Change | Read): boolean {
+  return change.kind === "add" && change.per !== undefined;
+}

@@ -1,0 +1,134 @@
+/** Generators of commands whose fields lie at the limits of their ranges and encodings, on both sides. */
+
+import fc from "fast-check";
+import {
+  type Change,
+  type Command,
+  EXPIRY_MS_MAX,
+  INT64_MAX,
+  INT64_MIN,
+  type Operation,
+  type Payload,
+} from "../../src/counter/index.ts";
+
+/** A record that always has the fields of `required`, and has each field of `optional` half of the time. */
+function record<T>(required: object, optional: object = {}): fc.Arbitrary<T> {
+  const halves = Object.entries(optional).map(([name, one]) => [
+    name,
+    fc.option(one, { nil: undefined, freq: 2 }),
+  ]);
+  return fc
+    .record({ ...required, ...Object.fromEntries(halves) })
+    .map((all) => Object.fromEntries(Object.entries(all).filter(([, one]) => one !== undefined)) as T);
+}
+
+function mostly<T>(usual: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> {
+  return fc.oneof({ weight: 12, arbitrary: usual }, { weight: 1, arbitrary: rare });
+}
+
+const kind = fc.constant;
+const yes = fc.constant(true);
+
+/** Both sides of each power of two at which MessagePack or JavaScript changes the representation of an integer. */
+const EDGES = [0n, 5n, 7n, 8n, 15n, 16n, 30n, 31n, 32n, 53n].flatMap((bits) =>
+  [-1n, 0n, 1n].map((offset) => 2n ** bits + offset),
+);
+
+export const extremeInt64: fc.Arbitrary<bigint> = mostly(
+  fc.constantFrom(...EDGES, ...EDGES.map((edge) => -edge), INT64_MAX, INT64_MIN),
+  fc.constantFrom(INT64_MAX + 1n, 2n ** 64n - 1n),
+);
+
+export const extremeCount: fc.Arbitrary<number> = mostly(
+  fc.constantFrom(...EDGES.map(Number), EXPIRY_MS_MAX),
+  fc.constantFrom(-0, -1, -2, 0.5, EXPIRY_MS_MAX + 1, Number.NaN, Number.POSITIVE_INFINITY),
+);
+
+export const extremeText: fc.Arbitrary<string> = fc
+  .tuple(
+    mostly(
+      fc.constantFrom("", "", "", "=", "é", "\ufeff", "😀"),
+      fc.constantFrom("\ud800", "\u007f", "\u0080"),
+    ),
+    mostly(fc.constantFrom(1, 12, 13, 30, 31, 32, 63, 64, 65, 254, 255, 256), fc.constantFrom(0, 513)),
+  )
+  .map(([start, length]) => start + "counter:0123456789".repeat(30).slice(0, length));
+
+const key = extremeText;
+const per = fc.constantFrom("day utc", "hour asia/tokyo");
+const ifRevision = fc.oneof(extremeCount, fc.constant("any"));
+
+function expiry(optional: object = {}): fc.Arbitrary<unknown> {
+  return fc.oneof(record({ at: extremeCount }, optional), record({ afterMs: extremeCount }, optional));
+}
+
+const add = record<Change>(
+  { kind: kind("add"), key, by: extremeInt64 },
+  {
+    min: extremeInt64,
+    max: extremeInt64,
+    saturate: yes,
+    once: extremeText,
+    expiry: expiry({ renews: yes, holds: yes }),
+    per,
+    strict: yes,
+  },
+);
+
+const change = fc.oneof(
+  { weight: 5, arbitrary: add },
+  record<Change>(
+    { kind: kind("set"), key, value: extremeInt64 },
+    { ifRevision, expiry: expiry(), keepExpiry: yes },
+  ),
+  record<Change>({ kind: kind("delete"), key }, { ifRevision }),
+  record<Change>(
+    { kind: kind("expire"), key },
+    { expiry: expiry(), ifRevision, ifExpiry: fc.constantFrom("none", "sooner") },
+  ),
+  record<Change>({ kind: kind("resolveHold"), key, id: extremeText, confirms: fc.boolean() }),
+);
+
+const order = fc
+  .constantFrom([0], [0, 0], [0, 1, 0], [1, 0, 0], [0, 256])
+  .map((one) => Uint16Array.from(one));
+const batch = record<Operation>(
+  { kind: kind("batch"), changes: fc.array(change, { maxLength: 2 }) },
+  { order },
+);
+const listed = fc.oneof(
+  { weight: 4, arbitrary: change },
+  batch,
+  record<Operation>({ kind: kind("read"), key }),
+);
+
+export const extremeOperation: fc.Arbitrary<Operation> = fc.oneof(
+  { weight: 10, arbitrary: listed },
+  record<Operation>(
+    { kind: kind("list"), operations: fc.array(listed, { maxLength: 3 }) },
+    { watched: fc.array(record({ key, revision: extremeCount }), { maxLength: 2 }) },
+  ),
+  record<Operation>({ kind: kind("setting"), name: extremeText }, { value: extremeText, ifAbsent: yes }),
+  record<Operation>({ kind: kind("openSession") }),
+);
+
+const idempotency = fc.oneof(
+  record({ kind: kind("key"), key }),
+  record({ kind: kind("session"), session: extremeCount, seq: extremeCount, firstUnanswered: extremeCount }),
+);
+
+export const extremeCommand: fc.Arbitrary<Command> = record({ operation: extremeOperation }, { idempotency });
+
+const item = fc.oneof(
+  { weight: 3, arbitrary: record({ kind: kind("command"), command: extremeCommand }) },
+  record({ kind: kind("run"), key, by: extremeInt64, count: extremeCount }),
+);
+
+export const extremePayload: fc.Arbitrary<Payload> = record(
+  { elapsed: extremeCount, items: fc.array(item, { maxLength: 3 }) },
+  {
+    format: fc.constantFrom(2, 3),
+    time: extremeCount,
+    periods: fc.constant(new Map([["day utc", { name: "2026-12-24", until: 1_798_156_800_000 }]])),
+  },
+);
