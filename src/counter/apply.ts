@@ -17,14 +17,7 @@ import {
 import { currentRevision, expiryField, mismatch, overflow, unchanged } from "./results.ts";
 import { applySeries } from "./series.ts";
 import { applySetting } from "./settings.ts";
-import {
-  beginTransaction,
-  type CommandRefusal,
-  type OpenTotals,
-  refused,
-  type Transaction,
-  type WriteSet,
-} from "./transaction.ts";
+import { beginTransaction, type CommandRefusal, refused, type Transaction } from "./transaction.ts";
 import type {
   Change,
   Changed,
@@ -143,19 +136,10 @@ function applyBatch(transaction: Transaction, changes: readonly Change[]): Outco
 }
 
 /**
- * The subset of a `Transaction` that {@link applyRun} needs. foresight.ts passes its own implementation, to compute
- * results before the entry is applied.
- */
-interface RunTransaction {
-  readonly writeSet: Pick<WriteSet, "at" | "write">;
-  readonly totals: Pick<OpenTotals, "revision">;
-}
-
-/**
  * Applies a run: `count` adds of `by` to one counter, in one step. Once an add overflows, all later adds of the run are
  * refused too.
  */
-export function applyRun(transaction: RunTransaction, key: string, by: bigint, count: number): ItemOutcome {
+function applyRun(transaction: Transaction, key: string, by: bigint, count: number): ItemOutcome {
   assert(by !== 0n && count > 0, "run: adds something at least once");
   const counter = transaction.writeSet.at(key);
   const before = counter.value;

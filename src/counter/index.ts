@@ -33,7 +33,7 @@
  * | idempotency.ts, fingerprint.ts | idempotency keys and client sessions |
  * | periods.ts | counters of an hour, a day or a month |
  * | settings.ts | cluster settings |
- * | foresight.ts, counter-cache.ts | computes the results of runs before their log entry is applied |
+ * | counter-cache.ts | caches the counters that are in use |
  * | digest.ts | row hashes, and the digest that is their sum |
  *
  * The bytes of outcomes, the texts of remembered refusals, row hashes, fingerprints and limits are part of the
@@ -74,7 +74,6 @@ export {
   sessionRowHash,
   settingRowHash,
 } from "./digest.ts";
-export { Foresight } from "./foresight.ts";
 export { sessionBytes } from "./idempotency.ts";
 export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
 export { type PackedOutcomes, packOutcomes, unpackOutcomes } from "./outcome-columns.ts";

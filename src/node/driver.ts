@@ -269,8 +269,7 @@ export class NodeDriver {
       this.#runEffects(effects);
       this.#peers.follow(this.#reducer);
     } catch (error) {
-      const entry = this.#reducer.failedPrediction;
-      return this.fail(entry === undefined ? asError(error) : blameEntry(error, entry));
+      return this.fail(asError(error));
     }
     if (this.#endDrain !== undefined && this.#reducer.isDrained) this.#endDrain();
   }
@@ -550,9 +549,6 @@ export class NodeDriver {
     if (this.#closed) return STOPPED;
     if (this.#reducer.diverged) return diverged(this.#reducer.alarm);
     if (!this.#reducer.mayTakeSnapshot) return NOTHING_YET;
-    this.feed({ kind: "stateLookedAt" });
-    this.#drainNow();
-    if (this.#closed) return STOPPED;
     try {
       return await this.#keeper.backup();
     } catch (error) {

@@ -54,12 +54,6 @@ interface Running extends TelemetryParts {
   readonly own: Member;
 }
 
-/**
- * A backup uses a read to wait until all acknowledged writes are applied. It gives up after this many of those reads
- * have timed out.
- */
-const BACKUP_READS = 10;
-
 export class LocalService implements NodeService, NodeView {
   readonly id: NodeId;
   readonly version: string;
@@ -125,13 +119,6 @@ export class LocalService implements NodeService, NodeView {
   }
 
   async backup(): Promise<BackupResult> {
-    // A backup must include every acknowledged write. The dummy stale read below returns once those writes are applied,
-    // or times out.
-    for (let reads = 1; ; reads++) {
-      const reached = await this.read({ kind: "get", key: "" }, "stale");
-      if (reached.kind !== "failed") break;
-      if (reached.code !== "READ_TIMEOUT" || reads === BACKUP_READS) return reached;
-    }
     return (await this.#running?.driver.backup()) ?? this.#notRunningRefusal();
   }
 

@@ -23,9 +23,7 @@ async function startCluster(launch: (id: string) => Launch, size = 3): Promise<C
   const flags = size === 1 ? ["--new-cluster"] : [];
   const cluster = await Cluster.start({ size, launch, flags });
   onTestFinished(() => cluster.stop(), PATIENT_MS);
-  // The second increment lets the leader predict the results of later ones.
-  await cluster.client().increment("hits", { by: 599 });
-  await cluster.client().increment("hits");
+  await cluster.client().increment("hits", { by: 600 });
   return cluster;
 }
 
@@ -133,15 +131,14 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
     expect((await cluster.clientOf("n3").get("other"))?.value).toBe(1n);
   });
 
-  it("lists acknowledged increments as lost, and a node that applies them instead stops serving", async () => {
+  it("is not acknowledged, and a node that applies it after the others skipped it stops serving", async () => {
     let fixed = "";
     const cluster = await startCluster((id) => bugIn(id === fixed ? "nothing" : "apply"));
-    expect(await trigger(cluster)).toBe(200);
+    expect(await trigger(cluster)).not.toBe(200);
     const [first, second, third] = await awaitCrash(cluster);
     const command = await diagnose(cluster, first);
     const { out } = await skip(cluster, first, command);
-    expect(out.replaceAll("\n", " ")).toContain("the leader may have acknowledged them");
-    expect(out).toContain("\n  hits  +66\n");
+    expect(out).toContain("A skip discards the entry's command.");
     await skipIfReceived(cluster, third, command);
     await Promise.all([first, third].map((id) => cluster.startNode(id)));
 
@@ -172,7 +169,7 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
 });
 
 describe("an exception in the main thread", { timeout: PATIENT_MS }, () => {
-  it.each(["prediction", "response telemetry", "apply telemetry"])("names the entry: %s", async (part) => {
+  it.each(["response telemetry", "apply telemetry"])("names the entry: %s", async (part) => {
     const cluster = await startCluster(() => bugIn(part), 1);
     const { commit } = await cluster.client().status();
     const key = part === "apply telemetry" ? "other" : "hits";

@@ -3,7 +3,7 @@
  * file into every thread, and the variable `BUG_IN` names the part.
  */
 
-import { Foresight, type ItemOutcome } from "../../src/counter/index.ts";
+import type { ItemOutcome } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
 import { RowWriter } from "../../src/store/state/changed-rows.ts";
 import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
@@ -28,13 +28,6 @@ if (part === "apply") {
   RowWriter.prototype.write = function withBug(rows) {
     write.call(this, rows);
     for (const value of rows.counters.values) check(value);
-  };
-} else if (part === "prediction") {
-  const { foretell } = Foresight.prototype;
-  Foresight.prototype.foretell = function withBug(items, time) {
-    const outcomes = foretell.call(this, items, time);
-    checkRuns(outcomes);
-    return outcomes;
   };
 } else if (part === "apply telemetry") {
   const { applied } = Telemetry.prototype;

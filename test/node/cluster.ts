@@ -12,7 +12,6 @@ import {
   LIMITS,
   type Ticket,
 } from "../../src/counter/index.ts";
-import { LOOK_TICKET } from "../../src/node/decide/foretelling.ts";
 import {
   type Effects,
   NODE_SETTINGS,
@@ -96,8 +95,6 @@ export class Member {
   readonly writing: LogWrite[] = [];
   /** Open work of the state machine, oldest first. */
   readonly machine: (() => NodeEvent)[] = [];
-  /** What the state is asked for in order to predict it. */
-  readonly looks: (() => NodeEvent)[] = [];
   holdDisk = false;
   holdMachine = false;
   /** Where each write is in its bundle. */
@@ -256,7 +253,7 @@ export class Cluster {
       busy = true;
       this.flush(member);
     }
-    if (!member.holdMachine && member.machine.length + member.looks.length > 0) {
+    if (!member.holdMachine && member.machine.length > 0) {
       busy = true;
       this.work(member);
     }
@@ -270,7 +267,7 @@ export class Cluster {
 
   /** Completes all open work of a member's state machine. */
   work(member: Member): void {
-    for (const job of [...member.looks.splice(0), ...member.machine.splice(0)]) this.step(member, job());
+    for (const job of member.machine.splice(0)) this.step(member, job());
   }
 
   /** Advances the time of some or all members. */
@@ -311,8 +308,7 @@ export class Cluster {
       member.machine.push(() => ({ kind: "applied", applied: this.#apply(member, apply) }));
     }
     for (const { ticket, queries: asked } of queries) {
-      const jobs = ticket === LOOK_TICKET ? member.looks : member.machine;
-      jobs.push(() => {
+      member.machine.push(() => {
         const answers = asked.map((query) => {
           if (isScanQuery(query)) return runScan(query, memorySource(member.table.counters()), () => false);
           if (query.kind === "getMany") {

@@ -50,8 +50,6 @@ export type NodeEvent =
    * `Effects.queries`.
    */
   | { readonly kind: "queried"; readonly ticket: number; readonly answers: QueryAnswers }
-  /** A backup is about to read the state, so every acknowledged write must be applied now. */
-  | { readonly kind: "stateLookedAt" }
   /** A snapshot has been written. `bytes` is the size of its file. */
   | { readonly kind: "snapshotTaken"; readonly snapshot: SnapshotMeta; readonly bytes: number }
   | { readonly kind: "snapshotReceived"; readonly snapshot: SnapshotMeta }

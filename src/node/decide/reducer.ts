@@ -29,7 +29,6 @@ import { ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import { DivergenceCheck } from "./divergence.ts";
 import type { Effects, NodeEvent, NodeSettings, NodeTrace, Response } from "./events.ts";
-import { LOOK_TICKET } from "./foretelling.ts";
 import type { Fitness } from "./handover.ts";
 import { Contact, ReadQueue } from "./read-queue.ts";
 import { diverged, noLeader, overloaded, stopping } from "./refusals.ts";
@@ -107,7 +106,7 @@ export class NodeReducer {
     this.#writes = new WriteQueue(options.periodAt);
     this.#reads = new ReadQueue(options.periodAt);
     this.#divergence = new DivergenceCheck(options.raft.self);
-    this.#applies = new ApplyQueue(options.raft.applied, this.#writes);
+    this.#applies = new ApplyQueue(options.raft.applied);
     this.#snapshots = new SnapshotTrigger(options.settings, options.raft.snapshot?.index ?? 0);
   }
 
@@ -140,10 +139,7 @@ export class NodeReducer {
         return this.#raft.step(event);
       case "applied":
         return this.#applied(event.applied, nowMs);
-      case "stateLookedAt":
-        return this.#applies.prepareBackup();
       case "queried":
-        if (event.ticket === LOOK_TICKET) return this.#applies.lookupDone(event.answers);
         return this.#reads.queried(event.ticket, event.answers);
       case "snapshotTaken":
         this.#snapshots.taken(event.snapshot, event.bytes);
@@ -194,7 +190,6 @@ export class NodeReducer {
       if (!this.#clusterChanges.settle(outcome)) this.#writes.settle(outcome);
     }
     const apply = this.#handOut(ready, nowMs);
-    if (!this.#divergence.diverged) this.#applies.committed();
     const queries = this.#reads.takeQueries(this.#applies.handedOut, {
       ageMs: () => this.ageMs(nowMs),
       time: () => this.#knownTime(nowMs),
@@ -208,7 +203,7 @@ export class NodeReducer {
         .map((message) => this.#withTime(message, nowMs)),
       restore: ready.restore,
       apply,
-      queries: [...queries, ...this.#applies.takeLookups()],
+      queries,
       responses: this.#responses(),
       digests: this.#divergence.takeDigests(),
       takeSnapshot: this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied),
@@ -243,15 +238,6 @@ export class NodeReducer {
   /** Returns the entry at an index, or undefined if it is not in the log. */
   entry(at: number): Entry | undefined {
     return this.#raft.entry(index(at));
-  }
-
-  /**
-   * If `drain` threw while computing the results of an entry from cached counter values, returns that entry so that the
-   * error can name it.
-   */
-  get failedPrediction(): Entry | undefined {
-    const at = this.#applies.predicting;
-    return at === undefined ? undefined : this.entry(at);
   }
 
   get leader(): NodeId | undefined {
@@ -428,9 +414,7 @@ export class NodeReducer {
       return this.#reads.refuse(id, query, overloaded("reads"));
     const read = { id, query, nowMs, minIndex };
     if (event.consistency === "linearizable") return this.#reads.addLinearizable(read);
-    // Even a stale read must see every write that this node has acknowledged. A write can be acknowledged before it is
-    // applied, so wait until the last such entry (`answeredAhead`) has been applied.
-    this.#reads.addStale({ ...read, minIndex: Math.max(minIndex, this.#applies.answeredAhead) });
+    this.#reads.addStale(read);
   }
 
   /** Whether there is another voter that could become leader. */
@@ -490,7 +474,6 @@ export class NodeReducer {
     });
     this.#proposedMs = nowMs;
     this.#trace.push({ kind: "entry", commands: entry.commands, bytes: entry.data.length });
-    this.#applies.proposed(entry.items);
     this.#raft.step({ kind: "propose", id: entry.id, data: entry.data, crc: entry.crc });
     return true;
   }
@@ -535,15 +518,19 @@ export class NodeReducer {
       this.#applies.beginRestore(ready.restore.index, nowMs);
     }
     this.#snapshots.handedOut(ready.apply);
-    const [isStateValid, mayDefer] = [!this.#divergence.diverged, this.#reads.isEmpty && !this.#stopping];
-    return this.#applies.handOut(ready.apply, { nowMs, isStateValid, mayDefer });
+    if (ready.apply.length === 0) return undefined;
+    this.#applies.handOut(ready.apply, nowMs);
+    return {
+      entries: ready.apply,
+      wantOutcomes: ready.apply.some(({ index }) => this.#writes.awaits(index)),
+    };
   }
 
   #applied(applied: Applied, nowMs: number): void {
     const { time, ends, nextEnd } = applied.totals;
     this.#clock.reached(time, nowMs);
     this.#nextExpiry = ends === 0 ? undefined : nextEnd;
-    const indexes = this.#applies.applyDone(applied);
+    const indexes = this.#applies.applyDone();
     if (this.#divergence.diverged) {
       // The results from a diverged state are unreliable, so report `OUTCOME_UNKNOWN`. The other nodes still apply the
       // writes.

@@ -46,9 +46,6 @@ interface EntryParameters {
  */
 interface Group {
   readonly proposal: ProposalId;
-  readonly items: Bundle["items"];
-  /** The cluster time in the entry; 0 if the entry has none. */
-  readonly time: number;
   readonly writes: readonly { readonly write: PendingWrite; readonly tickets: readonly Ticket[] }[];
 }
 
@@ -63,7 +60,6 @@ interface ProposedEntry {
   readonly data: Uint8Array;
   readonly crc: number;
   readonly commands: number;
-  readonly items: Bundle["items"];
 }
 
 export class WriteQueue {
@@ -109,11 +105,6 @@ export class WriteQueue {
     return this.#committed.has(index);
   }
 
-  /** Returns the items and time of the entry at `index`, or undefined if no write in this queue is waiting for it. */
-  entryAt(index: number): Pick<Group, "items" | "time"> | undefined {
-    return this.#committed.get(index)?.group;
-  }
-
   takeResponses(): readonly Response[] {
     const responses = this.#responses;
     this.#responses = [];
@@ -151,8 +142,8 @@ export class WriteQueue {
       items,
     });
     const id = ++this.#proposals;
-    this.#proposed.set(id, { proposal: id, items, time: time ?? 0, writes });
-    return { id, data, crc: crc32c(data), commands, items };
+    this.#proposed.set(id, { proposal: id, writes });
+    return { id, data, crc: crc32c(data), commands };
   }
 
   #periodsAt(time: number, all: Bundle["periods"]): Pick<Payload, "periods"> {
@@ -177,10 +168,7 @@ export class WriteQueue {
     }
   }
 
-  /**
-   * Responds to the writes of the committed entry at `index`. `outcomes` either comes from the state machine, or was
-   * computed ahead of it from cached counter values.
-   */
+  /** Responds to the writes of the committed entry at `index` with the outcomes from the state machine. */
   gave(index: number, outcomes: readonly ItemOutcome[]): void {
     const found = this.#committed.get(index);
     if (found === undefined) return;
