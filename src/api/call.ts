@@ -6,6 +6,7 @@ import type { HttpBindings } from "@hono/node-server";
 import type { Context, Hono } from "hono";
 import type { Identified, Permission } from "../access/index.ts";
 import { encodingOf } from "../base/index.ts";
+import { LaneRequest } from "./fast-lane.ts";
 import { ProblemError } from "./problem.ts";
 import { originForm } from "./target.ts";
 import { whyNotUtf8 } from "./unreadable.ts";
@@ -125,16 +126,19 @@ export class Call {
   }
 
   /**
-   * The bytes of the body, empty if there is none.
-   * @throws {ProblemError} BODY_TOO_LARGE beyond `bytesMax`; INVALID_BODY if the connection broke.
+   * The bytes of the body, empty if there is none. The result is a promise only if the body has yet to be read.
+   * @throws {ProblemError} BODY_TOO_LARGE beyond `BODY_BYTES_MAX`; INVALID_BODY if the connection broke.
    */
-  async body(bytesMax: number): Promise<Buffer> {
-    const reading =
-      this.#incoming === undefined
-        ? readInProcess(this.#request, bytesMax)
-        : readIncoming(this.#incoming, bytesMax);
-    this.#body = await reading;
-    return this.#body;
+  body(): Buffer | Promise<Buffer> {
+    const incoming = this.#incoming;
+    if (incoming instanceof LaneRequest) return this.#keep(incoming.body);
+    const reading = incoming === undefined ? readInProcess(this.#request) : readIncoming(incoming);
+    return reading.then((bytes) => this.#keep(bytes));
+  }
+
+  #keep(bytes: Buffer): Buffer {
+    this.#body = bytes;
+    return bytes;
   }
 
   /** The body once it has been read, kept so that the request can be forwarded. */
@@ -152,19 +156,26 @@ export class Call {
 /** The maximum size of a request body. */
 export const BODY_BYTES_MAX = 1_048_576;
 
-/**
- * The text of a JSON body; undefined if there is no body or it is empty.
- * @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON.
- */
-export async function readJsonText(call: Call): Promise<string | undefined> {
+/** Calls `next` with the value: immediately if it is not a promise, and otherwise when it resolves. */
+export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U): U | Promise<U> {
+  return value instanceof Promise ? value.then(next) : next(value);
+}
+
+/** The text of a JSON body; undefined if there is no body or it is empty. */
+type JsonText = string | undefined;
+
+/** @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON. */
+export function readJsonText(call: Call): JsonText | Promise<JsonText> {
   const length = call.header("content-length");
-  if (length !== undefined && Number(length) > BODY_BYTES_MAX) throw tooLarge(BODY_BYTES_MAX);
+  if (length !== undefined && Number(length) > BODY_BYTES_MAX) throw tooLarge();
   // If Content-Length announces a body, a wrong Content-Type is refused before the body is read.
-  if (length !== undefined && length !== "0") refuseOtherTypes(call);
-  const bytes = await call.body(BODY_BYTES_MAX);
-  if (bytes.length === 0) return undefined;
-  refuseOtherTypes(call);
-  return decodeBody(call, bytes);
+  const isAnnounced = length !== undefined && length !== "0";
+  if (isAnnounced) refuseOtherTypes(call);
+  return andThen(call.body(), (bytes) => {
+    if (bytes.length === 0) return undefined;
+    if (!isAnnounced) refuseOtherTypes(call);
+    return decodeBody(call, bytes);
+  });
 }
 
 /** The Content-Types that clients such as `curl -d` send when the user specifies none. */
@@ -175,11 +186,11 @@ const UNTYPED: ReadonlySet<string> = new Set(["application/x-www-form-urlencoded
  * body, but gate.ts refuses those requests by their Origin header.
  * @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON.
  */
-export async function readUntypedJsonText(call: Call): Promise<string | undefined> {
+export function readUntypedJsonText(call: Call): JsonText | Promise<JsonText> {
   const type = call.header("content-type")?.split(";", 1)[0]?.trim().toLowerCase();
   const isUntyped = (type === undefined || UNTYPED.has(type)) && !call.isRepeated("content-type");
   if (!isUntyped || call.header("content-encoding") !== undefined) return readJsonText(call);
-  return decodeBody(call, await call.body(BODY_BYTES_MAX));
+  return andThen(call.body(), (bytes) => decodeBody(call, bytes));
 }
 
 /** Windows programs put a byte order mark before UTF-8 text. A parser may ignore it (RFC 8259, section 8.1). */
@@ -189,7 +200,7 @@ const BYTE_ORDER_MARK = "\ufeff";
  * Decodes the body as UTF-8, and returns undefined if it is empty.
  * @throws {ProblemError} INVALID_JSON.
  */
-function decodeBody(call: Call, bytes: Buffer): string | undefined {
+function decodeBody(call: Call, bytes: Buffer): JsonText {
   if (!isUtf8(bytes) || encodingOf(bytes) !== "utf-8") {
     throw new ProblemError("INVALID_JSON", `the body is not valid UTF-8: ${whyNotUtf8(bytes)}`);
   }
@@ -224,6 +235,7 @@ function refuseOtherTypes(call: Call): void {
   if (call.isRepeated("content-type")) {
     throw new ProblemError("UNSUPPORTED_MEDIA_TYPE", "Content-Type is given more than once");
   }
+  if (!type.includes(";")) return;
   for (const [, charset = ""] of type.matchAll(CHARSET)) {
     if (UTF_8.test(charset)) continue;
     const detail = `JSON is UTF-8 only (RFC 8259, section 8.1); got charset=${charset.slice(0, 100)}`;
@@ -241,15 +253,15 @@ function isJson(call: Call, contentType: string): boolean {
   return type === "application/json" || (type === "text/plain" && call.header("origin") !== undefined);
 }
 
-function tooLarge(bytesMax: number): ProblemError {
-  return new ProblemError("BODY_TOO_LARGE", `the body is longer than ${bytesMax} bytes`);
+function tooLarge(): ProblemError {
+  return new ProblemError("BODY_TOO_LARGE", `the body is longer than ${BODY_BYTES_MAX} bytes`);
 }
 
 /**
- * Reads the body from Node's request, and stops as soon as the body exceeds `bytesMax`. The server then discards
+ * Reads the body from Node's request, and stops as soon as the body exceeds `BODY_BYTES_MAX`. The server then discards
  * further bytes for a short time, so that the client receives the error, and finally closes the connection.
  */
-function readIncoming(incoming: IncomingMessage, bytesMax: number): Promise<Buffer> {
+function readIncoming(incoming: IncomingMessage): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let bytes = 0;
@@ -261,10 +273,10 @@ function readIncoming(incoming: IncomingMessage, bytesMax: number): Promise<Buff
     const onData = (chunk: Buffer): void => {
       bytes += chunk.length;
       chunks.push(chunk);
-      if (bytes <= bytesMax) return;
+      if (bytes <= BODY_BYTES_MAX) return;
       stop();
       incoming.pause();
-      reject(tooLarge(bytesMax));
+      reject(tooLarge());
     };
     const onEnd = (): void => {
       stop();
@@ -282,13 +294,13 @@ function readIncoming(incoming: IncomingMessage, bytesMax: number): Promise<Buff
 }
 
 /** Reads the body of an in-process request. */
-async function readInProcess(request: Request, bytesMax: number): Promise<Buffer> {
+async function readInProcess(request: Request): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   if (request.body === null) return Buffer.alloc(0);
   for await (const chunk of request.body) {
     bytes += chunk.length;
-    if (bytes > bytesMax) throw tooLarge(bytesMax);
+    if (bytes > BODY_BYTES_MAX) throw tooLarge();
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);

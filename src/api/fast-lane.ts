@@ -149,7 +149,7 @@ class LaneConnection {
     const end = text.indexOf("\r\n\r\n", begin - 2) + 2;
     if (end < begin) return undefined;
     const lines = text.slice(begin, end);
-    if (this.#latest?.lines !== lines) this.#latest = parseHeaders(lines);
+    if (this.#latest?.lines !== lines) this.#latest = parseHeaders(lines, this.#latest?.fields);
     if (this.#latest === undefined || end + 2 + this.#latest.bodyBytes !== bytes.length) return undefined;
     const { headers, rawHeaders } = this.#latest;
     return new LaneRequest(
@@ -214,25 +214,54 @@ class LaneConnection {
 
 interface Headers {
   readonly lines: string;
+  readonly fields: readonly Field[];
   readonly headers: IncomingHttpHeaders;
   readonly rawHeaders: readonly string[];
   readonly bodyBytes: number;
 }
 
-/** Returns undefined if any header requires Node's server. */
-function parseHeaders(lines: string): Headers | undefined {
+/** One header line. */
+interface Field {
+  /** The whole line, with its line break. */
+  readonly line: string;
+  /** The name as the client wrote it. */
+  readonly given: string;
+  /** The name in lower case. */
+  readonly name: string;
+  readonly value: string;
+}
+
+/** Parses the header line that begins at `at`. Returns undefined if the line requires Node's server. */
+function parseField(lines: string, at: number, previous: Field | undefined): Field | undefined {
+  if (previous !== undefined && lines.slice(at, at + previous.line.length) === previous.line) return previous;
+  HEADER.lastIndex = at;
+  const match = HEADER.exec(lines);
+  if (match === null) return undefined;
+  const [line, given = "", value = ""] = match;
+  // V8 must intern a new string before it can use that string as a property name, so the previous name is reused.
+  const name = given === previous?.given ? previous.name : given.toLowerCase();
+  return FOR_NODE.has(name) ? undefined : { line, given, name, value: value.trimEnd() };
+}
+
+/**
+ * Returns undefined if any header requires Node's server.
+ * @param previous - the fields of the previous request. Usually only one line has changed, such as the idempotency key.
+ */
+function parseHeaders(lines: string, previous: readonly Field[] = []): Headers | undefined {
+  const fields: Field[] = [];
   const headers: IncomingHttpHeaders = {};
   const rawHeaders: string[] = [];
-  for (HEADER.lastIndex = 0; HEADER.lastIndex < lines.length; ) {
-    const [, given = "", value = ""] = HEADER.exec(lines) ?? [];
-    const name = given.toLowerCase();
-    if (name === "" || name in headers || FOR_NODE.has(name)) return undefined;
-    headers[name] = value.trimEnd();
-    rawHeaders.push(given, value.trimEnd());
+  for (let at = 0; at < lines.length; ) {
+    const field = parseField(lines, at, previous[fields.length]);
+    if (field === undefined || headers[field.name] !== undefined) return undefined;
+    fields.push(field);
+    headers[field.name] = field.value;
+    rawHeaders.push(field.given, field.value);
+    at += field.line.length;
   }
   const { host, connection = "keep-alive", "content-length": length = "0" } = headers;
   if (host === undefined || !KEEP_ALIVE.test(connection) || !LENGTH.test(length)) return undefined;
-  return { lines, headers, rawHeaders, bodyBytes: Number(length) };
+  return { lines, fields, headers, rawHeaders, bodyBytes: Number(length) };
 }
 
 type Head = Pick<IncomingMessage, "socket" | "headers"> & {
@@ -241,8 +270,8 @@ type Head = Pick<IncomingMessage, "socket" | "headers"> & {
   readonly rawHeaders: readonly string[];
 };
 
-/** The subset of `IncomingMessage` that the API and `@hono/node-server` use. */
-class LaneRequest {
+/** The subset of `IncomingMessage` that the API and `@hono/node-server` use. The body has already been read. */
+export class LaneRequest {
   readonly socket: Socket;
   readonly method: string;
   url: string;
@@ -252,7 +281,7 @@ class LaneRequest {
   readonly complete: boolean = true;
   readonly readableEnded: boolean = true;
   readonly readableDidRead: boolean = true;
-  readonly #body: Buffer;
+  readonly body: Buffer;
 
   constructor({ socket, method, url, headers, rawHeaders }: Head, body: Buffer) {
     this.socket = socket;
@@ -260,20 +289,7 @@ class LaneRequest {
     this.url = url;
     this.headers = headers;
     this.rawHeaders = rawHeaders;
-    this.#body = body;
-  }
-
-  on(event: string, listener: (chunk?: Buffer) => void): void {
-    if (event === "data" && this.#body.length > 0) queueMicrotask(() => listener(this.#body));
-    if (event === "end") queueMicrotask(listener);
-  }
-
-  off(): void {
-    // Each event fires only once, so listeners need no removal.
-  }
-
-  pause(): void {
-    // The whole body is already in memory.
+    this.body = body;
   }
 }
 

@@ -148,6 +148,28 @@ describe("the lane", () => {
     expect(socket.calls).toEqual(["pause", ["unshift", bytes], "to Node", "resume"]);
   });
 
+  it("parses a request the same way, whichever request came before it on the connection", () => {
+    const lines = ["X-A: 1", "X-A: 12", "x-a: 1 ", "X-AB: 1", "X-B:", "X-A: 1\nx", "Expect: 1", "Host: x"];
+    const prng = new Prng(1);
+    const draw = () =>
+      `${HEAD}${Array.from({ length: prng.pick([0, 1, 2, 3]) }, () => `${prng.pick(lines)}\r\n`).join("")}\r\n`;
+    const parse = (...requests: string[]) => {
+      const seen: unknown[] = [];
+      const { say } = laneWith(({ headers, rawHeaders }, answer) => {
+        seen.push({ headers, rawHeaders });
+        AT_ONCE(undefined, answer);
+      });
+      for (const request of requests) say(request);
+      return seen;
+    };
+    for (let round = 0; round < cases(4_000); round++) {
+      const [first, second] = [draw(), draw()];
+      const alone = parse(first);
+      if (alone.length > 0)
+        expect(parse(first, second), first + second).toEqual([...alone, ...parse(second)]);
+    }
+  });
+
   it("answers what it has taken before Node's server reads on", () => {
     const answers: ServerResponse[] = [];
     const { socket, say } = laneWith((_, answer) => answers.push(answer));

@@ -2,7 +2,7 @@
 
 import type { z } from "zod";
 import type { ErrorCode } from "../../base/index.ts";
-import { BODY_BYTES_MAX, readJsonText, readUntypedJsonText } from "../call.ts";
+import { andThen, readJsonText, readUntypedJsonText } from "../call.ts";
 import { describeJson, ownProperty, parseJson } from "../json.ts";
 import { ProblemError } from "../problem.ts";
 import type { BodyDescription, BodyInput } from "../route.ts";
@@ -40,7 +40,7 @@ export function customBody<T>(options: BodyOptions<T>, parse: (text: string) => 
   return {
     description: { name, schema, examples, required: "missing" in options },
     errors: JSON_ERRORS,
-    parse: (call) => (call.announcesBody() ? read(call).then(parseText) : parseText(undefined)),
+    parse: (call) => (call.announcesBody() ? andThen(read(call), parseText) : parseText(undefined)),
   };
 }
 
@@ -66,7 +66,7 @@ export function noBody(action: string): BodyInput<void> {
   return {
     errors: ["INVALID_BODY", "BODY_TOO_LARGE"],
     async parse(call) {
-      if (!call.announcesBody() || (await call.body(BODY_BYTES_MAX)).length === 0) return;
+      if (!call.announcesBody() || (await call.body()).length === 0) return;
       throw new ProblemError("INVALID_BODY", `${action} takes no body`);
     },
   };
