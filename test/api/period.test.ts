@@ -33,6 +33,14 @@ describe("a counter of a period", () => {
     expect(page.counters).toHaveLength(3);
   });
 
+  it("is found for each key separately when requests have the same body", async () => {
+    const send = (key: string) =>
+      post(bench, `/v1/counters/${key}/increment`, { body: JSON.stringify(DAILY) });
+    expect(await (await send("a")).json()).toMatchObject({ key: "a:2030-01-31", value: 1 });
+    await expectRefusal(await send("k".repeat(512)), "INVALID_KEY");
+    expect(await (await send("b")).json()).toMatchObject({ key: "b:2030-01-31", value: 1 });
+  });
+
   it("ends as long after its period as was said", async () => {
     const said = { ...DAILY, expires: "24h" };
     expect(await (await increment(said)).json()).toMatchObject({ expiresAt: "2030-02-01T23:00:00.000Z" });

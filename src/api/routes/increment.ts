@@ -55,40 +55,49 @@ export const incrementBody = incrementOptions.superRefine(checkCombination);
  * defaults, because the cluster compares a retry with the command that the client first sent.
  */
 export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
-  const { per } = body;
-  return {
-    kind: "add",
-    key,
-    by: body.by ?? 1n,
-    ...(body.min === undefined ? {} : { min: body.min }),
-    ...(body.max === undefined ? {} : { max: body.max }),
-    // `"onLimit":"reject"` is the default and is left out, so that requests with and without that option produce the
-    // same command.
-    ...(body.onLimit === "saturate" ? { saturate: true as const } : {}),
-    ...(body.once === undefined ? {} : { once: body.once }),
-    ...toExpiryOption(body),
-    ...(per === undefined ? {} : { per: encodePeriod(key, { ...body, per }, particulars) }),
-  };
+  const { by = 1n, min, max, once, hold, per, zone } = body;
+  const add: Draft<Add> = { kind: "add", key, by };
+  if (min !== undefined) add.min = min;
+  if (max !== undefined) add.max = max;
+  // `"onLimit":"reject"` is the default and is left out, so that requests with and without that option produce the same
+  // command.
+  if (body.onLimit === "saturate") add.saturate = true;
+  if (once !== undefined) add.once = once;
+  let expiry: Add["expiry"] = hold ?? body.expires;
+  if (expiry !== undefined) {
+    if (body.renew === true) expiry = { ...expiry, renews: true };
+    add.expiry = hold === undefined ? expiry : { ...expiry, holds: true };
+  }
+  if (per !== undefined) add.per = encodePeriod(key, { per, zone }, particulars);
+  return add;
 }
 
-function toExpiryOption({ expires, hold, renew }: IncrementBody): Pick<Add, "expiry"> {
-  const time = hold ?? expires;
-  if (time === undefined) return {};
-  const renews = renew === true ? { renews: true as const } : {};
-  return { expiry: { ...time, ...renews, ...(hold === undefined ? {} : { holds: true as const }) } };
-}
+type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
 
-/** Matches `{}` and `{"by":N}`, the bodies of nearly all increments. */
+/** Matches `{}` and `{"by":N}`, the bodies of most increments. */
 const COMMON_BODY =
   /^[ \t\r\n]*\{[ \t\r\n]*(?:"by"[ \t\r\n]*:[ \t\r\n]*(-?(?:0|[1-9][0-9]{0,14}))[ \t\r\n]*)?\}[ \t\r\n]*$/;
 
-/**
- * Parses the body of an increment. A body with no option other than `by` skips the JSON parser and the schema, and is
- * returned as just the amount.
- */
-function parseIncrement(text: string): IncrementBody | bigint {
+/** The cache of parsed bodies is emptied when it has this many entries. */
+const CACHED_BODIES_MAX = 256;
+/** A longer body is not cached. */
+const CACHED_CHARACTERS_MAX = 256;
+/** Valid bodies by their text. A program usually sends the same few options with all of its keys. */
+const cachedBodies = new Map<string, IncrementBody>();
+
+/** Parses the body of an increment. Requests with the same text may share the result, so it must not be changed. */
+function parseIncrement(text: string): IncrementBody {
   const common = COMMON_BODY.exec(text);
-  return common === null ? check(incrementBody, parseJson(text)) : BigInt(common[1] ?? "1");
+  if (common !== null) return { by: BigInt(common[1] ?? "1") };
+  const cached = cachedBodies.get(text);
+  if (cached !== undefined) return cached;
+  const body = check(incrementBody, parseJson(text));
+  // A body with a `once` ID is rarely repeated, and would displace the other bodies.
+  if (body.once === undefined && text.length <= CACHED_CHARACTERS_MAX) {
+    if (cachedBodies.size >= CACHED_BODIES_MAX) cachedBodies.clear();
+    cachedBodies.set(text, body);
+  }
+  return body;
 }
 
 export const incrementCounter = route({
@@ -120,7 +129,7 @@ export const incrementCounter = route({
     {
       name: "IncrementBody",
       schema: incrementBody,
-      default: 1n,
+      default: {},
       examples: {
         five: { by: 5 },
         stock: { by: -3, min: 0 },
@@ -154,7 +163,7 @@ export const incrementCounter = route({
     target: "/v1/counters/visits/increment",
   },
   handle({ call, param: key, headers: idempotency, body }, node) {
-    const add: Add = typeof body === "bigint" ? { kind: "add", key, by: body } : toAdd(key, body);
-    return performWrite({ call, command: toCommand(add, idempotency), responder: CHANGE_RESPONDER }, node);
+    const command = toCommand(toAdd(key, body), idempotency);
+    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
   },
 });
