@@ -63,8 +63,12 @@ export const ERRORS_PATH = "/docs/errors";
  * field.
  */
 export function problemType(code: ErrorCode): string {
-  return `${ERRORS_PATH}#${errorAnchor(code)}`;
+  return PROBLEM_TYPES[code];
 }
+
+const PROBLEM_TYPES = Object.fromEntries(
+  Object.keys(ERRORS).map((code) => [code, `${ERRORS_PATH}#${errorAnchor(code as ErrorCode)}`]),
+) as Readonly<Record<ErrorCode, string>>;
 
 /** Converts a code to its anchor, such as LIMIT_REACHED to `limit-reached`. */
 export function errorAnchor(code: ErrorCode): string {

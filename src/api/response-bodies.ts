@@ -31,9 +31,27 @@ function expiryField(expiresAtMs: number | undefined): string {
   return expiresAtMs === undefined ? "" : `,"expiresAt":"${formatTimestamp(expiresAtMs)}"`;
 }
 
-/** Formats Unix time in ms as an RFC 3339 timestamp. */
+const DAY_MS = 86_400_000;
+/** The day that was formatted last, in days since 1970, and the date part of its timestamps. */
+let cachedDay = 0;
+let cachedDate = "1970-01-01T";
+const TWO_DIGITS: readonly string[] = Array.from({ length: 100 }, (_, n) => String(n).padStart(2, "0"));
+
+/**
+ * Formats Unix time in ms as an RFC 3339 timestamp. The result equals that of `Date.toISOString`, which is too slow to
+ * call for every response with a TTL.
+ */
 export function formatTimestamp(ms: number): string {
-  return new Date(ms).toISOString();
+  const whole = Math.trunc(ms);
+  const day = Math.floor(whole / DAY_MS);
+  if (day !== cachedDay) {
+    cachedDate = new Date(whole).toISOString().slice(0, -"00:00:00.000Z".length);
+    cachedDay = day;
+  }
+  const time = whole - day * DAY_MS;
+  const digits = (unitMs: number, base: number): string | undefined =>
+    TWO_DIGITS[((time / unitMs) | 0) % base];
+  return `${cachedDate}${digits(3_600_000, 24)}:${digits(60_000, 60)}:${digits(1_000, 60)}.${digits(10, 100)}${time % 10}Z`;
 }
 
 function positionFields(at: Position): string {

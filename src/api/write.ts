@@ -109,10 +109,13 @@ function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }:
   const { code, detail, position, replayed, limit } = outcome;
   // An error about the idempotency key or the session concerns the whole batch, so it reports no `position`.
   const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
-  const change = changesOf(command.operation)[position];
-  const met =
-    limit === undefined ? {} : { limit: { ...limit, remaining: remainingAmount(change, limit.value) } };
-  return problemResponse(code, { detail, replayed, ...where, ...met }, call.requestId());
+  if (limit === undefined) return problemResponse(code, { detail, replayed, ...where }, call.requestId());
+  const remaining = remainingAmount(changesOf(command.operation)[position], limit.value);
+  return problemResponse(
+    code,
+    { detail, replayed, limit: { remaining, ...limit }, ...where },
+    call.requestId(),
+  );
 }
 
 /**

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseTimestamp } from "../../src/api/expiry.ts";
+import { formatTimestamp } from "../../src/api/response-bodies.ts";
 import { cases } from "../support/cases.ts";
 
 describe("a moment", () => {
@@ -41,5 +42,19 @@ describe("a moment", () => {
     "",
   ])("is not %j", (text) => {
     expect(parseTimestamp(text)).toBeNaN();
+  });
+});
+
+describe("formatTimestamp", () => {
+  it("agrees with Date, whichever timestamp was formatted before", () => {
+    const start = fc.integer({ min: -99_999_990, max: 99_999_990 }).map((day) => day * 86_400_000);
+    const offset = fc.oneof(fc.integer({ min: -1e8, max: 1e8 }), fc.constantFrom(-1, -0.5, 0, 0.5));
+    fc.assert(
+      fc.property(fc.oneof(start, fc.constant(0)), fc.array(offset), (midnight, offsets) => {
+        const times = offsets.map((ms) => midnight + ms);
+        expect(times.map(formatTimestamp)).toEqual(times.map((ms) => new Date(ms).toISOString()));
+      }),
+      { numRuns: cases(1_000), seed: 1 },
+    );
   });
 });
