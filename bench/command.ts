@@ -22,6 +22,10 @@ export interface Command {
   readonly directory: string;
   /** An earlier result to compare with. */
   readonly compare: string | undefined;
+  /** An earlier commit to measure in turn with the working tree. */
+  readonly baseline: string | undefined;
+  /** The longest duration of a workload of the baseline, in seconds. */
+  readonly baselineSeconds: number;
   /** Use the sockets of this process even if wrk is installed. */
   readonly sockets: boolean;
   readonly world: World;
@@ -46,6 +50,8 @@ const OPTIONS = {
   out: { type: "string" },
   dir: { type: "string" },
   compare: { type: "string" },
+  baseline: { type: "string" },
+  "baseline-seconds": { type: "string" },
   "fsync-ms": { type: "string" },
   "rtt-ms": { type: "string" },
 } as const;
@@ -77,6 +83,10 @@ Options:
   --out DIR        Where the results go: DATE.json, DATE.md and DATE.svg.
                    (default bench/results)
   --compare FILE   The JSON file of an earlier run: say what has become slower or faster.
+  --baseline REV   Also measure this commit, in turn with the working tree, and report the
+                   ratios to it.
+  --baseline-seconds S
+                   Shorten the long workloads of the baseline to S seconds.
   --dir DIR        Where the systems keep their data meanwhile: on the disk that is to be
                    measured. Removed at the end. (default: the system's temporary directory)
   --fsync-ms MS    Make each sync of Raftally's nodes so much slower, up to ${SLOW_MS_MAX}.
@@ -152,6 +162,8 @@ function commandOf(values: Values): Command {
     out: out === undefined ? undefined : resolve(out),
     directory: resolve(values.dir ?? tmpdir()),
     compare: values.compare === undefined ? undefined : resolve(values.compare),
+    baseline: values.baseline,
+    baselineSeconds: numberOf("baseline-seconds", values["baseline-seconds"], SECONDS_MAX, seconds),
     sockets: values.sockets === true,
     world: {
       fsyncMs: numberOf("fsync-ms", values["fsync-ms"], 0, slow),

@@ -2,8 +2,10 @@
 
 import { chmodSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { withBaseline } from "./baseline.ts";
 import { type Command, parse } from "./command.ts";
 import { CONTENDERS } from "./contenders/all.ts";
+import { findCommit } from "./contenders/installed.ts";
 import { install, packagesOf } from "./install.ts";
 import { wrkVersion } from "./load/wrk.ts";
 import { commitOf, doubtsOf, machineOf } from "./machine.ts";
@@ -136,6 +138,15 @@ function earlier(path: string): Result | string {
   }
 }
 
+/** The contenders and workloads of the run, or an error message. */
+function plannedWork(command: Command): readonly Selected[] | string {
+  const all = selected(CONTENDERS, command);
+  if (command.baseline === undefined) return all;
+  const commit = findCommit(command.baseline);
+  if (commit === undefined) return `this clone has no commit ${command.baseline}`;
+  return withBaseline(all, { commit, secondsMax: command.baselineSeconds });
+}
+
 async function main(argv: readonly string[]): Promise<number> {
   const parsed = parse(argv);
   if (parsed.kind === "wrong") return wrong(parsed.text);
@@ -148,7 +159,8 @@ async function main(argv: readonly string[]): Promise<number> {
   if (unknown.length > 0) return wrong(`there is no ${unknown.join(", ")}: see --list`);
   const before = command.compare === undefined ? undefined : earlier(command.compare);
   if (typeof before === "string") return wrong(before);
-  const all = selected(CONTENDERS, command);
+  const all = plannedWork(command);
+  if (typeof all === "string") return wrong(all);
   if (command.install) {
     const failure = install(packagesOf(all.map(({ contender }) => contender)));
     if (failure !== undefined) return wrong(failure);

@@ -18,6 +18,8 @@ export type FigureName =
   | "p999"
   | "max"
   | "cpu"
+  | "applyCost"
+  | "flushCost"
   | "loopDelay"
   | "stall"
   | "ready"
@@ -53,6 +55,16 @@ export const FIGURES: Readonly<Record<FigureName, FigureInfo>> = {
   p999: { unit: "ms", better: "lower", about: "999 of 1,000 operations took no longer" },
   max: { unit: "ms", better: "lower", about: "no operation took longer" },
   cpu: { unit: "cores", better: "neither", about: "what the generator of the load itself used" },
+  applyCost: {
+    unit: "µs",
+    better: "lower",
+    about: "CPU to decode and apply an increment and pack its outcome",
+  },
+  flushCost: {
+    unit: "µs",
+    better: "lower",
+    about: "CPU to flush the changed rows to SQLite, for an increment",
+  },
   loopDelay: {
     unit: "ms",
     better: "lower",
@@ -149,6 +161,8 @@ export interface World {
 export interface StartContext {
   /** An empty directory of its own, removed after {@link Contender} has stopped. */
   readonly directory: string;
+  /** The source tree of Raftally to measure; the working tree if left out. */
+  readonly source?: string;
   readonly world: World;
   readonly signal: AbortSignal;
 }
@@ -234,6 +248,11 @@ export function contender<System>(of: ContenderOf<System>): Contender {
       };
     },
   };
+}
+
+/** The name of a contender or series of Raftally when it runs the baseline commit. Other names stay as they are. */
+export function baselineName(name: string): string {
+  return name.replace(/^raftally/, "baseline");
 }
 
 /** One figure of one series: `{ series: "etcd/put", figure: "rate" }`. It stands for the median over the rounds. */

@@ -1,5 +1,6 @@
 /** All contenders, in the order of a round. */
 
+import { applyCost } from "../apply/apply-cost.ts";
 import { ROW_CONTENDERS } from "../rows/rows.ts";
 import type { Contender } from "../types.ts";
 import { bare } from "./bare.ts";
@@ -11,6 +12,7 @@ import { redis, redisAlone } from "./redis.ts";
 import { sqlite } from "./sqlite.ts";
 
 export const CONTENDERS: readonly Contender[] = [
+  applyCost(100_000),
   raftally,
   etcd,
   postgres,

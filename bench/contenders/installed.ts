@@ -3,21 +3,46 @@
  */
 
 import { execFileSync } from "node:child_process";
-import { cpSync, symlinkSync } from "node:fs";
+import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { StartContext } from "../types.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-/** Packs it into `place`, which does not exist yet. @returns what to run. */
-export function installProgram(place: string): string {
+/** The root of the source tree to measure. */
+export function sourceOf({ source }: StartContext): string {
+  return source ?? ROOT;
+}
+
+/** Packs the source tree into `place`, which does not exist yet. @returns what to run. */
+export function installProgram(source: string, place: string): string {
   for (const path of ["bin", "package.json"])
-    cpSync(join(ROOT, path), join(place, path), { recursive: true });
-  for (const path of ["docs", "node_modules"]) symlinkSync(join(ROOT, path), join(place, path));
+    cpSync(join(source, path), join(place, path), { recursive: true });
+  for (const path of ["docs", "node_modules"]) symlinkSync(join(source, path), join(place, path));
   const packing = ["--no-install", "rolldown", "--config", "--log-level", "warn", "--dir"];
   execFileSync("npx", [...packing, join(place, "dist")], {
-    cwd: ROOT,
+    cwd: source,
     stdio: ["ignore", "ignore", "inherit"],
   });
   return join(place, "bin", "raftally.js");
+}
+
+/** The abbreviated hash of a commit, or undefined if this clone does not contain it. */
+export function findCommit(name: string): string | undefined {
+  const args = ["rev-parse", "--verify", "--quiet", "--short", "--end-of-options", `${name}^{commit}`];
+  try {
+    return execFileSync("git", args, { cwd: ROOT, encoding: "utf8", stdio: "pipe" }).trim();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Writes the source tree of a commit to `place`, which does not exist yet. The tree uses this clone's packages. */
+export function checkOut(commit: string, place: string): void {
+  mkdirSync(place);
+  const wanted = ["bin", "docs", "src", "package.json", "rolldown.config.ts", "tsconfig.base.json"];
+  const archive = execFileSync("git", ["archive", commit, ...wanted], { cwd: ROOT, maxBuffer: 1e9 });
+  execFileSync("tar", ["-x", "-C", place], { input: archive });
+  symlinkSync(join(ROOT, "node_modules"), join(place, "node_modules"));
 }

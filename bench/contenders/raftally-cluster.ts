@@ -7,7 +7,7 @@ import { type RaftallyClient, Refused } from "../../src/client/index.ts";
 import type { LoadResult } from "../load/closed-loop.ts";
 import { slowed } from "../slow/world.ts";
 import type { Check, Sample, StartContext } from "../types.ts";
-import { installProgram } from "./installed.ts";
+import { installProgram, sourceOf } from "./installed.ts";
 
 /** Time to read the sums, ms. The node may still be busy with the rest of the load. */
 const SUM_MS = 30_000;
@@ -37,7 +37,7 @@ export async function startRaftally(
   options: ClusterOptions = {},
 ): Promise<Raftally> {
   const slow = await slowed(context.world);
-  const program = installProgram(join(context.directory, "program"));
+  const program = installProgram(sourceOf(context), join(context.directory, "program"));
   const cluster = await Clusters.start({
     size,
     ...slow,

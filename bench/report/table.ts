@@ -1,9 +1,9 @@
 /** The tables of a result, as Markdown that is also readable on a terminal. */
 
 import { doubtsOf } from "../machine.ts";
-import { FIGURES, type FigureName, type Result, type Round, type Series } from "../types.ts";
+import { baselineName, FIGURES, type FigureName, type Result, type Round, type Series } from "../types.ts";
 import { figureNames, figureText, numberText, spreadText, wrongText } from "./format.ts";
-import { type BarVerdict, figureOf, type Grade, judge, type TargetVerdict } from "./statistics.ts";
+import { type BarVerdict, figureOf, type Grade, judge, ratioOf, type TargetVerdict } from "./statistics.ts";
 
 /** A table with aligned columns. */
 export function tableOf(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -115,6 +115,33 @@ function targetsTable({ series, targets }: Result): string {
   return tableOf(["work", "compared", "measured", "wanted", "aim", "verdict"], rows);
 }
 
+const BASELINE_FIGURES: readonly FigureName[] = [
+  "rate",
+  "p99",
+  "ready",
+  "memoryLoaded",
+  "applyCost",
+  "flushCost",
+];
+
+/** The section with the ratios to the baseline commit; empty if the run had no baseline. */
+function baselineSection({ series }: Result): readonly string[] {
+  const rows = series.flatMap(({ series: name }) => {
+    if (baselineName(name) === name) return [];
+    const cells = BASELINE_FIGURES.map((figure) => {
+      const ratio = ratioOf(series, { series: name, figure }, { series: baselineName(name), figure });
+      return ratio === undefined ? "" : spreadText(ratio, (value) => `${numberText(value)} ×`);
+    });
+    return cells.some((text) => text !== "") ? [[name, ...cells]] : [];
+  });
+  if (rows.length === 0) return [];
+  return [
+    "## Ratios to the baseline\n",
+    "Each figure divided by the baseline's. Higher is better for `rate`, and lower for the others.\n",
+    `${tableOf(["series", ...BASELINE_FIGURES], rows)}\n`,
+  ];
+}
+
 /** The list of the machine, the versions and the contenders. */
 function headText(result: Result): string {
   const { machine, versions, participants, world } = result;
@@ -154,6 +181,7 @@ export function reportOf(result: Result): string {
     "Medians over the rounds, and the least and the most. `cpu` is what the generator of the load used itself.\n",
     `${figuresTable(result)}\n`,
     ...troublesOf(result).map((trouble) => `- ${trouble}\n`),
+    ...baselineSection(result),
     ...(result.targets.length === 0 ? [] : [TARGETS_HEAD, `${targetsTable(result)}\n`]),
   ];
   return parts.join("\n");

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { applyCost } from "../../bench/apply/apply-cost.ts";
 import { raftally } from "../../bench/contenders/raftally.ts";
 import { manyKeys, manyKeysAlone } from "../../bench/rows/many-keys.ts";
 import { ROW_CONTENDERS, ROW_TARGETS } from "../../bench/rows/rows.ts";
@@ -88,6 +89,18 @@ function expectCounted(samples: ReadonlyMap<string, Sample>): void {
       expect(value, `${id} ${name}`).toBeGreaterThanOrEqual(0);
   }
 }
+
+describe("the state machine alone", { timeout: 60_000 }, () => {
+  it("stores every increment of each kind, and reports the CPU time of applies and flushes", async () => {
+    const samples = await perform(applyCost(1_000));
+    expectCounted(samples);
+    expect([...samples.keys()]).toEqual(["plain", "limit-ttl", "keyed"]);
+    for (const { check, figures } of samples.values()) {
+      expect(check.acknowledged).toBe(37_000n);
+      expect(Object.keys(figures)).toEqual(["applyCost", "flushCost"]);
+    }
+  });
+});
 
 // Where leadership changes under a load, on a busy machine, nothing is measured, and it has to be done again.
 describe("real nodes", { timeout: 180_000, retry: 2 }, () => {

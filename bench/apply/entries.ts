@@ -1,0 +1,63 @@
+/** Generates the log entries for the measurement of the apply thread. Every run gets the same entries. */
+
+import { crc32c, Prng } from "../../src/base/index.ts";
+import { encodePayload, type Item, LIMITS } from "../../src/counter/index.ts";
+import { chainHash, type Entry, index, term } from "../../src/raft/index.ts";
+
+export type IncrementKind = "plain" | "limit-ttl" | "keyed";
+
+/** A leader puts about this many increments into an entry when 64 clients wait for it. */
+const ENTRY_INCREMENTS = 50;
+const START_TIME = 1_800_000_000_000;
+const TTL_MS = 30 * 86_400_000;
+const LIMIT = 1_000_000_000n;
+
+export class IncrementLog {
+  readonly #kind: IncrementKind;
+  readonly #keys: number;
+  readonly #random = new Prng(1);
+  #increments = 0;
+  #index = 0;
+  #chain = 0;
+
+  constructor(kind: IncrementKind, keys: number) {
+    this.#kind = kind;
+    this.#keys = keys;
+  }
+
+  /** The number of increments generated so far. */
+  get increments(): number {
+    return this.#increments;
+  }
+
+  /** The next entries, with at least this many increments. The log creates every counter, then picks them at random. */
+  next(increments: number): readonly Entry[] {
+    return Array.from({ length: Math.ceil(increments / ENTRY_INCREMENTS) }, () => this.#entry());
+  }
+
+  #entry(): Entry {
+    const items = Array.from({ length: ENTRY_INCREMENTS }, () => this.#item());
+    // The deduplication window is full once every counter exists. From then on, each new idempotency key replaces an
+    // old one, as on a node that has run for a long time.
+    const elapsed = Math.ceil((LIMITS.windowMs * ENTRY_INCREMENTS) / this.#keys);
+    const id = { index: index(++this.#index), term: term(1) };
+    const time = START_TIME + this.#index * elapsed;
+    const data = new Uint8Array(encodePayload({ format: 2, elapsed, time, items }));
+    const body = { kind: "command", data, crc: crc32c(data) } as const;
+    this.#chain = chainHash(this.#chain, id, body);
+    return { ...id, ...body, chain: this.#chain };
+  }
+
+  #item(): Item {
+    const serial = this.#increments++;
+    const number = serial < this.#keys ? serial : this.#random.between(0, this.#keys - 1);
+    const key = `key:${String(number).padStart(12, "0")}`;
+    if (this.#kind === "plain") return { kind: "run", key, by: 1n, count: 1 };
+    const add = { kind: "add", key, by: 1n } as const;
+    if (this.#kind === "limit-ttl") {
+      return { kind: "command", command: { operation: { ...add, max: LIMIT, expiry: { afterMs: TTL_MS } } } };
+    }
+    const idempotency = { kind: "key", key: `${this.#random.between(0, 999_999_999)}-${serial}` } as const;
+    return { kind: "command", command: { operation: add, idempotency } };
+  }
+}

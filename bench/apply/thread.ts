@@ -1,0 +1,71 @@
+/**
+ * A worker that applies entries with the state machine of a given source tree, and reports its own CPU time. It does
+ * nothing else, so a CPU profile of this thread shows only applies and flushes.
+ */
+
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { parentPort, workerData } from "node:worker_threads";
+import type { Entry } from "../../src/raft/index.ts";
+
+export interface ThreadOptions {
+  /** The root of the source tree. */
+  readonly source: string;
+  /** The path of state.db. */
+  readonly path: string;
+}
+
+/** Entries to apply and then flush, or a request to close state.db and exit. */
+export type ThreadRequest = readonly Entry[] | "close";
+
+/** The CPU time of one request, µs. */
+export interface ThreadCost {
+  readonly applyUs: number;
+  readonly flushUs: number;
+}
+
+/** The part of `StateDatabase` that all measured commits have in common. */
+interface State {
+  apply(entries: readonly Entry[], wantOutcomes: boolean): { readonly outcomes: unknown };
+  commit(): void;
+  close(): void;
+}
+
+const { source, path } = workerData as ThreadOptions;
+
+async function load<Module>(file: string): Promise<Module> {
+  return (await import(pathToFileURL(join(source, "src", file)).href)) as Module;
+}
+
+function cpuUs(work: () => void): number {
+  const before = process.threadCpuUsage();
+  work();
+  const { user, system } = process.threadCpuUsage(before);
+  return user + system;
+}
+
+const { StateDatabase } = await load<{ StateDatabase: new (options: object) => State }>(
+  "store/state/state-database.ts",
+);
+const { packOutcomes } = await load<{ packOutcomes: (outcomes: unknown) => unknown }>("counter/index.ts");
+
+const member = {
+  id: "n1",
+  incarnation: "0".repeat(32),
+  peer: "127.0.0.1:4100",
+  api: "http://127.0.0.1:4000",
+};
+const initial = { voters: [member.id], outgoing: [], learners: [], members: [member], removed: [] };
+const state = new StateDatabase({ path, clusterId: "bench", initial, walBytesMax: 16_777_216 });
+
+parentPort?.on("message", (request: ThreadRequest) => {
+  if (request === "close") {
+    state.close();
+    parentPort?.close();
+    return;
+  }
+  const applyUs = cpuUs(() => {
+    for (const entry of request) packOutcomes(state.apply([entry], true).outcomes);
+  });
+  parentPort?.postMessage({ applyUs, flushUs: cpuUs(() => state.commit()) } satisfies ThreadCost);
+});
