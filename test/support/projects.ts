@@ -40,6 +40,7 @@ export const LONG: readonly string[] = [
   "test/examples/{kubernetes-life,load-balancer,systemd}.test.ts",
   "test/node/handover-mixed.integration.test.ts",
   "test/prometheus/*.test.ts",
+  "test/store/differential-long.test.ts",
   "test/resp/*clients.test.ts",
   // Tests that start a cluster of processes for each case.
   "test/cli/{doctor-real,growing,local,package,rolling-restart,saving}.test.ts",
