@@ -1,7 +1,7 @@
 /** Measures an earlier commit of Raftally in the same run, in turn with the working tree. */
 
 import { join } from "node:path";
-import { checkOut } from "./contenders/installed.ts";
+import { checkOut, installMissingPackages } from "./contenders/installed.ts";
 import type { Selected } from "./selection.ts";
 import { baselineName, type Contender } from "./types.ts";
 
@@ -23,6 +23,8 @@ function atCommit(contender: Contender, commit: string): Contender {
     start: async (context) => {
       const source = join(context.directory, "source");
       checkOut(commit, source);
+      // Node.js finds these packages because the sources and the packed program are both below this directory.
+      installMissingPackages(source, context.directory);
       return await contender.start({ ...context, source });
     },
   };

@@ -8,6 +8,8 @@ import type { World } from "./types.ts";
 /** What to measure. */
 export interface Command {
   readonly quick: boolean;
+  /** Selects the main rows, in addition to `only`. */
+  readonly main: boolean;
   readonly install: boolean;
   readonly list: boolean;
   readonly rounds: number;
@@ -40,6 +42,7 @@ const SLOW_MS_MAX = 10_000;
 const OPTIONS = {
   help: { type: "boolean", short: "h" },
   quick: { type: "boolean" },
+  main: { type: "boolean" },
   install: { type: "boolean" },
   list: { type: "boolean" },
   sockets: { type: "boolean" },
@@ -68,11 +71,13 @@ Peers that are not installed are skipped, and named. Nothing else should run on 
 look at the load average that the result gives.
 
 Options:
-  --quick          A short form of less than two minutes, to see whether something has
+  --quick          A short form of a few minutes, to see whether something has
                    become slower: ${QUICK.rounds} rounds of ${QUICK.seconds} s each, and no result files unless --out
                    says where. Its figures are rough.
   --install        First install what is missing of etcd, PostgreSQL, Redis and wrk from
                    Debian's packages (needs root). Their services are not started.
+  --main           Only the main rows: 100,000 random keys at Raftally and at Redis, and the
+                   CPU time of the state machine.
   --only WHAT      Only this contender, or only this workload of one: etcd, raftally/hot-key.
                    May be given several times, or with commas. --list shows them all.
   --list           Show who is measured and at what, and whether this machine has them.
@@ -97,8 +102,9 @@ Options:
 
 Examples:
   npm run bench -- --install
+  npm run bench -- --main --baseline d00d9b88 --baseline-seconds 4 --seconds 4 --warmup 1
   npm run bench -- --quick --only raftally --compare bench/results/DATE.json
-  npm run bench -- --only raftally/hot-key --only raftally/keyed --fsync-ms 5 --rtt-ms 50
+  npm run bench -- --only raftally/hot-key --only raftally/sessions --fsync-ms 5 --rtt-ms 50
 
 Exit codes:
   0  everything that was measured counted right (targets may be missed: the table says so)
@@ -153,6 +159,7 @@ function commandOf(values: Values): Command {
   const out = values.out ?? (quick ? undefined : resolve(import.meta.dirname, "results"));
   return {
     quick,
+    main: values.main === true,
     install: values.install === true,
     list: values.list === true,
     rounds: numberOf("rounds", values.rounds, usual.rounds, { min: 1, max: ROUNDS_MAX, whole: true }),

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { withBaseline } from "./baseline.ts";
 import { type Command, parse } from "./command.ts";
-import { CONTENDERS } from "./contenders/all.ts";
+import { CONTENDERS, MAIN_SERIES } from "./contenders/all.ts";
 import { findCommit } from "./contenders/installed.ts";
 import { install, packagesOf } from "./install.ts";
 import { wrkVersion } from "./load/wrk.ts";
@@ -16,13 +16,13 @@ import { reportOf } from "./report/table.ts";
 import { ROW_TARGETS } from "./rows/rows.ts";
 import { isRight, type Listener, PASSABLE, probed, runRounds } from "./runner.ts";
 import { type Selected, selected, seriesName, unknownNames } from "./selection.ts";
-import { PEER_TARGETS } from "./targets.ts";
+import { MAIN_TARGETS, PEER_TARGETS } from "./targets.ts";
 import { RESULT_FORMAT, type Result, type Target } from "./types.ts";
 
 const EXIT = { right: 0, wrong: 1, unusable: 2, interrupted: 130 } as const;
 const CLEAR_LINE = "\r\u001b[K";
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-const NAME_WIDTH = 26;
+const NAME_WIDTH = 32;
 
 function say(text: string): void {
   process.stdout.write(`${text}\n`);
@@ -58,7 +58,7 @@ async function list(all: readonly Selected[], command: Command): Promise<void> {
 /** The targets for which something was measured. */
 function targetsFor(result: Pick<Result, "series">): readonly Target[] {
   const names = result.series.map(({ series }) => series);
-  return [...PEER_TARGETS, ...ROW_TARGETS].filter(({ bars }) =>
+  return [...MAIN_TARGETS, ...PEER_TARGETS, ...ROW_TARGETS].filter(({ bars }) =>
     bars.some(({ figure }) => names.includes(figure.series)),
   );
 }
@@ -140,7 +140,8 @@ function earlier(path: string): Result | string {
 
 /** The contenders and workloads of the run, or an error message. */
 function plannedWork(command: Command): readonly Selected[] | string {
-  const all = selected(CONTENDERS, command);
+  const only = [...(command.main ? MAIN_SERIES : []), ...command.only];
+  const all = selected(CONTENDERS, { only, quick: command.quick });
   if (command.baseline === undefined) return all;
   const commit = findCommit(command.baseline);
   if (commit === undefined) return `this clone has no commit ${command.baseline}`;

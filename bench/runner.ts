@@ -197,7 +197,7 @@ class Turn {
 }
 
 /** About the length of the longest name of a series. */
-const WIDTH = 26;
+const WIDTH = 32;
 
 function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

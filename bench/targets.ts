@@ -1,6 +1,7 @@
-/** The targets that compare Raftally with other systems. Those of Raftally alone are in `rows/`. */
+/** The targets of the main rows, and those that compare Raftally with other systems. The others are in `rows/`. */
 
-import type { Bar, FigureName, FigureRef, Target } from "./types.ts";
+import { NOISE } from "./report/compare.ts";
+import { type Bar, baselineName, type FigureName, type FigureRef, type Target } from "./types.ts";
 
 function rate(series: string): FigureRef {
   return { series, figure: "rate" };
@@ -32,6 +33,62 @@ function sooner(figure: FigureName, least: number, aim: number): Bar {
   };
 }
 
+/** The rate of a main row must be at least `least` times that of another series. */
+function mainRate(id: string, times: string, least: number, aim: number): Bar {
+  return { figure: rate(`raftally-main/${id}`), is: "at least", times: rate(times), least, aim };
+}
+
+/** A figure must be at most a third of the baseline's. The aim is a tenth. */
+function cutToThird(series: string, figure: FigureName): Bar {
+  const times = { series: baselineName(series), figure };
+  return { figure: { series, figure }, is: "at most", times, least: 1 / 3, aim: 1 / 10 };
+}
+
+/** A figure must be no worse than the baseline's, within the noise. */
+function noWorse(series: string, figure: FigureName): Bar {
+  const compared = { figure: { series, figure }, times: { series: baselineName(series), figure } };
+  return figure === "rate"
+    ? { ...compared, is: "at least", least: 1 - NOISE }
+    : { ...compared, is: "at most", least: 1 + NOISE };
+}
+
+/** The ratios to the baseline are meant for `--baseline d00d9b88`. */
+export const MAIN_TARGETS: readonly Target[] = [
+  {
+    id: "apply",
+    about: "apply thread's CPU per increment: plain; limit and TTL; idempotency key",
+    bars: ["plain", "limit-ttl", "keyed"].map((kind) => cutToThird(`raftally-apply/${kind}`, "applyCost")),
+  },
+  {
+    id: "incr-pipelined",
+    about: "INCR of 100,000 random keys, pipelined by 16",
+    bars: [mainRate("incr-pipelined", "redis-main/incr-pipelined", 0.4, 1)],
+  },
+  {
+    id: "incr",
+    about: "INCR of 100,000 random keys, one at a time",
+    bars: [mainRate("incr", "redis-main/incr", 0.4, 0.7)],
+  },
+  {
+    id: "limit-ttl",
+    about: "HTTP with a limit and a TTL",
+    bars: [mainRate("limit-ttl", "raftally-main/plain", 0.85, 0.95)],
+  },
+  {
+    id: "period-keyed",
+    about: "HTTP with a period and an idempotency key",
+    bars: [mainRate("period-keyed", "raftally-main/plain", 0.85, 0.95)],
+  },
+  { id: "once", about: "HTTP with `once`, 64 connections", bars: [cutToThird("raftally-main/once", "p99")] },
+  { id: "hot-key-kept", about: "HTTP on one hot key", bars: [noWorse("raftally-main/hot-key", "rate")] },
+  { id: "restart", about: "restart after SIGKILL", bars: [noWorse("raftally-main/restart", "ready")] },
+  {
+    id: "memory-kept",
+    about: "memory under load: after the plain increments; after all HTTP workloads",
+    bars: [noWorse("raftally-main/plain", "memoryLoaded"), noWorse("raftally-main/once", "memoryLoaded")],
+  },
+];
+
 export const PEER_TARGETS: readonly Target[] = [
   {
     id: "hot-key",
@@ -46,11 +103,6 @@ export const PEER_TARGETS: readonly Target[] = [
     id: "keys-1000",
     about: "the same over 1,000 keys",
     bars: [faster("keys-1000", "etcd/put-1000", 3, 4.5), faster("keys-1000", "postgres/rows-1000", 1.4, 2)],
-  },
-  {
-    id: "keyed",
-    about: "the same with an idempotency key on each, for 60 s at the default window",
-    bars: [faster("keyed", "raftally/hot-key", 0.6, 0.8)],
   },
   {
     id: "sessions",
@@ -77,14 +129,6 @@ export const PEER_TARGETS: readonly Target[] = [
     id: "combining",
     about: "increments through the TypeScript client's combining mode",
     bars: [reaches("combining", 1_500_000, 4_000_000)],
-  },
-  {
-    id: "redis-port",
-    about: "INCR of one key by Redis clients, one by one and 16 pipelined",
-    bars: [
-      faster("redis-port", "raftally/hot-key", 1),
-      faster("redis-port-pipelined", "redis/incr-pipelined", 1),
-    ],
   },
   {
     id: "alone",

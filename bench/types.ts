@@ -31,6 +31,7 @@ export type FigureName =
   | "loopBusy"
   | "loopCost"
   | "httpBusy"
+  | "clusterCost"
   | "nodeCpu"
   | "followerCpu"
   | "syncs"
@@ -92,6 +93,7 @@ export const FIGURES: Readonly<Record<FigureName, FigureInfo>> = {
     better: "neither",
     about: "what the leader's thread for HTTP used: 1 is all it can",
   },
+  clusterCost: { unit: "µs", better: "lower", about: "CPU of all nodes together for an operation" },
   nodeCpu: { unit: "cores", better: "neither", about: "what the busiest node used" },
   followerCpu: { unit: "cores", better: "neither", about: "what the busier follower used" },
   syncMs: { unit: "ms", better: "lower", about: "what a write of the leader's log took, on average" },
@@ -139,7 +141,7 @@ export interface Timing {
   readonly warmupSeconds: number;
   /** Measured time, in seconds. Workloads of another shape (30 kills) do less with {@link quick}. */
   readonly seconds: number;
-  /** Whether this is the short run of less than two minutes. */
+  /** Whether this is the short run of `--quick`. */
   readonly quick: boolean;
   /** The generator for everything that speaks HTTP. */
   readonly generator: HttpGenerator;

@@ -1,18 +1,29 @@
 /** All contenders, in the order of a round. */
 
 import { applyCost } from "../apply/apply-cost.ts";
+import { beyondCache, mainRows } from "../rows/main.ts";
 import { ROW_CONTENDERS } from "../rows/rows.ts";
+import { seriesName } from "../selection.ts";
 import type { Contender } from "../types.ts";
 import { bare } from "./bare.ts";
 import { disk } from "./disk.ts";
 import { etcd } from "./etcd.ts";
 import { postgres } from "./postgres.ts";
 import { raftally } from "./raftally.ts";
-import { redis, redisAlone } from "./redis.ts";
+import { redis, redisAlone, redisMain } from "./redis.ts";
 import { sqlite } from "./sqlite.ts";
 
+const MAIN_KEYS = 100_000;
+/** Redis runs first, so that its INCR rows are measured right before those of Raftally. */
+const MAIN: readonly Contender[] = [redisMain(MAIN_KEYS), mainRows(MAIN_KEYS), applyCost(MAIN_KEYS)];
+
+/** The series that `--main` selects. */
+export const MAIN_SERIES: readonly string[] = MAIN.flatMap((one) =>
+  one.workloads.filter(({ fullOnly }) => fullOnly !== true).map((workload) => seriesName(one, workload)),
+);
+
 export const CONTENDERS: readonly Contender[] = [
-  applyCost(100_000),
+  ...MAIN,
   raftally,
   etcd,
   postgres,
@@ -22,4 +33,6 @@ export const CONTENDERS: readonly Contender[] = [
   disk,
   sqlite,
   ...ROW_CONTENDERS,
+  beyondCache("raftally-1m", 1_000_000, 16),
+  beyondCache("raftally-10m", 10_000_000, 128),
 ];

@@ -3,7 +3,7 @@
  */
 
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { StartContext } from "../types.ts";
@@ -45,4 +45,16 @@ export function checkOut(commit: string, place: string): void {
   const archive = execFileSync("git", ["archive", commit, ...wanted], { cwd: ROOT, maxBuffer: 1e9 });
   execFileSync("tar", ["-x", "-C", place], { input: archive });
   symlinkSync(join(ROOT, "node_modules"), join(place, "node_modules"));
+}
+
+/** Installs into `directory` the dependencies of a source tree that this clone no longer has. */
+export function installMissingPackages(source: string, directory: string): void {
+  const manifest = readFileSync(join(source, "package.json"), "utf8");
+  const { dependencies } = JSON.parse(manifest) as { dependencies: Readonly<Record<string, string>> };
+  const missing = Object.entries(dependencies)
+    .filter(([name]) => !existsSync(join(ROOT, "node_modules", name)))
+    .map(([name, range]) => `${name}@${range}`);
+  if (missing.length === 0) return;
+  const flags = ["--no-save", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"];
+  execFileSync("npm", ["install", "--prefix", directory, ...flags, ...missing], { cwd: ROOT, stdio: "pipe" });
 }

@@ -4,7 +4,6 @@ import { readFileSync } from "node:fs";
 import type { LoadResult } from "../load/closed-loop.ts";
 import { httpLoad } from "../load/http.ts";
 import type { HttpWork, Numbered } from "../load/http-work.ts";
-import { PIPELINE, redisBenchmark } from "../load/redis-benchmark.ts";
 import { slowWorldLacks } from "../slow/world.ts";
 import {
   type Contender,
@@ -30,10 +29,6 @@ export const CONNECTIONS = 64;
 export const KEYS = 1_000;
 export const BATCH_KEYS = 100;
 const BATCH_OPERATIONS = 1_000;
-/**
- * The duration of the workload with idempotency keys in a full run. After a minute the deduplication window may shrink.
- */
-export const KEYED_SECONDS = 60;
 /** The value of the counter that is read. */
 const READ_VALUE = 1n;
 
@@ -133,18 +128,6 @@ async function combined(raftally: Raftally, timing: Timing): Promise<Sample> {
   return await incrementSample(raftally, prefix, done);
 }
 
-/** Increments over the port for Redis clients of the leader. */
-async function redisPort(raftally: Raftally, pipeline: number, timing: Timing): Promise<Sample> {
-  const prefix = freshPrefix("redis");
-  const { redisPort: port } = raftally.cluster.node(await raftally.cluster.leader());
-  const work = { key: `${prefix}0`, keys: 1, pipeline };
-  return await incrementSample(
-    raftally,
-    prefix,
-    await whileOneLeads(raftally, () => redisBenchmark(port, work, timing)),
-  );
-}
-
 const HOT: IncrementWork = { connections: CONNECTIONS, keys: 1 };
 
 const WORKLOADS: readonly WorkloadOf<Raftally>[] = [
@@ -160,14 +143,6 @@ const WORKLOADS: readonly WorkloadOf<Raftally>[] = [
     about: "increments of 1,000 keys, to the leader",
     keys: KEYS,
     run: (raftally, timing) => increments(raftally, { ...HOT, keys: KEYS }, timing),
-  },
-  {
-    ...HOT,
-    id: "keyed",
-    about: "increments of one key, with an idempotency key on each",
-    seconds: KEYED_SECONDS,
-    run: (raftally, timing) =>
-      increments(raftally, { ...HOT, numbered: { kind: "key", prefix: freshPrefix("once") } }, timing),
   },
   {
     ...HOT,
@@ -209,18 +184,6 @@ const WORKLOADS: readonly WorkloadOf<Raftally>[] = [
     connections: 20_000,
     keys: BATCH_KEYS,
     run: combined,
-  },
-  {
-    ...HOT,
-    id: "redis-port",
-    about: "INCR of one key by redis-benchmark, to the leader",
-    run: (raftally, timing) => redisPort(raftally, 1, timing),
-  },
-  {
-    ...HOT,
-    id: "redis-port-pipelined",
-    about: `the same, ${PIPELINE} sent at a time`,
-    run: (raftally, timing) => redisPort(raftally, PIPELINE, timing),
   },
   {
     id: "alone",

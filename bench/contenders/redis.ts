@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { freePorts } from "../../chaos/index.ts";
 import { Child, output, versionOf } from "../child.ts";
 import { closedLoop } from "../load/closed-loop.ts";
-import { PIPELINE, redisBenchmark } from "../load/redis-benchmark.ts";
+import { PIPELINE, REDIS_CONNECTIONS, type RedisWork, redisBenchmark } from "../load/redis-benchmark.ts";
 import { RespCaller } from "../load/resp-caller.ts";
 import {
   type Contender,
@@ -23,7 +23,6 @@ import {
 } from "../types.ts";
 
 const CONNECTIONS = 64;
-const KEYS = 1_000;
 const REPLICAS = 2;
 
 interface Redis {
@@ -74,16 +73,19 @@ async function cli(port: number, ...words: readonly string[]): Promise<string> {
   return (await output("redis-cli", ["-h", "127.0.0.1", "-p", String(port), ...words])).trim();
 }
 
-/** The sum of all counters; there are no other keys. */
+/** Sums all counters in the server, because there are too many keys for a command line. There are no other keys. */
 async function sumOf(port: number): Promise<bigint> {
-  const keys = (await cli(port, "KEYS", "*")).split("\n").filter((key) => key !== "");
-  if (keys.length === 0) return 0n;
-  const values = (await cli(port, "MGET", ...keys)).split("\n");
-  return values.reduce((sum, value) => sum + BigInt(value), 0n);
+  const script = `local sum = 0
+    for _, key in ipairs(redis.call("KEYS", "*")) do sum = sum + redis.call("GET", key) end
+    return sum`;
+  return BigInt(await cli(port, "EVAL", script, "0"));
 }
 
 async function increments({ port }: Redis, work: Work, timing: Timing): Promise<Sample> {
   await cli(port, "FLUSHALL");
+  // As in Raftally's rows, every counter exists before the load begins.
+  const create = 'for at = 0, ARGV[1] - 1 do redis.call("SET", string.format("key:%012d", at), 0) end';
+  if (work.keys > 1) await cli(port, "EVAL", create, "0", String(work.keys));
   const done = await redisBenchmark(port, { ...work, key: "key" }, timing);
   return {
     figures: { rate: done.rate, ...done.figures },
@@ -118,19 +120,15 @@ async function waiting({ port }: Redis, timing: Timing): Promise<Sample> {
   };
 }
 
-/** How many keys, and commands sent before it waits for an answer. */
-interface Work {
-  readonly keys: number;
-  readonly pipeline: number;
-}
+type Work = Omit<RedisWork, "key">;
 
-const ONE: Work = { keys: 1, pipeline: 1 };
+const ONE: Work = { keys: 1, connections: CONNECTIONS, pipeline: 1 };
 
 function workload(id: string, about: string, work: Work): WorkloadOf<Redis> {
   return {
     id,
     about,
-    connections: CONNECTIONS,
+    connections: work.connections,
     keys: work.keys,
     run: (system, timing) => increments(system, work, timing),
   };
@@ -152,6 +150,26 @@ const COMMON = {
   },
 } as const;
 
+/** The counterpart of Raftally's main rows. */
+export function redisMain(keys: number): Contender {
+  const synced = "synced by the primary alone";
+  const work = { keys, connections: REDIS_CONNECTIONS };
+  return contender<Redis>({
+    ...COMMON,
+    id: "redis-main",
+    name: "Redis, main rows",
+    about: `a primary and two replicas, ${keys.toLocaleString("en")} random keys; appendfsync always, but replication is asynchronous, so a failover can lose acknowledged writes`,
+    start: (context) => start(context, REPLICAS),
+    workloads: [
+      workload("incr-pipelined", `INCR of random keys, pipelined by ${PIPELINE}, ${synced}`, {
+        ...work,
+        pipeline: PIPELINE,
+      }),
+      workload("incr", `INCR of random keys, one at a time, ${synced}`, { ...work, pipeline: 1 }),
+    ],
+  });
+}
+
 export const redis: Contender = contender<Redis>({
   ...COMMON,
   id: "redis",
@@ -160,20 +178,6 @@ export const redis: Contender = contender<Redis>({
   start: (context) => start(context, REPLICAS),
   workloads: [
     workload("incr", "INCR of one key, acknowledged by the primary alone", ONE),
-    {
-      ...workload("incr-1000", "INCR of 1,000 keys, acknowledged by the primary alone", {
-        keys: KEYS,
-        pipeline: 1,
-      }),
-      fullOnly: true,
-    },
-    {
-      ...workload("incr-pipelined", `INCR of one key, ${PIPELINE} sent at a time`, {
-        keys: 1,
-        pipeline: PIPELINE,
-      }),
-      fullOnly: true,
-    },
     {
       id: "incr-wait",
       about: "INCR of one key and WAIT 1: a replica has it in memory",

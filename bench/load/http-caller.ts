@@ -1,8 +1,7 @@
 /** One HTTP/1.1 caller with keep-alive, on a bare socket. It parses an answer only to find its end. */
 
 import type { Caller, Heard } from "./closed-loop.ts";
-import type { HttpWork } from "./http-work.ts";
-import { requestOf } from "./http-work.ts";
+import { type HttpWork, ID_MARK, KEY_MARK, markDigits, requestOf } from "./http-work.ts";
 
 const STATUS_AT = 9;
 const HEAD_END = "\r\n\r\n";
@@ -15,6 +14,7 @@ export class HttpCaller implements Caller {
   readonly #requests: readonly Buffer[];
   readonly #caller: number;
   #sent = 0;
+  #random: number;
   /** The part of an incomplete answer; nearly always empty. */
   #rest: Buffer | undefined;
 
@@ -26,9 +26,12 @@ export class HttpCaller implements Caller {
     this.weight = work.weight;
     this.#work = work;
     this.#caller = caller;
+    this.#random = caller + 1;
     // Requests without numbers are all equal, so build them once.
     this.#requests =
-      work.numbered === undefined ? work.paths.map((path) => Buffer.from(requestOf(work, path, ""))) : [];
+      work.numbered === undefined && work.keys === undefined
+        ? work.paths.map((path) => Buffer.from(requestOf(work, path, "")))
+        : [];
     // Callers start at different keys, so that they do not move in step.
     this.#sent = Math.floor((caller * work.paths.length) / Math.max(1, work.connections));
   }
@@ -38,7 +41,17 @@ export class HttpCaller implements Caller {
     const ready = this.#requests[at % this.#requests.length];
     if (ready !== undefined) return ready;
     const path = this.#work.paths[at % this.#work.paths.length] ?? "/";
-    return Buffer.from(requestOf(this.#work, path, this.#numbered(at)), "latin1");
+    return Buffer.from(this.#replaceMarks(requestOf(this.#work, path, this.#numbered(at)), at), "latin1");
+  }
+
+  #replaceMarks(request: string, at: number): string {
+    const { keys, connections } = this.#work;
+    if (keys === undefined) return request;
+    // A linear congruential generator with the constants of Numerical Recipes; its high bits are good enough here.
+    this.#random = (Math.imul(this.#random, 1_664_525) + 1_013_904_223) >>> 0;
+    return request
+      .replace(KEY_MARK, markDigits(Math.floor((this.#random / 2 ** 32) * keys)))
+      .replace(ID_MARK, markDigits(at * connections + this.#caller));
   }
 
   #numbered(at: number): string {

@@ -8,6 +8,16 @@ export type Numbered =
   | { readonly kind: "key"; readonly prefix: string }
   | { readonly kind: "session"; readonly sessions: readonly number[] };
 
+/** In a path, stands for a random number below {@link HttpWork.keys}. redis-benchmark uses the same placeholder. */
+export const KEY_MARK = "__rand_int__";
+/** In the body of a load with random keys, stands for an ID that no other request of the load has. */
+export const ID_MARK = "__fresh_id__";
+
+/** The digits that replace a placeholder. They are as long as the placeholder, so the length of a body stays right. */
+export function markDigits(number: number): string {
+  return String(number).padStart(KEY_MARK.length, "0");
+}
+
 export interface HttpWork {
   /** `http://127.0.0.1:PORT`; the connections are divided evenly between them. */
   readonly urls: readonly string[];
@@ -15,6 +25,8 @@ export interface HttpWork {
   readonly method: "GET" | "POST";
   /** Paths, requested in turn. */
   readonly paths: readonly string[];
+  /** The number of random keys. If set, there is one path, and it contains {@link KEY_MARK}. */
+  readonly keys?: number;
   /** JSON. */
   readonly body?: string;
   /** Operations in one request. */

@@ -3,17 +3,22 @@
 import { output } from "../child.ts";
 import type { Figures, Timing } from "../types.ts";
 import type { LoadResult } from "./closed-loop.ts";
+import { KEY_MARK } from "./http-work.ts";
 
-const CONNECTIONS = 64;
+/** The connections of the main rows: the default of redis-benchmark. */
+export const REDIS_CONNECTIONS = 50;
 export const PIPELINE = 16;
-/** redis-benchmark takes a number of requests. This many tell how many fill the time. */
-const TRIAL_REQUESTS = 20_000;
+/** redis-benchmark takes a number of requests, not a time. A first run of this many round trips estimates the rate. */
+const TRIAL_ROUND_TRIPS = 2_000;
+/** A phase ends when this share of its time has passed. */
+const ENOUGH = 0.95;
 
 /** What it increments. */
 export interface RedisWork {
   /** The key, or with several keys the start of all of them. */
   readonly key: string;
   readonly keys: number;
+  readonly connections: number;
   /** Commands sent before it waits for an answer. */
   readonly pipeline: number;
 }
@@ -39,26 +44,66 @@ export function csvIn(printed: string): Figures & { readonly rate: number } {
 
 async function once(
   port: number,
-  { key, keys, pipeline }: RedisWork,
+  { key, keys, connections, pipeline }: RedisWork,
   requests: number,
   signal: AbortSignal,
 ): Promise<ReturnType<typeof csvIn>> {
-  const load = ["-c", String(CONNECTIONS), "-n", String(requests), "-P", String(pipeline), "--csv"];
-  const command = keys > 1 ? ["-r", String(keys), "INCR", `${key}:__rand_int__`] : ["INCR", key];
+  const load = ["-c", String(connections), "-n", String(requests), "-P", String(pipeline), "--csv"];
+  const command = keys > 1 ? ["-r", String(keys), "INCR", `${key}:${KEY_MARK}`] : ["INCR", key];
   const line = ["-h", "127.0.0.1", "-p", String(port), ...load, ...command];
   return csvIn(await output("redis-benchmark", line, { signal }));
 }
 
-/** Increments for as long as it should. All that it has sent counts as acknowledged. */
+type Run = ReturnType<typeof csvIn> & { readonly requests: number };
+
+/** Repeats redis-benchmark until the time has passed, because the estimated rate may be too low. */
+async function runFor(port: number, work: RedisWork, phase: Phase): Promise<readonly Run[]> {
+  const runs: Run[] = [];
+  const unit = work.connections * work.pipeline;
+  for (let seconds = 0; seconds < phase.seconds * ENOUGH; seconds = secondsOf(runs)) {
+    const rate = runs.at(-1)?.rate ?? phase.rate;
+    const requests = Math.ceil((rate * (phase.seconds - seconds)) / unit) * unit;
+    runs.push({ ...(await once(port, work, requests, phase.signal)), requests });
+  }
+  return runs;
+}
+
+interface Phase {
+  readonly seconds: number;
+  /** The estimated requests per second. */
+  readonly rate: number;
+  readonly signal: AbortSignal;
+}
+
+function secondsOf(runs: readonly Run[]): number {
+  return runs.reduce((sum, { requests, rate }) => sum + requests / rate, 0);
+}
+
+function requestsOf(runs: readonly Run[]): number {
+  return runs.reduce((sum, { requests }) => sum + requests, 0);
+}
+
+/**
+ * Warms up and measures. Every request counts as acknowledged. The rate covers the whole measured time, and the
+ * latencies are those of the longest run within that time.
+ */
 export async function redisBenchmark(port: number, work: RedisWork, timing: Timing): Promise<LoadResult> {
-  const rough = await once(port, work, TRIAL_REQUESTS, timing.signal);
-  const warmup = Math.ceil(rough.rate * timing.warmupSeconds) + CONNECTIONS;
-  const warm = await once(port, work, warmup, timing.signal);
-  const requests = Math.ceil(warm.rate * timing.seconds) + CONNECTIONS;
-  const { rate, ...figures } = await once(port, work, requests, timing.signal);
+  const { warmupSeconds, seconds, signal } = timing;
+  const requests = TRIAL_ROUND_TRIPS * work.pipeline;
+  const trial: Run = { ...(await once(port, work, requests, signal)), requests };
+  const warm = await runFor(port, work, {
+    seconds: warmupSeconds - secondsOf([trial]),
+    rate: trial.rate,
+    signal,
+  });
+  const measured = await runFor(port, work, { seconds, rate: (warm.at(-1) ?? trial).rate, signal });
+  const { rate: _, requests: __, ...figures } = measured.reduce((a, b) => (b.requests > a.requests ? b : a));
+  const all = [trial, ...warm, ...measured];
   return {
-    ...{ rate, figures, acknowledged: TRIAL_REQUESTS + warmup + requests },
-    // With pipelining each of its connections may send a few more commands at the end.
-    underway: work.pipeline > 1 ? 3 * CONNECTIONS * work.pipeline : 0,
+    rate: requestsOf(measured) / secondsOf(measured),
+    figures,
+    acknowledged: requestsOf(all),
+    // With pipelining, each connection may send a few more commands at the end of a run.
+    underway: work.pipeline > 1 ? all.length * work.connections * work.pipeline : 0,
   };
 }

@@ -5,13 +5,14 @@
  */
 
 import { spawn, spawnSync } from "node:child_process";
+import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { tracked } from "../child.ts";
 import type { Timing } from "../types.ts";
 import type { LoadResult } from "./closed-loop.ts";
-import { type HttpWork, portOf, requestOf } from "./http-work.ts";
+import { type HttpWork, ID_MARK, KEY_MARK, portOf, requestOf } from "./http-work.ts";
 
 /** wrk takes whole seconds; it is stopped when the time is over. */
 const LONGEST = "36000s";
@@ -172,9 +173,34 @@ function request()
 end`;
 }
 
+/** Requests for random keys are concatenated one by one. @param name of the run: one letter */
+function randomLua(work: HttpWork, keys: number, name: string): string {
+  const expressions: Readonly<Record<string, string>> = {
+    [KEY_MARK]: `string.format("%0${KEY_MARK.length}d", math.random(0, ${keys - 1}))`,
+    [ID_MARK]: `string.format("${name}%d%0${ID_MARK.length - 2}d", id, n)`,
+    [MARK]: numberedLua(work, name),
+  };
+  const marks = new RegExp(`(${Object.keys(expressions).join("|")})`);
+  const parts = requestOf(work, work.paths[0] ?? "/", MARK).split(marks);
+  // Each run needs its own seed. Otherwise it would repeat the keys of the run before, and find them cached.
+  return `function init()
+  math.randomseed(${randomInt(2 ** 30)} + id)
+end
+
+local n = -1
+function request()
+  n = n + 1
+  return ${parts.map((part) => expressions[part] ?? quoted(part)).join(" .. ")}
+end`;
+}
+
+function requestsLua(work: HttpWork, name: string): string {
+  if (work.keys !== undefined) return randomLua(work, work.keys, name);
+  return work.paths.length === 1 && work.numbered === undefined ? aloneLua(work) : manyLua(work, name);
+}
+
 /** The script for a load. @param name of the run, so that two runs never use the same numbers */
 export function scriptOf(work: HttpWork, name: string): string {
-  const isAlone = work.paths.length === 1 && work.numbered === undefined;
   return `local addresses = { ${work.urls.map((url) => portOf(url)).join(", ")} }
 local threads = 0
 function setup(thread)
@@ -183,7 +209,7 @@ function setup(thread)
   thread.addr = wrk.lookup("127.0.0.1", tostring(addresses[threads]))[1]
 end
 
-${isAlone ? aloneLua(work) : manyLua(work, name)}
+${requestsLua(work, name)}
 
 function done(summary, latency, requests)
   local e = summary.errors

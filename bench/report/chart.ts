@@ -10,13 +10,42 @@ interface Group {
   readonly bars: readonly (readonly [series: string, label: string])[];
 }
 
+/** The bars of a main row, for the working tree and for the baseline. */
+function mainBars(id: string, label: string): Group["bars"] {
+  return [
+    [`raftally-main/${id}`, `Raftally, ${label}`],
+    [`baseline-main/${id}`, `baseline, ${label}`],
+  ];
+}
+
+function incrBars(id: string): Group["bars"] {
+  return [
+    ...mainBars(id, "synced by a majority"),
+    [`redis-main/${id}`, "Redis, synced by the primary alone"],
+  ];
+}
+
 const GROUPS: readonly Group[] = [
+  {
+    title: "INCR of 100,000 random keys, pipelined by 16, 50 connections",
+    bars: incrBars("incr-pipelined"),
+  },
+  { title: "INCR of 100,000 random keys, one at a time, 50 connections", bars: incrBars("incr") },
+  {
+    title: "HTTP increments of 100,000 random keys, 64 connections",
+    bars: [
+      ...mainBars("plain", "plain"),
+      ...mainBars("limit-ttl", "limit and TTL"),
+      ...mainBars("period-keyed", "period and idempotency key"),
+      ...mainBars("once", "once"),
+      ...mainBars("hot-key", "one hot key instead"),
+    ],
+  },
   {
     title: "Increments of one hot key, 64 callers",
     bars: [
       ["raftally/hot-key", "Raftally"],
       ["raftally/sessions", "Raftally, in client sessions"],
-      ["raftally/keyed", "Raftally, with idempotency keys"],
       ["etcd/put", "etcd, blind put"],
       ["etcd/put-shared", "etcd, blind put, one connection"],
       ["etcd/increment", "etcd, compare-and-swap"],
@@ -34,7 +63,6 @@ const GROUPS: readonly Group[] = [
       ["etcd/put-1000", "etcd, blind put"],
       ["etcd/increment-1000", "etcd, compare-and-swap"],
       ["postgres/rows-1000", "PostgreSQL, one node"],
-      ["redis/incr-1000", "Redis, on its own disk only"],
     ],
   },
   {
@@ -50,14 +78,13 @@ const GROUPS: readonly Group[] = [
     bars: [
       ["raftally/batch", "Raftally, batches of 1,000"],
       ["raftally/combining", "Raftally, combined by the client"],
-      ["redis/incr-pipelined", "Redis, 16 pipelined"],
       ["sqlite/upserts", "SQLite alone, 10,000 a transaction"],
     ],
   },
 ];
 
 const WIDTH = 860;
-const LABEL_WIDTH = 270;
+const LABEL_WIDTH = 290;
 const VALUE_WIDTH = 110;
 const BAR_WIDTH: number = WIDTH - LABEL_WIDTH - VALUE_WIDTH;
 const ROW = 26;
@@ -127,6 +154,13 @@ export function chartOf(result: Result): string {
   const foot = `Medians of ${result.rounds} rounds, lines from the least to the most. ${cores} cores, ${cpu}. ${result.began.slice(0, 10)}.`;
   y += TITLE;
   parts.push(`<text x="${MARGIN}" y="${y - 8}">${escaped(foot)}</text>`);
+  const baseline = result.participants.find(({ id }) => id.startsWith("baseline"))?.availability;
+  if (baseline?.available === true) {
+    y += ROW;
+    parts.push(
+      `<text x="${MARGIN}" y="${y - 8}">The baseline is Raftally at ${escaped(baseline.version)}.</text>`,
+    );
+  }
   const height = y + MARGIN;
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" width="${WIDTH}" height="${height}" role="img">`,

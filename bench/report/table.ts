@@ -57,7 +57,7 @@ function troublesOf({ series }: Pick<Result, "series">): readonly string[] {
 }
 
 /** The table of figures: medians and ranges. */
-function figuresTable({ series }: Result): string {
+function figuresTable({ series, quick }: Result): string {
   const head = [
     "series",
     "what",
@@ -67,7 +67,7 @@ function figuresTable({ series }: Result): string {
   ];
   const rows = series.map((one) => [
     one.series,
-    one.about,
+    one.seconds === undefined || quick ? one.about : `${one.about} (${one.seconds} s)`,
     numberText(one.connections),
     ...COLUMNS.map((name) => cell(one, series, name)),
     others(one, series),
@@ -153,7 +153,7 @@ function headText(result: Result): string {
     `${result.began}, ${numberText(result.tookSeconds)} s, \`${result.command}\``,
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGb} GB; ${machine.distribution}, ${machine.kernel}; ` +
       `data on ${machine.filesystem}; load average before: ${machine.loadBefore.toFixed(2)}`,
-    `${result.rounds} rounds, ${result.secondsPerWorkload} s of each workload${result.quick ? ", the short form" : ""}`,
+    `${result.rounds} rounds, ${result.secondsPerWorkload} s of each workload unless its row gives a time${result.quick ? ", the short form" : ""}`,
     ...(slow.length > 0 ? [`Raftally's nodes were made slower: ${slow.join(", ")}`] : []),
     Object.entries(versions)
       .map(([name, version]) => `${name} ${version}`)

@@ -15,6 +15,8 @@ export interface Batches {
   /** The number of increments by 1: a multiple of 1,000. */
   readonly increments: number;
   readonly nameOf: (key: number) => string;
+  /** More fields of each operation. */
+  readonly options?: object;
   readonly signal: AbortSignal;
   readonly onProgress?: (done: number) => void;
 }
@@ -25,14 +27,13 @@ export interface Batches {
  * @throws {Error} if an answer was not 200; the signal's reason
  */
 export async function inBatches(batches: Batches): Promise<number> {
-  const { url, keys, increments, nameOf, signal, onProgress } = batches;
+  const { url, keys, increments, nameOf, options, signal, onProgress } = batches;
   const count = increments / BATCH_OPERATIONS;
   if (!Number.isInteger(count)) throw new RangeError("increments must be a multiple of 1,000");
   const bodyOf = (batch: number): string => {
     const first = (batch * BATCH_OPERATIONS) % keys;
-    const operations = Array.from(
-      { length: BATCH_OPERATIONS },
-      (_, at) => `{"key":"${nameOf((first + at) % keys)}"}`,
+    const operations = Array.from({ length: BATCH_OPERATIONS }, (_, at) =>
+      JSON.stringify({ key: nameOf((first + at) % keys), ...options }),
     );
     return `{"operations":[${operations.join(",")}]}`;
   };

@@ -1,7 +1,7 @@
 /** Measures memory, disk and delays of nodes: idle, under full load for long, and after ten million increments. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { BATCH_KEYS, batches, freshPrefix, increments, KEYED_SECONDS } from "../contenders/raftally.ts";
+import { BATCH_KEYS, batches, freshPrefix, increments } from "../contenders/raftally.ts";
 import {
   leaderUrl,
   patientClient,
@@ -20,6 +20,8 @@ const CONNECTIONS = 64;
 const KEYS = 1_000;
 /** The duration of full load in a full run, in seconds. */
 const LOADED_SECONDS = 600;
+/** The duration of the load with idempotency keys in a full run. After a minute the deduplication window may shrink. */
+const KEYED_SECONDS = 60;
 const IDLE_SECONDS = { full: 20, quick: 3 } as const;
 const INCREMENTS = { full: 10_000_000, quick: 500_000 } as const;
 

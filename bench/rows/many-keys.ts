@@ -7,9 +7,8 @@ import {
   startRaftally,
   sumBelow,
 } from "../contenders/raftally-cluster.ts";
-import { type Caller, closedLoop, type Heard } from "../load/closed-loop.ts";
-import { HttpCaller } from "../load/http-caller.ts";
-import { portOf } from "../load/http-work.ts";
+import { httpLoad } from "../load/http.ts";
+import { type HttpWork, KEY_MARK, markDigits } from "../load/http-work.ts";
 import { type Contender, contender, type Sample, type Timing, type WorkloadOf } from "../types.ts";
 import { inBatches } from "./batches.ts";
 import { withCosts } from "./costs.ts";
@@ -18,41 +17,12 @@ import { median } from "./numbers.ts";
 
 const CONNECTIONS = 64;
 const FEW = 1_000;
-const KEY_DIGITS = 7;
+/** The common start of the first million keys. */
+const PREFIX = "many:000000";
 
-/** `many:0000042`: all keys have the same length. */
+/** All keys have the same length. */
 export function keyOf(number: number): string {
-  return `many:${String(number).padStart(KEY_DIGITS, "0")}`;
-}
-
-/** Increments one of the first `keys` counters, chosen at random. */
-export class AnyKeyCaller implements Caller {
-  readonly weight = 1;
-  readonly #keys: number;
-  readonly #http: HttpCaller;
-  readonly #before: string;
-  #random: number;
-
-  /** @param seed of the order of the keys */
-  constructor(keys: number, seed: number) {
-    this.#keys = keys;
-    this.#random = seed + 1;
-    this.#before = "POST /v1/counters/";
-    // This caller parses the answers.
-    this.#http = new HttpCaller({ urls: [], connections: 1, method: "POST", paths: ["/"], weight: 1 }, 0);
-  }
-
-  request(): Uint8Array {
-    // A linear congruential generator with the constants of Numerical Recipes; its high bits are good enough here.
-    this.#random = (Math.imul(this.#random, 1_664_525) + 1_013_904_223) >>> 0;
-    const key = keyOf(Math.floor((this.#random / 2 ** 32) * this.#keys));
-    const head = `${this.#before}${key}/increment HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 0\r\n\r\n`;
-    return Buffer.from(head, "latin1");
-  }
-
-  hear(bytes: Buffer): Heard {
-    return this.#http.hear(bytes);
-  }
+  return `many:${markDigits(number)}`;
 }
 
 /** The size of the measurement; tests make it smaller. */
@@ -70,14 +40,17 @@ interface Large extends Raftally, Size {
 }
 
 async function incrementsOf(large: Large, keys: number, timing: Timing): Promise<Sample> {
-  const before = await sumBelow(large, "many:");
-  const port = portOf(await leaderUrl(large));
-  const connections = Array.from({ length: CONNECTIONS }, (_, at) => ({
-    port,
-    caller: new AnyKeyCaller(keys, at),
-  }));
+  const before = await sumBelow(large, PREFIX);
+  const work: HttpWork = {
+    urls: [await leaderUrl(large)],
+    connections: CONNECTIONS,
+    method: "POST",
+    paths: [`/v1/counters/many:${KEY_MARK}/increment`],
+    keys,
+    weight: 1,
+  };
   const { figures, check } = await withCosts(large, timing, async () =>
-    incrementSample(large, "many:", await closedLoop(connections, timing)),
+    incrementSample(large, PREFIX, await httpLoad(work, timing, large.directory)),
   );
   return { figures, check: { ...check, found: check.found - before } };
 }
@@ -106,7 +79,7 @@ function restarts(how: "gracefully" | "killed"): (large: Large, timing: Timing) 
   return async (large, timing) => {
     await fill(large, timing);
     const { cluster, restarts: count } = large;
-    const before = await sumBelow(large, "many:");
+    const before = await sumBelow(large, PREFIX);
     const tookMs: number[] = [];
     for (let restart = 1; restart <= count; restart++) {
       await stopAll(cluster, how);
@@ -118,7 +91,7 @@ function restarts(how: "gracefully" | "killed"): (large: Large, timing: Timing) 
       check: {
         about: "the sum of all counters",
         acknowledged: before,
-        found: await sumBelow(large, "many:"),
+        found: await sumBelow(large, PREFIX),
         underway: 0,
       },
     };

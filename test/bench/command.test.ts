@@ -73,7 +73,7 @@ describe("the command line of the benchmark", () => {
       "compare",
       "dir",
     ];
-    for (const option of [...options, "fsync-ms", "rtt-ms", "sockets"])
+    for (const option of [...options, "main", "baseline", "fsync-ms", "rtt-ms", "sockets"])
       expect(text).toMatch(`\n  --${option} `);
     for (const line of text.split("\n")) expect(line.length).toBeLessThanOrEqual(95);
   });

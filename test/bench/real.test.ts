@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { HttpWork } from "../../bench/load/http-work.ts";
+import { type HttpWork, KEY_MARK } from "../../bench/load/http-work.ts";
 import { wrkLoad } from "../../bench/load/wrk.ts";
 import { resultIn } from "../../bench/report/json.ts";
 import { requires } from "../support/capability.ts";
@@ -146,6 +146,12 @@ describe("load by wrk", () => {
     expect(paths.length).toBeGreaterThanOrEqual(acknowledged);
     expect(paths.length).toBeLessThanOrEqual(acknowledged + underway);
     expect(new Set(paths)).toEqual(new Set(["POST /a", "POST /b%20c"]));
+  });
+
+  it("picks random keys from the whole range, and no others", async (context) => {
+    requires(context, "patience", "wrk");
+    const { paths } = await heard({ ...WORK, paths: [`/k${KEY_MARK}`], keys: 2 }, "x");
+    expect(new Set(paths)).toEqual(new Set(["POST /k000000000000", "POST /k000000000001"]));
   });
 
   it("sends bodies as they are", async (context) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { changesOf, changesTable } from "../../bench/report/compare.ts";
 import { jsonOf, resultIn } from "../../bench/report/json.ts";
+import { reportOf } from "../../bench/report/table.ts";
 import { resultOf, seriesOf } from "./results.ts";
 
 describe("the files", () => {
@@ -19,6 +20,15 @@ describe("the files", () => {
     expect(() => resultIn("no")).toThrow("it is not JSON");
     expect(() => resultIn('{"format":0}')).toThrow("not a result of format 1");
     expect(() => resultIn("null")).toThrow("not a result");
+  });
+});
+
+describe("the report", () => {
+  it("divides each figure by that of the baseline, if the run has one", () => {
+    const ours = seriesOf("raftally-main/plain", [300, 400]);
+    const report = reportOf(resultOf(ours, seriesOf("baseline-main/plain", [100, 100])));
+    expect(report).toContain("| raftally-main/plain | 3.5 × (3 to 4) |");
+    expect(reportOf(resultOf(ours))).not.toContain("baseline");
   });
 });
 

@@ -3,8 +3,10 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { HttpCaller } from "../../bench/load/http-caller.ts";
+import { ID_MARK, KEY_MARK } from "../../bench/load/http-work.ts";
 import { inBatches } from "../../bench/rows/batches.ts";
-import { AnyKeyCaller, keyOf } from "../../bench/rows/many-keys.ts";
+import { keyOf } from "../../bench/rows/many-keys.ts";
 import { Writers } from "../../bench/rows/writers.ts";
 
 /** A cluster of one that answers when it is told to. */
@@ -181,12 +183,20 @@ describe("batches", () => {
 
 describe("callers of any key", () => {
   const KEY =
-    /^POST \/v1\/counters\/many:(\d{7})\/increment HTTP\/1\.1\r\nHost: [^\r]+\r\nContent-Length: 0\r\n\r\n$/;
-  const asked = (caller: AnyKeyCaller): number =>
+    /^POST \/v1\/counters\/many:(\d{12})\/increment HTTP\/1\.1\r\nHost: [^\r]+\r\nContent-Length: 0\r\n\r\n$/;
+  const WORK = {
+    urls: [],
+    connections: 8,
+    method: "POST",
+    paths: [`/v1/counters/many:${KEY_MARK}/increment`],
+    weight: 1,
+  } as const;
+  const callerOf = (keys: number, caller: number): HttpCaller => new HttpCaller({ ...WORK, keys }, caller);
+  const asked = (caller: HttpCaller): number =>
     Number(KEY.exec(Buffer.from(caller.request()).toString("latin1"))?.[1] ?? "not a request");
 
   it("ask for each key about as often as for any other, and for no other", () => {
-    const caller = new AnyKeyCaller(1_000, 5);
+    const caller = callerOf(1_000, 5);
     const counts = new Array<number>(1_000).fill(0);
     for (let n = 0; n < 200_000; n++) {
       const key = asked(caller);
@@ -200,7 +210,7 @@ describe("callers of any key", () => {
 
   it("go different ways, each the same every time", () => {
     const way = (seed: number): readonly number[] => {
-      const caller = new AnyKeyCaller(1_000_000, seed);
+      const caller = callerOf(1_000_000, seed);
       return Array.from({ length: 20 }, () => asked(caller));
     };
     expect(way(1)).toEqual(way(1));
@@ -208,8 +218,20 @@ describe("callers of any key", () => {
     expect(new Set(way(3)).size).toBeGreaterThan(15);
   });
 
+  it("never send the same ID twice", () => {
+    const callers = Array.from(
+      { length: WORK.connections },
+      (_, at) => new HttpCaller({ ...WORK, keys: 10, body: ID_MARK }, at),
+    );
+    const bodies = callers.flatMap((caller) =>
+      Array.from({ length: 20 }, () => Buffer.from(caller.request()).toString().split("\r\n\r\n")[1]),
+    );
+    expect(new Set(bodies).size).toBe(160);
+    for (const body of bodies) expect(body).toHaveLength(ID_MARK.length);
+  });
+
   it("take nothing but a 200 for an acknowledgement", () => {
-    const caller = new AnyKeyCaller(10, 0);
+    const caller = callerOf(10, 0);
     const head = (status: string): Buffer => Buffer.from(`HTTP/1.1 ${status}\r\nContent-Length: 2\r\n\r\n{}`);
     expect(caller.hear(head("200 OK"))).toBe("done");
     expect(() => caller.hear(head("307 Temporary Redirect"))).toThrow("307");

@@ -5,17 +5,25 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { applyCost } from "../../bench/apply/apply-cost.ts";
-import { raftally } from "../../bench/contenders/raftally.ts";
+import { withBaseline } from "../../bench/baseline.ts";
+import { CONTENDERS } from "../../bench/contenders/all.ts";
+import { mainRows } from "../../bench/rows/main.ts";
 import { manyKeys, manyKeysAlone } from "../../bench/rows/many-keys.ts";
 import { ROW_CONTENDERS, ROW_TARGETS } from "../../bench/rows/rows.ts";
+import { selected } from "../../bench/selection.ts";
 import { FAST_WORLD } from "../../bench/slow/world.ts";
+import { MAIN_TARGETS, PEER_TARGETS } from "../../bench/targets.ts";
 import { type Contender, FIGURES, type Sample, type Timing } from "../../bench/types.ts";
 import { requires } from "../support/capability.ts";
 
 const SLOW_WORLD = { fsyncMs: 5, rttMs: 1 };
 
 describe("the rows", () => {
-  const series = [raftally, ...ROW_CONTENDERS].flatMap(({ id, workloads }) =>
+  const all = withBaseline(selected(CONTENDERS, { only: [], quick: false }), {
+    commit: "HEAD",
+    secondsMax: 3,
+  });
+  const series = all.flatMap(({ contender: { id }, workloads }) =>
     workloads.map((workload) => `${id}/${workload.id}`),
   );
 
@@ -23,8 +31,21 @@ describe("the rows", () => {
     expect(new Set(series).size).toBe(series.length);
   });
 
+  it("of Raftally alone are repeated for the baseline, right after them and no longer than its limit", () => {
+    const ids = all.map(({ contender: { id } }) => id);
+    expect(ids.slice(0, 5)).toEqual([
+      "redis-main",
+      "raftally-main",
+      "baseline-main",
+      "raftally-apply",
+      "baseline-apply",
+    ]);
+    const [ours, baseline] = [all[1], all[2]].map((one) => one?.workloads.find(({ id }) => id === "plain"));
+    expect([ours?.seconds, baseline?.seconds]).toEqual([10, 3]);
+  });
+
   it("are what their targets are about", () => {
-    const bars = ROW_TARGETS.flatMap((target) => target.bars);
+    const bars = [...MAIN_TARGETS, ...PEER_TARGETS, ...ROW_TARGETS].flatMap((target) => target.bars);
     for (const { figure, times } of bars) {
       for (const ref of times === undefined ? [figure] : [figure, times]) {
         expect(series).toContain(ref.series);
@@ -122,6 +143,14 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
       expectCounted(samples);
       expect(samples.get("restart")?.figures.ready).toBeGreaterThan(50);
     }
+  });
+
+  it("count every kind of increment of random keys, and have them all after SIGKILL", async (context) => {
+    requires(context, "patience", "redis-tools");
+    const samples = await perform(mainRows(1_000));
+    expectCounted(samples);
+    for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
+    expect(samples.get("restart")?.figures.ready).toBeGreaterThan(0);
   });
 
   it("count over many keys, and have them all after a restart", async (context) => {

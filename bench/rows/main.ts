@@ -1,0 +1,116 @@
+/** The main rows: what real programs do, over 100,000 random keys. And the same over more keys than the cache holds. */
+
+import { CONNECTIONS, increments, probeRaftally } from "../contenders/raftally.ts";
+import { startRaftally } from "../contenders/raftally-cluster.ts";
+import { PIPELINE, REDIS_CONNECTIONS } from "../load/redis-benchmark.ts";
+import { type Contender, contender, type WorkloadOf } from "../types.ts";
+import { fastOnly } from "./nodes.ts";
+import { RandomKeys } from "./random-keys.ts";
+
+const NODES = 3;
+/** A node flushes to SQLite at least this often, so a workload of this length includes a flush. */
+const FLUSH_SECONDS = 10;
+/** With a warm-up of a second or two, the nodes are killed shortly before a flush, when there is most to replay. */
+const RESTART_SECONDS = 7;
+
+/**
+ * The hot key precedes the other HTTP workloads because it warms up the HTTP code: the plain increments, to which the
+ * others are compared, must not run colder than they do. The restarts come last because they empty every cache.
+ */
+function mainWorkloads(keys: number): readonly WorkloadOf<RandomKeys>[] {
+  const http = { connections: CONNECTIONS, keys, seconds: FLUSH_SECONDS };
+  const redis = { ...http, connections: REDIS_CONNECTIONS };
+  const hot = { connections: CONNECTIONS, keys: 1 };
+  return [
+    {
+      ...redis,
+      id: "incr-pipelined",
+      about: `INCR of random keys, pipelined by ${PIPELINE}, synced by a majority`,
+      run: (system, timing) => system.incr(PIPELINE, timing),
+    },
+    {
+      ...redis,
+      id: "incr",
+      about: "INCR of random keys, one at a time, synced by a majority",
+      run: (system, timing) => system.incr(1, timing),
+    },
+    {
+      ...hot,
+      id: "hot-key",
+      about: "HTTP increments of one hot key",
+      run: ({ raftally }, timing) => increments(raftally, hot, timing),
+    },
+    {
+      ...http,
+      id: "plain",
+      about: "HTTP increments of random keys",
+      run: (system, timing) => system.http({ set: "plain" }, timing),
+    },
+    {
+      ...http,
+      id: "limit-ttl",
+      about: "HTTP increments with a limit and a TTL",
+      run: (system, timing) => system.http({ set: "limited" }, timing),
+    },
+    {
+      ...http,
+      id: "period-keyed",
+      about: "HTTP increments with a period and an idempotency key",
+      run: (system, timing) => system.http({ set: "daily", unique: "key" }, timing),
+    },
+    {
+      ...http,
+      id: "once",
+      about: "HTTP increments with a new `once` ID each",
+      run: (system, timing) => system.http({ set: "plain", unique: "once" }, timing),
+    },
+    {
+      ...http,
+      id: "restart",
+      about: "SIGKILL of all nodes after HTTP increments, until each serves reads",
+      seconds: RESTART_SECONDS,
+      run: (system, timing) => system.restart(undefined, timing),
+    },
+    {
+      ...redis,
+      id: "restart-pipelined",
+      about: "SIGKILL of all nodes after pipelined INCR, until each serves reads",
+      seconds: RESTART_SECONDS,
+      fullOnly: true,
+      run: (system, timing) => system.restart(PIPELINE, timing),
+    },
+  ];
+}
+
+/** Three nodes with their defaults. @param keys a multiple of 1,000 */
+export function mainRows(keys: number): Contender {
+  return contender<RandomKeys>({
+    id: "raftally-main",
+    name: "Raftally, main rows",
+    about: `three nodes with their defaults, ${keys.toLocaleString("en")} random keys; a majority syncs each write before it is acknowledged`,
+    packages: ["redis-tools"],
+    probe: probeRaftally,
+    start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
+    stop: ({ raftally }) => raftally.cluster.stop(),
+    workloads: mainWorkloads(keys),
+  });
+}
+
+/** Three nodes whose cache is too small for their counters. @param keys a multiple of 1,000 */
+export function beyondCache(id: string, keys: number, cacheMb: number): Contender {
+  const launch = { env: { RAFTALLY_CACHE_MB: String(cacheMb) } };
+  const counters = `${keys.toLocaleString("en")} counters`;
+  return contender<RandomKeys>({
+    id,
+    name: `Raftally, ${counters}`,
+    about: `three nodes with a cache of ${cacheMb} MB each, random increments over all ${counters}`,
+    packages: ["redis-tools"],
+    rounds: 1,
+    fullOnly: true,
+    probe: fastOnly,
+    start: async (context) =>
+      new RandomKeys(await startRaftally(context, NODES, { launch: () => launch }), keys),
+    stop: ({ raftally }) => raftally.cluster.stop(),
+    workloads: mainWorkloads(keys).filter((one) => ["incr-pipelined", "plain", "restart"].includes(one.id)),
+  });
+}
