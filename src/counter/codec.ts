@@ -35,7 +35,6 @@ import { assertNever, defined, plainFault, TIMED_VERSION } from "../base/index.t
 import type {
   Add,
   Batch,
-  Bundle,
   Change,
   Command,
   DecodedPayload,
@@ -119,13 +118,10 @@ export function payloadFormat(clusterVersion: number): Payload["format"] {
  * whole ms. Round it down and carry the remainder over to the next entry, so that the sum over all entries never runs
  * ahead of real time.
  */
-export function encodePayload(payload: Omit<Payload, "items"> & Pick<Bundle, "items">): Uint8Array {
+export function encodePayload(payload: Payload): Uint8Array {
   const { items } = payload;
   return encodePayloadWith(payload, items.length, (out) => {
-    for (const item of items) {
-      if (item.kind === "packed") out.raw(item.bytes);
-      else writeItem(out, item);
-    }
+    for (const item of items) writeItem(out, item);
   });
 }
 
@@ -145,41 +141,6 @@ export function encodePayloadWith(
   if (periods !== undefined)
     scratch.value([...periods].flatMap(([per, { name, until }]) => [per, name, until]));
   return scratch.take();
-}
-
-/**
- * Encodes a bundle (requests that arrived together) for the main thread. Its commands are encoded as they will be in
- * the log, so that only the state machine has to decode them.
- */
-export function packBundle({ items }: Pick<Bundle, "items">): Uint8Array {
-  return wire.pack(
-    items.map((item) => {
-      if (item.kind === "run") return [wire.wireString(item.key), wire.wireInt64(item.by), item.count];
-      if (item.kind === "packed") return item.bytes;
-      scratch.clear();
-      writeItem(scratch, item);
-      return scratch.take();
-    }),
-  );
-}
-
-/** Decodes the result of {@link packBundle}. Commands stay encoded. */
-export function unpackBundle(bytes: Uint8Array): Bundle["items"] {
-  return wire.unpackArray(bytes).map((item) => {
-    if (item instanceof Uint8Array) return { kind: "packed", bytes: item };
-    const [key, by, count] = wire.decodeArray(item);
-    return {
-      kind: "run",
-      key: wire.decodeString(key),
-      by: wire.decodeInt64(by),
-      count: wire.decodeCount(count),
-    };
-  });
-}
-
-/** Returns an item from {@link unpackBundle} in decoded form. */
-export function unpackItem(item: Bundle["items"][number]): Item {
-  return item.kind === "packed" ? decodeItem(wire.unpackArray(item.bytes)) : item;
 }
 
 /**

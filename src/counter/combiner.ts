@@ -1,6 +1,6 @@
 /**
  * Collects commands that arrive together, and combines equal plain adds (adds without options) to one key into a single
- * item, called a run. This happens twice: requests are combined into bundles, and bundles into one log entry.
+ * item, called a run. The items are then encoded as a bundle (bundle.ts).
  *
  * An add joins the run of its key even if commands on other keys came in between. No caller can notice: the commands of
  * one entry are concurrent, so they may be applied in any order. Any other command on a key closes that key's run, so
@@ -12,7 +12,7 @@ import { isPlain, optionBytes } from "./add.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
 import { distinctChanges } from "./codec.ts";
 import { resultsOf } from "./series.ts";
-import type { Batch, Bundle, Change, Command, ItemOutcome, Operation, Outcome } from "./types.ts";
+import type { Batch, Change, Command, Item, ItemOutcome, Operation, Outcome } from "./types.ts";
 import { utf8Bytes } from "./validate.ts";
 
 /** Locates the outcome of a command: the index of its item, and its offset if the item is a run of combined adds. */
@@ -25,41 +25,61 @@ export interface Ticket {
   readonly batch?: Batch;
 }
 
-interface OpenRun {
-  readonly kind: "run";
-  readonly key: string;
-  readonly by: bigint;
-  readonly item: number;
-  count: number;
+/** A command for {@link Combiner.addAll}. */
+export interface RepeatedCommand extends Command {
+  /** How many times to apply the command; 1 by default. Only a plain add may be repeated. */
+  readonly times?: number | undefined;
 }
+
+/** The commands that a combiner has collected. */
+export interface Combined {
+  readonly items: readonly Item[];
+  /** The number of commands, counting each of the adds that were combined. */
+  readonly commands: number;
+  /** An upper bound for the encoded size of the items. It also limits the work of applying them. */
+  readonly bytes: number;
+  /** The distinct values of the `per` option (such as "day utc") among the items; absent if no item has that option. */
+  readonly periods?: readonly string[];
+}
+
+/** A run to which further adds can be joined. */
+type OpenRun = Extract<Item, { readonly kind: "run" }> & { count: number };
 
 /** An upper bound for the encoded size of an item or a change, not counting its strings. */
 const ITEM_BYTES = 48;
 
 export class Combiner {
-  #items: (OpenRun | Exclude<Bundle["items"][number], { readonly kind: "run" }>)[] = [];
-  /** For each key, the run (a group of equal adds) that further adds can still join. */
-  readonly #open: Map<string, OpenRun> = new Map();
+  #items: Item[] = [];
+  /** For each key, the index of the run that further adds can still join. */
+  readonly #open: Map<string, number> = new Map();
   readonly #periods: Set<string> = new Set();
   #bytes = 0;
   #commands = 0;
 
   /**
-   * Adds a command. Every command enters the log through this method.
-   * @param times - how many times to apply the command, if it is a plain add. {@link partOf} returns the outcomes of all
-   * these adds.
+   * Adds a command. Every command enters the log through this method or {@link addAll}.
    * @throws {InvalidCommand} if the command must not enter the log. The combiner is then unchanged.
    */
-  add(command: Command, times: number = 1): Ticket {
-    const problem = commandProblem(command);
-    if (problem !== undefined) throw new InvalidCommand(problem);
+  add(command: Command): Ticket {
+    admit(command);
+    return this.#add(command, 1);
+  }
+
+  /**
+   * Adds all of the commands or none. The ticket of a repeated add points to its first repetition.
+   * @throws {InvalidCommand} if one of the commands must not enter the log.
+   */
+  addAll(commands: readonly RepeatedCommand[]): Ticket[] {
+    for (const command of commands) admit(command);
+    return commands.map((command) => this.#add(command, command.times ?? 1));
+  }
+
+  #add(command: Command, times: number): Ticket {
     this.#commands += times;
     const { operation, idempotency } = command;
-    if (idempotency === undefined && operation.kind === "add" && isPlain(operation)) {
-      const ticket = this.#addToRun(operation.key, operation.by, times);
-      if (ticket.offset === 0) this.#bytes += ITEM_BYTES + utf8Bytes(operation.key);
-      return ticket;
-    }
+    if (idempotency === undefined && operation.kind === "add" && isPlain(operation))
+      return this.#addToRun(operation.key, operation.by, times);
+    assert(times === 1, "combiner: only a plain add is repeated");
     for (const key of keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
       const per = change.kind === "add" ? change.per : undefined;
@@ -75,24 +95,6 @@ export class Combiner {
     this.#items.push({ kind: "command", command });
     const ticket = { item: this.#items.length - 1, offset: 0 };
     return operation.kind === "batch" ? { ...ticket, batch: operation } : ticket;
-  }
-
-  /**
-   * Adds the items that another combiner has collected. Returns a ticket for each item. For a run of combined adds, the
-   * ticket points to the first add.
-   */
-  join({ items, commands, bytes, periods }: Bundle): readonly Ticket[] {
-    this.#commands += commands;
-    this.#bytes += bytes;
-    for (const per of periods ?? []) this.#periods.add(per);
-    return items.map((item) => {
-      if (item.kind === "run") return this.#addToRun(item.key, item.by, item.count);
-      // The command is still encoded, so it could affect any key. To keep the order of commands on each key, stop
-      // combining later adds with earlier ones.
-      this.#open.clear();
-      this.#items.push(item);
-      return { item: this.#items.length - 1, offset: 0 };
-    });
   }
 
   /** An upper bound for the bytes of the items. */
@@ -114,12 +116,8 @@ export class Combiner {
   }
 
   /** Returns everything that was added, and empties the combiner. */
-  take(): Bundle {
-    const [commands, bytes] = [this.#commands, this.#bytes];
-    const items = this.#items.map((item): Bundle["items"][number] => {
-      if (item.kind !== "run") return item;
-      return { kind: "run", key: item.key, by: item.by, count: item.count };
-    });
+  take(): Combined {
+    const [items, commands, bytes] = [this.#items, this.#commands, this.#bytes];
     this.#items = [];
     this.#open.clear();
     this.#bytes = 0;
@@ -131,36 +129,24 @@ export class Combiner {
   }
 
   #addToRun(key: string, by: bigint, count: number): Ticket {
-    const open = this.#open.get(key);
-    if (open !== undefined && open.by === by) {
-      open.count += count;
-      return { item: open.item, offset: open.count - count };
+    const item = this.#open.get(key);
+    if (item !== undefined) {
+      const run = this.#items[item] as OpenRun;
+      if (run.by === by) {
+        run.count += count;
+        return { item, offset: run.count - count };
+      }
     }
-    const run: OpenRun = { kind: "run", key, by, item: this.#items.length, count };
-    this.#items.push(run);
-    this.#open.set(key, run);
-    return { item: run.item, offset: 0 };
+    this.#bytes += ITEM_BYTES + utf8Bytes(key);
+    this.#open.set(key, this.#items.length);
+    this.#items.push({ kind: "run", key, by, count });
+    return { item: this.#items.length - 1, offset: 0 };
   }
 }
 
-/**
- * Extracts the outcome of one item that was passed to {@link Combiner.join} from the outcomes of the whole log entry.
- * @param ticket - the item's ticket from `join`.
- * @param count - the number of adds, if the item is a run of combined adds.
- */
-export function partOf(
-  outcomes: readonly ItemOutcome[],
-  { item, offset }: Ticket,
-  count: number,
-): ItemOutcome {
-  const whole = defined(outcomes[item], "combiner: every item has an outcome");
-  if (whole.kind !== "run") return whole;
-  const { first, by, refusal } = whole;
-  if (offset === 0 && count === whole.applied && refusal === undefined) return whole;
-  const applied = Math.min(Math.max(whole.applied - offset, 0), count);
-  const value = first.value + by * BigInt(offset);
-  const own = { ...first, value, revision: first.revision + offset };
-  return { kind: "run", first: own, by, applied, refusal: applied < count ? refusal : undefined };
+function admit(command: Command): void {
+  const problem = commandProblem(command);
+  if (problem !== undefined) throw new InvalidCommand(problem);
 }
 
 /** Finds the outcome of one command among those of the payload's items. */
@@ -182,6 +168,7 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
   }
   const { first, by, applied, refusal } = found;
   if (ticket.offset < applied) {
+    if (ticket.offset === 0) return { kind: "done", results: [first], replayed: false };
     const value = first.value + by * BigInt(ticket.offset);
     const result = { ...first, value, revision: first.revision + ticket.offset };
     return { kind: "done", results: [result], replayed: false };

@@ -1,16 +1,17 @@
 /**
  * The counters as a deterministic state machine: commands, their bytes, and what they do. Pure.
  *
- *     const ticket = combiner.add(command)                   // leader: collect the commands of a group
- *     raft.propose(encodePayload({ elapsed, items }))        // leader: one log entry for the group
+ *     const ticket = combiner.add(command)                   // front end: collect commands
+ *     const bundle = encodeBundle(combiner.take())           // front end: encode them once
+ *     raft.propose(joinBundles({ elapsed }, bundles))        // leader: one log entry for the waiting bundles
  *     applyPayload(table, decodePayload(bytes), LIMITS)      // every node, in log order
- *     outcomeOf(itemOutcomes, ticket)                        // leader: the answer to each caller
+ *     outcomeOf(itemOutcomes, ticket)                        // front end: the response to each caller
  *
  * Equal tables and equal payloads give equal outcomes and equal tables on every node. So there is no clock (log time is
  * the sum of what the entries carry), no randomness and no configuration.
  *
  * Callers must do the following:
- *   - Put commands into the log only through `Combiner.add`, which rejects those that a node could not decode or apply.
+ *   - Put commands into the log only through a `Combiner`, which rejects those that a node could not decode or apply.
  *   - Round `elapsed` down and carry the rest over to the next entry, so that nothing expires early.
  *   - Write the changes of applyPayload and the applied index in one transaction. If it throws, roll back and stop: the
  *     same entry would fail again.
@@ -25,6 +26,7 @@
  * | combiner.ts | combines equal adds to one key into a single log item, a run |
  * | codec.ts, outcome-codec.ts | the bytes of payloads; the bytes of remembered outcomes |
  * | wire.ts, wire-writer.ts | MessagePack |
+ * | bundle.ts | encodes the commands that arrive together, and joins them into a log entry |
  * | outcome-columns.ts | packs outcomes for other threads |
  * | apply.ts, transaction.ts | applies an entry; the state while it is applied |
  * | add.ts, changes.ts, results.ts | what an add does; what the other changes do; their results |
@@ -51,19 +53,18 @@ export {
   requiredVersion,
 } from "./admission.ts";
 export { applyPayload } from "./apply.ts";
+export { type Bundle, encodeBundle, joinBundles } from "./bundle.ts";
 export {
   changesOf,
   decodePayload,
   EXPIRY_MS_MAX,
   encodePayload,
   LIST_MAX,
-  packBundle,
   packOperation,
   payloadFormat,
-  unpackBundle,
   unpackOperation,
 } from "./codec.ts";
-export { Combiner, outcomeOf, partOf, type Ticket } from "./combiner.ts";
+export { type Combined, Combiner, outcomeOf, type RepeatedCommand, type Ticket } from "./combiner.ts";
 export { CounterCache } from "./counter-cache.ts";
 export {
   counterRowHash,
@@ -76,7 +77,13 @@ export {
 } from "./digest.ts";
 export { sessionBytes } from "./idempotency.ts";
 export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
-export { type PackedOutcomes, packOutcomes, unpackOutcomes } from "./outcome-columns.ts";
+export {
+  countOutcomes,
+  type PackedOutcomes,
+  packOutcomes,
+  splitOutcomes,
+  unpackOutcomes,
+} from "./outcome-columns.ts";
 export {
   keyInPeriod,
   PERIOD_BYTES_MAX,
@@ -88,7 +95,6 @@ export { eachResult } from "./series.ts";
 export {
   type Add,
   type Batch,
-  type Bundle,
   type Change,
   type Changed,
   type Command,

@@ -1,186 +1,354 @@
 /**
- * Packs outcomes into typed arrays to pass them between threads. That is ten times as fast as cloning the objects,
- * which takes a third of a millisecond for a full batch. Outcomes that do not fit the columns are cloned.
+ * Packs the outcomes of a log entry into one buffer and one string, which cross between threads many times faster than
+ * objects. The state machine's thread packs them, the main thread cuts out each bundle's part, and the front end unpacks it.
+ *
+ * The buffer has one record for each item. Every cell takes 8 bytes, and is a little-endian float64 or int64. A text cell
+ * holds a length, and the characters are the next ones in the string.
+ *
+ *     record    bytes, characters, done, replays, changes, revisions, body      the four counts are an `OutcomeCounts`
+ *     body      RUN + flags, result, (code, detail)?                            `done` adds succeeded
+ *               SERIES, length, (value, revision) ...
+ *               outcome
+ *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (length, outcome ...)?
+ *               REFUSED + flags, code, detail, position, value?, (at, inMs)?
+ *     result    flags, value, revision, expiresAt?, applied?
+ *
+ * The key and the amount of a run are taken from its item. Other results carry their key, because the state machine
+ * appends the current period to some keys.
  */
 
-import { assert, defined } from "../base/index.ts";
-import type { Changed, ItemOutcome } from "./types.ts";
+import { assert } from "../base/index.ts";
+import type { Changed, Item, ItemOutcome, MetLimit, Outcome, RefusalCode, SeriesOutcome } from "./types.ts";
 
-/** With fewer results than this, cloning the objects is faster than packing them. */
-const RESULTS_MIN = 8;
+export interface PackedOutcomes {
+  readonly records: ArrayBuffer;
+  readonly text: string;
+}
 
-/* The values of the `kinds` column. */
+/** The sums that the metrics need. */
+export interface OutcomeCounts {
+  /** The commands that succeeded. */
+  done: number;
+  /** The commands that got the remembered outcome of an earlier attempt. Their changes are not counted again. */
+  replays: number;
+  changes: number;
+  /** The revisions that the changes created. */
+  revisions: number;
+}
 
-/**
- * A run of combined adds that all succeeded. It takes two rows: one with the result of the first add, and one with `by`
- * and the number of adds.
- */
+type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
+type RunOutcome = Extract<ItemOutcome, { readonly kind: "run" }>;
+type Done = Extract<Outcome, { readonly kind: "done" }>;
+type Refused = Extract<Outcome, { readonly kind: "refused" }>;
+
+const CELL_BYTES = 8;
+const INITIAL_BYTES = 65_536;
+
+/* The byte offsets of the cells at the start of a record. */
+const BYTES_AT = 0;
+const CHARACTERS_AT = 8;
+const DONE_AT = 16;
+const REPLAYS_AT = 24;
+const CHANGES_AT = 32;
+const REVISIONS_AT = 40;
+const BODY_AT = 48;
+
+/* The first cell of a body or an outcome holds a kind in its lowest two bits, and flags in the others. */
+const KIND_MASK = 3;
 const RUN = 0;
-/** An outcome that is kept as an object in `others`. */
-const OTHER = 1;
-/** A successful command has the kind DONE plus its number of results. */
+const SERIES = 1;
 const DONE = 2;
+const REFUSED = 3;
 
-interface OutcomeColumns {
-  /** The number of items in each log entry. */
-  readonly entries: readonly number[];
-  /** The kind of each item's outcome: RUN, OTHER, or DONE and above. */
-  readonly kinds: Int32Array<ArrayBuffer>;
-  /** The outcomes of kind OTHER, which do not fit the columns, in order. */
-  readonly others: readonly ItemOutcome[];
-  /** The keys of all results, concatenated. `keyEnds` has the offset at which each key ends. */
-  readonly keys: string;
-  readonly keyEnds: Int32Array<ArrayBuffer>;
-  readonly values: BigInt64Array<ArrayBuffer>;
-  readonly revisions: Float64Array<ArrayBuffer>;
-  readonly changed: Uint8Array<ArrayBuffer>;
-}
+const REPLAYED = 4;
+const HAS_REFUSAL = 8;
+const HAS_SESSION = 16;
+const HAS_TIME = 32;
+const HAS_PARTS = 64;
+const HAS_LIMIT = 128;
+const HAS_EXPIRY = 256;
+const HAS_AMOUNT = 512;
+const CHANGED = 1_024;
 
-export type PackedOutcomes = OutcomeColumns | { readonly plain: readonly (readonly ItemOutcome[])[] };
-
-/** @param outcomes - for each entry, the outcome of each of its items. */
-export function packOutcomes(outcomes: readonly (readonly ItemOutcome[])[]): PackedOutcomes {
-  const results = outcomes.reduce(
-    (sum, items) => sum + items.reduce((count, item) => count + rowsOf(item), 0),
-    0,
-  );
-  if (results < RESULTS_MIN) return { plain: outcomes };
-  const packer = new Packer(results);
-  const kinds = outcomes.flatMap((items) => items.map((item) => packer.add(item)));
-  return packer.take(
-    outcomes.map(({ length }) => length),
-    kinds,
-  );
-}
-
-/** Reverses {@link packOutcomes}. */
-export function unpackOutcomes(packed: PackedOutcomes): readonly (readonly ItemOutcome[])[] {
-  if ("plain" in packed) return packed.plain;
-  const rows = new Rows(packed);
-  let item = 0;
-  return packed.entries.map((length) => {
-    const items: ItemOutcome[] = [];
-    for (let at = 0; at < length; at++) {
-      items.push(rows.outcome(defined(packed.kinds[item], "outcomes: each item has a kind")));
-      item++;
-    }
-    return items;
-  });
-}
-
-/** The number of rows that an outcome takes in the columns. */
-function rowsOf(item: ItemOutcome): number {
-  if (item.kind === "run") return isWhole(item) ? 2 : 0;
-  return item.kind === "command" && isPlain(item) ? item.outcome.results.length : 0;
-}
-
-type Plain = { readonly outcome: { readonly results: readonly Changed[] } };
-
-function isPlain(item: Extract<ItemOutcome, { kind: "command" }>): item is typeof item & Plain {
-  const { outcome } = item;
-  if (outcome.kind !== "done" || outcome.replayed) return false;
-  if (outcome.session !== undefined || outcome.parts !== undefined) return false;
-  return outcome.results.every(({ applied, expiresAt }) => applied === undefined && expiresAt === undefined);
-}
-
-/** Whether a run of combined adds fits the columns: all its adds succeeded, and the counter has no expiry. */
-function isWhole({ refusal, first }: Extract<ItemOutcome, { kind: "run" }>): boolean {
-  return refusal === undefined && first.expiresAt === undefined;
+function flagIfSet(field: unknown, flag: number): number {
+  return field === undefined ? 0 : flag;
 }
 
 class Packer {
-  #keys = "";
-  readonly #others: ItemOutcome[] = [];
-  readonly #keyEnds: Int32Array<ArrayBuffer>;
-  readonly #values: BigInt64Array<ArrayBuffer>;
-  readonly #revisions: Float64Array<ArrayBuffer>;
-  readonly #changed: Uint8Array<ArrayBuffer>;
-  #row = 0;
+  #view: DataView<ArrayBuffer> = new DataView(new ArrayBuffer(INITIAL_BYTES));
+  #capacity = INITIAL_BYTES;
+  #at = 0;
+  #text = "";
+  /** The counts of the current record. */
+  #changes = 0;
+  #revisions = 0;
 
-  constructor(results: number) {
-    this.#keyEnds = new Int32Array(results);
-    this.#values = new BigInt64Array(results);
-    this.#revisions = new Float64Array(results);
-    this.#changed = new Uint8Array(results);
+  pack(outcomes: readonly ItemOutcome[]): PackedOutcomes {
+    this.#at = 0;
+    this.#text = "";
+    for (const outcome of outcomes) this.#record(outcome);
+    return { records: this.#view.buffer.slice(0, this.#at), text: this.#text };
   }
 
-  /** Appends an outcome, and returns its value for the `kinds` column. */
-  add(item: ItemOutcome): number {
-    if (item.kind === "run" && isWhole(item)) {
-      const { first, by, applied } = item;
-      this.#addRow(first);
-      this.#addRow({ key: "", value: by, revision: applied, changed: false });
-      return RUN;
+  #record(item: ItemOutcome): void {
+    const start = this.#at;
+    const textStart = this.#text.length;
+    this.#at += BODY_AT;
+    this.#changes = 0;
+    this.#revisions = 0;
+    if (item.kind === "run") this.#run(item);
+    else if (item.kind === "series") this.#series(item);
+    else this.#outcome(item.outcome);
+    const isReplay = item.kind === "command" && item.outcome.replayed;
+    const isRefused = item.kind === "command" && item.outcome.kind === "refused";
+    const view = this.#view;
+    view.setFloat64(start + BYTES_AT, this.#at - start, true);
+    view.setFloat64(start + CHARACTERS_AT, this.#text.length - textStart, true);
+    view.setFloat64(start + DONE_AT, item.kind === "run" ? item.applied : Number(!isRefused), true);
+    view.setFloat64(start + REPLAYS_AT, Number(isReplay), true);
+    view.setFloat64(start + CHANGES_AT, isReplay ? 0 : this.#changes, true);
+    view.setFloat64(start + REVISIONS_AT, isReplay ? 0 : this.#revisions, true);
+  }
+
+  #run({ first, applied, refusal }: RunOutcome): void {
+    this.#number(RUN | flagIfSet(refusal, HAS_REFUSAL));
+    this.#result(first);
+    this.#changes = applied;
+    this.#revisions = applied;
+    if (refusal === undefined) return;
+    this.#string(refusal.code);
+    this.#string(refusal.detail);
+  }
+
+  #series({ values, revisions, changes }: SeriesOutcome): void {
+    this.#number(SERIES);
+    this.#number(values.length);
+    let highest = 0;
+    for (let at = 0; at < values.length; at++) {
+      const revision = revisions[at] ?? 0;
+      this.#int64(values[at] ?? 0n);
+      this.#number(revision);
+      highest = this.#countRevision(revision, highest);
     }
-    if (item.kind === "command" && isPlain(item)) {
-      for (const result of item.outcome.results) this.#addRow(result);
-      return DONE + item.outcome.results.length;
+    this.#changes = changes;
+  }
+
+  #outcome(outcome: Outcome): void {
+    const replayed = outcome.replayed ? REPLAYED : 0;
+    if (outcome.kind === "refused") return this.#refused(outcome, replayed);
+    const { results, session, time, parts } = outcome;
+    const fields = flagIfSet(session, HAS_SESSION) | flagIfSet(time, HAS_TIME) | flagIfSet(parts, HAS_PARTS);
+    this.#number(DONE | replayed | fields);
+    this.#number(results.length);
+    let highest = 0;
+    for (const result of results) {
+      this.#string(result.key);
+      this.#result(result);
+      if (!result.changed) continue;
+      this.#changes++;
+      highest = this.#countRevision(result.revision, highest);
     }
-    this.#others.push(item);
-    return OTHER;
+    if (session !== undefined) this.#number(session);
+    if (time !== undefined) this.#number(time);
+    if (parts === undefined) return;
+    this.#number(parts.length);
+    for (const part of parts) this.#outcome(part);
   }
 
-  take(entries: readonly number[], kinds: readonly number[]): OutcomeColumns {
-    assert(this.#row === this.#values.length, "outcomes: every row of the columns is filled");
-    return {
-      entries,
-      kinds: Int32Array.from(kinds),
-      others: this.#others,
-      keys: this.#keys,
-      keyEnds: this.#keyEnds,
-      values: this.#values,
-      revisions: this.#revisions,
-      changed: this.#changed,
-    };
+  /**
+   * Counts the revision of a change if it is new, and returns the highest revision of the operation so far. A counter
+   * that an operation changes twice has the same revision both times, and a new revision is higher than all earlier ones.
+   */
+  #countRevision(revision: number, highest: number): number {
+    if (revision <= highest) return highest;
+    this.#revisions++;
+    return revision;
   }
 
-  #addRow({ key, value, revision, changed }: Changed): void {
-    const at = this.#row++;
-    this.#keys += key;
-    this.#keyEnds[at] = this.#keys.length;
-    this.#values[at] = value;
-    this.#revisions[at] = revision;
-    this.#changed[at] = changed ? 1 : 0;
+  #refused({ code, detail, position, limit }: Refused, replayed: number): void {
+    this.#number(REFUSED | replayed | flagIfSet(limit, HAS_LIMIT) | flagIfSet(limit?.expiry, HAS_EXPIRY));
+    this.#string(code);
+    this.#string(detail);
+    this.#number(position);
+    if (limit === undefined) return;
+    this.#int64(limit.value);
+    if (limit.expiry === undefined) return;
+    this.#number(limit.expiry.at);
+    this.#number(limit.expiry.inMs);
+  }
+
+  #result({ value, revision, changed, expiresAt, applied }: Changed): void {
+    this.#number((changed ? CHANGED : 0) | flagIfSet(expiresAt, HAS_EXPIRY) | flagIfSet(applied, HAS_AMOUNT));
+    this.#int64(value);
+    this.#number(revision);
+    if (expiresAt !== undefined) this.#number(expiresAt);
+    if (applied !== undefined) this.#int64(applied);
+  }
+
+  #string(text: string): void {
+    this.#number(text.length);
+    this.#text += text;
+  }
+
+  #number(value: number): void {
+    const at = this.#nextCell();
+    this.#view.setFloat64(at, value, true);
+  }
+
+  #int64(value: bigint): void {
+    const at = this.#nextCell();
+    this.#view.setBigInt64(at, value, true);
+  }
+
+  /** Returns the offset of the next cell. This may replace `#view` with a larger one. */
+  #nextCell(): number {
+    const at = this.#at;
+    this.#at += CELL_BYTES;
+    if (this.#at > this.#capacity) this.#grow();
+    return at;
+  }
+
+  #grow(): void {
+    this.#capacity = 2 * this.#at;
+    const larger = new Uint8Array(this.#capacity);
+    larger.set(new Uint8Array(this.#view.buffer));
+    this.#view = new DataView(larger.buffer);
   }
 }
 
-/** Reads the outcomes back from the columns, in order. */
-class Rows {
-  readonly #columns: OutcomeColumns;
-  #row = 0;
-  #keyStart = 0;
-  #other = 0;
+class Unpacker {
+  readonly #view: DataView;
+  readonly #text: string;
+  #at = 0;
+  #textAt = 0;
 
-  constructor(columns: OutcomeColumns) {
-    this.#columns = columns;
+  constructor({ records, text }: PackedOutcomes) {
+    this.#view = new DataView(records);
+    this.#text = text;
   }
 
-  outcome(kind: number): ItemOutcome {
-    if (kind === RUN) {
-      const first = this.#next();
-      const { value: by, revision: applied } = this.#next();
-      return { kind: "run", first, by, applied, refusal: undefined };
+  get isAtEnd(): boolean {
+    return this.#at === this.#view.byteLength;
+  }
+
+  record(item: Item): ItemOutcome {
+    const start = this.#at;
+    this.#at += BODY_AT;
+    const flags = this.#number();
+    const kind = flags & KIND_MASK;
+    if (kind === SERIES) return this.#series(this.#view.getFloat64(start + CHANGES_AT, true));
+    if (kind !== RUN) return { kind: "command", outcome: this.#outcome(flags) };
+    assert(item.kind === "run", "outcomes: only a run has the outcome of a run");
+    const applied = this.#view.getFloat64(start + DONE_AT, true);
+    const first = this.#result(item.key);
+    const refusal = (flags & HAS_REFUSAL) === 0 ? undefined : { code: this.#code(), detail: this.#string() };
+    return { kind: "run", first, by: item.by, applied, refusal };
+  }
+
+  #series(changes: number): SeriesOutcome {
+    const values = new BigInt64Array(this.#number());
+    const revisions = new Float64Array(values.length);
+    for (let at = 0; at < values.length; at++) {
+      values[at] = this.#int64();
+      revisions[at] = this.#number();
     }
-    if (kind === OTHER)
-      return defined(
-        this.#columns.others[this.#other++],
-        "outcomes: each outcome of kind OTHER is in the list",
-      );
-    const results: Changed[] = [];
-    for (let left = kind - DONE; left > 0; left--) results.push(this.#next());
-    return { kind: "command", outcome: { kind: "done", results, replayed: false } };
+    return { kind: "series", values, revisions, changes };
   }
 
-  #next(): Changed {
-    const { keys, keyEnds, values, revisions, changed } = this.#columns;
-    const at = this.#row++;
-    const start = this.#keyStart;
-    this.#keyStart = keyEnds[at] ?? start;
-    return {
-      key: keys.slice(start, this.#keyStart),
-      value: values[at] ?? 0n,
-      revision: revisions[at] ?? 0,
-      changed: changed[at] === 1,
-    };
+  #outcome(flags: number): Outcome {
+    const replayed = (flags & REPLAYED) !== 0;
+    if ((flags & KIND_MASK) === REFUSED) return this.#refused(flags, replayed);
+    const results: Changed[] = [];
+    for (let left = this.#number(); left > 0; left--) results.push(this.#result(this.#string()));
+    const outcome: Draft<Done> = { kind: "done", results, replayed };
+    if ((flags & HAS_SESSION) !== 0) outcome.session = this.#number();
+    if ((flags & HAS_TIME) !== 0) outcome.time = this.#number();
+    if ((flags & HAS_PARTS) === 0) return outcome;
+    const parts: Outcome[] = [];
+    for (let left = this.#number(); left > 0; left--) parts.push(this.#outcome(this.#number()));
+    outcome.parts = parts;
+    return outcome;
   }
+
+  #refused(flags: number, replayed: boolean): Refused {
+    const code = this.#code();
+    const detail = this.#string();
+    const position = this.#number();
+    if ((flags & HAS_LIMIT) === 0) return { kind: "refused", code, detail, position, replayed };
+    const limit: Draft<MetLimit> = { value: this.#int64() };
+    if ((flags & HAS_EXPIRY) !== 0) limit.expiry = { at: this.#number(), inMs: this.#number() };
+    return { kind: "refused", code, detail, position, limit, replayed };
+  }
+
+  #result(key: string): Changed {
+    const flags = this.#number();
+    const changed = (flags & CHANGED) !== 0;
+    const result: Draft<Changed> = { key, value: this.#int64(), revision: this.#number(), changed };
+    if ((flags & HAS_EXPIRY) !== 0) result.expiresAt = this.#number();
+    if ((flags & HAS_AMOUNT) !== 0) result.applied = this.#int64();
+    return result;
+  }
+
+  #code(): RefusalCode {
+    return this.#string() as RefusalCode;
+  }
+
+  #string(): string {
+    const start = this.#textAt;
+    this.#textAt += this.#number();
+    return this.#text.slice(start, this.#textAt);
+  }
+
+  #number(): number {
+    this.#at += CELL_BYTES;
+    return this.#view.getFloat64(this.#at - CELL_BYTES, true);
+  }
+
+  #int64(): bigint {
+    this.#at += CELL_BYTES;
+    return this.#view.getBigInt64(this.#at - CELL_BYTES, true);
+  }
+}
+
+const packer = new Packer();
+
+/** @param outcomes - the outcome of each item of one log entry. */
+export function packOutcomes(outcomes: readonly ItemOutcome[]): PackedOutcomes {
+  return packer.pack(outcomes);
+}
+
+/** Reverses {@link packOutcomes}. @param items - the items that the outcomes belong to. */
+export function unpackOutcomes(packed: PackedOutcomes, items: readonly Item[]): ItemOutcome[] {
+  const unpacker = new Unpacker(packed);
+  const outcomes = items.map((item) => unpacker.record(item));
+  assert(unpacker.isAtEnd, "outcomes: there is one for each item");
+  return outcomes;
+}
+
+/** Cuts the outcomes of a log entry into those of its bundles. @param sizes - the number of items in each bundle. */
+export function splitOutcomes(packed: PackedOutcomes, sizes: readonly number[]): PackedOutcomes[] {
+  if (sizes.length === 1) return [packed];
+  const view = new DataView(packed.records);
+  let at = 0;
+  let textAt = 0;
+  return sizes.map((size) => {
+    const [start, textStart] = [at, textAt];
+    for (let left = size; left > 0; left--) {
+      textAt += view.getFloat64(at + CHARACTERS_AT, true);
+      at += view.getFloat64(at + BYTES_AT, true);
+    }
+    return { records: packed.records.slice(start, at), text: packed.text.slice(textStart, textAt) };
+  });
+}
+
+export function countOutcomes({ records }: PackedOutcomes): OutcomeCounts {
+  const view = new DataView(records);
+  const counts = { done: 0, replays: 0, changes: 0, revisions: 0 };
+  for (let at = 0; at < records.byteLength; at += view.getFloat64(at + BYTES_AT, true)) {
+    counts.done += view.getFloat64(at + DONE_AT, true);
+    counts.replays += view.getFloat64(at + REPLAYS_AT, true);
+    counts.changes += view.getFloat64(at + CHANGES_AT, true);
+    counts.revisions += view.getFloat64(at + REVISIONS_AT, true);
+  }
+  return counts;
 }

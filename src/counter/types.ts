@@ -230,27 +230,6 @@ interface Run {
   readonly count: number;
 }
 
-/** A command that is already encoded as a log item, so that the main thread can pass it on without decoding it. */
-interface PackedCommand {
-  readonly kind: "packed";
-  readonly bytes: Uint8Array;
-}
-
-/**
- * Requests that arrived together and travel to the leader's log as one message. A log entry holds one or more bundles.
- */
-export interface Bundle {
-  readonly items: readonly (Item | PackedCommand)[];
-  /** The number of commands, counting each of the adds that were combined. */
-  readonly commands: number;
-  /** An upper bound for the bytes of the items. */
-  readonly bytes: number;
-  /** The distinct values of the `per` option (such as "day utc") among the items; absent if no item has that option. */
-  readonly periods?: readonly string[];
-  /** If set, the bundle is refused at once while no leader is known, instead of waiting for a leader. */
-  readonly failFast?: true;
-}
-
 export interface Changed {
   readonly key: string;
   /** The value after the change; 0 for a deleted counter. */

@@ -9,14 +9,7 @@ import type {
   ServeOptions,
   ServerTls,
 } from "../api/index.ts";
-import { assert } from "../base/index.ts";
-import {
-  type Bundle,
-  type ItemOutcome,
-  type PackedOutcomes,
-  packOutcomes,
-  unpackOutcomes,
-} from "../counter/index.ts";
+import type { Bundle } from "../counter/index.ts";
 import type { RedisOptions } from "../resp/index.ts";
 import type {
   Backup,
@@ -71,13 +64,7 @@ export interface NodeCalls extends ForwardedMethods {
    * Submits a batch of writes (a bundle). The reply only means that the next bundle may be sent. The result follows
    * later, in a `writeResult` call.
    */
-  readonly write: (
-    id: number,
-    commands: number,
-    bytes: number,
-    items: Uint8Array,
-    rest?: Pick<Bundle, "periods" | "failFast">,
-  ) => void;
+  readonly write: (id: number, bundle: Bundle) => void;
   readonly read: NodeService["read"];
   readonly backup: () => Promise<HeldBackup | NodeRefusal>;
   readonly release: (backup: number) => void;
@@ -122,50 +109,7 @@ export interface FrontEndCalls {
   readonly use: () => HttpUse;
   readonly tokenUses: () => TokenUses;
   readonly metrics: (withCounters: boolean) => Promise<string>;
-  readonly writeResult: (id: number, result: PackedResult) => void;
+  readonly writeResult: (id: number, result: BundleResult) => void;
   readonly telemetryUpdate: (id: number, update: TelemetryUpdate) => void;
   readonly close: (graceMs: number) => Promise<void>;
-}
-
-/**
- * The result of a batch of writes, packed for sending between threads. Identical adds to one counter are merged into
- * one item, called a run, and most batches contain only runs that succeeded. For speed, the result of such a batch is
- * sent as a flat array, with the value and the revision after the first add of each run.
- */
-export type PackedResult =
-  | Exclude<BundleResult, { readonly kind: "applied" }>
-  | readonly [index: number, term: number, runs: readonly (number | bigint)[]]
-  | readonly [index: number, term: number, outcomes: PackedOutcomes];
-
-export function packResult(result: BundleResult): PackedResult {
-  if (result.kind !== "applied") return result;
-  const { outcomes, index, term } = result;
-  const runs: (number | bigint)[] = [];
-  for (const outcome of outcomes) {
-    if (outcome.kind !== "run" || outcome.refusal !== undefined || outcome.first.expiresAt !== undefined)
-      return [index, term, packOutcomes([outcomes])];
-    runs.push(outcome.first.value, outcome.first.revision);
-  }
-  return [index, term, runs];
-}
-
-/**
- * Reverses {@link packResult}.
- * @param items - the items of the batch of writes that the result belongs to.
- */
-export function unpackResult(packed: PackedResult, items: Bundle["items"]): BundleResult {
-  if ("kind" in packed) return packed;
-  const [index, term, rest] = packed;
-  if (!isRuns(rest)) return { kind: "applied", outcomes: unpackOutcomes(rest).flat(), index, term };
-  const outcomes = items.map((item, at): ItemOutcome => {
-    assert(item.kind === "run", "front end: only runs are answered by numbers");
-    const { key, by, count: applied } = item;
-    const first = { key, value: rest[2 * at] as bigint, revision: rest[2 * at + 1] as number, changed: true };
-    return { kind: "run", first, by, applied, refusal: undefined };
-  });
-  return { kind: "applied", outcomes, index, term };
-}
-
-function isRuns(rest: readonly (number | bigint)[] | PackedOutcomes): rest is readonly (number | bigint)[] {
-  return Array.isArray(rest);
 }

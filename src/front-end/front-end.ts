@@ -6,11 +6,10 @@ import { Worker } from "node:worker_threads";
 import type { RefusalCounts } from "../access/index.ts";
 import type { ApiOptions, ApiServer } from "../api/index.ts";
 import { defined, InvariantViolation, ListenError } from "../base/index.ts";
-import { unpackBundle } from "../counter/index.ts";
 import type { LocalService } from "../node/index.ts";
 import { FORWARDED_METHODS, type ForwardedMethods, type NodeLimits, OwnLimits } from "../service/index.ts";
 import { Link } from "../threads/index.ts";
-import { type FrontEndCalls, type FrontEndSettings, type NodeCalls, packResult } from "./calls.ts";
+import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
 
 export interface FrontEndOptions
   extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities"> {
@@ -260,10 +259,9 @@ function nodeHandlers(
   ]);
   return {
     ...(Object.fromEntries(forwarded) as ForwardedMethods),
-    write: (id, commands, bytes, items, rest) => {
-      const bundle = { ...rest, items: unpackBundle(items), commands, bytes };
+    write: (id, bundle) => {
       service.writeBundle(bundle, (result) => {
-        frontEnd.notify("writeResult", id, packResult(result));
+        frontEnd.notify("writeResult", id, result);
         // Send the result now: clients are waiting, and the main thread has more work in this turn of the event loop.
         frontEnd.flush();
       });

@@ -1,7 +1,7 @@
 /** The node as the API sees it from a front-end thread. */
 
 import { defined } from "../base/index.ts";
-import { type Bundle, packBundle } from "../counter/index.ts";
+import type { Bundle } from "../counter/index.ts";
 import {
   type BundleResult,
   Bundler,
@@ -12,7 +12,7 @@ import {
   withUpgradeGate,
 } from "../service/index.ts";
 import type { Link } from "../threads/index.ts";
-import { type FrontEndCalls, type FrontEndSettings, type NodeCalls, unpackResult } from "./calls.ts";
+import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
 import { GetBatcher } from "./get-batcher.ts";
 
 export interface RemoteService extends NodeService {
@@ -51,21 +51,15 @@ export function remoteService(
   };
 }
 
-interface PendingBundle {
-  readonly items: Bundle["items"];
-  readonly onResult: (result: BundleResult) => void;
-}
-
 function remoteWrites(
   node: Link<NodeCalls>,
 ): Pick<NodeService, "write" | "writeNow"> & Pick<FrontEndCalls, "writeResult"> {
-  const pending = new Map<number, PendingBundle>();
+  const pending = new Map<number, (result: BundleResult) => void>();
   let lastId = 0;
   const newBundler = (options: Pick<Bundle, "failFast">): Bundler =>
-    new Bundler(({ items, commands, bytes, periods }, onResult, isFull) => {
-      pending.set(++lastId, { items, onResult });
-      const rest = periods === undefined ? options : { ...options, periods };
-      const args = [lastId, commands, bytes, packBundle({ items }), rest] as const;
+    new Bundler((bundle, onResult, isFull) => {
+      pending.set(++lastId, onResult);
+      const args = [lastId, { ...bundle, ...options }] as const;
       // A full batch of writes is sent with `call`, whose reply tells the `Bundler` that the main thread is ready for
       // the next batch. Other batches need no reply.
       const accepted = isFull ? node.call("write", ...args) : node.notify("write", ...args);
@@ -75,11 +69,11 @@ function remoteWrites(
   const [bundler, failFast] = [newBundler({}), newBundler({ failFast: true })];
   return {
     write: (command) => bundler.write(command),
-    writeNow: (bundle) => failFast.writeAll(bundle),
+    writeNow: (commands) => failFast.writeAll(commands),
     writeResult: (id, result) => {
-      const { items, onResult } = defined(pending.get(id), "front end: each bundle has one result");
+      const onResult = defined(pending.get(id), "front end: each bundle has one result");
       pending.delete(id);
-      onResult(unpackResult(result, items));
+      onResult(result);
     },
   };
 }

@@ -16,10 +16,10 @@ import {
 } from "../raft/index.ts";
 import type { BackupResult } from "../service/index.ts";
 import {
-  type Applied,
   blameEntry,
   type NodeStore,
   NoRoom,
+  type PackedApplied,
   type SnapshotManifest,
   type StateDigest,
   withEntries,
@@ -352,7 +352,7 @@ export class NodeDriver {
     });
   }
 
-  #applied(applied: Applied): void {
+  #applied(applied: PackedApplied): void {
     this.#totals = applied.totals;
     this.#step({ kind: "applied", applied });
   }

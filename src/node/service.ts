@@ -4,7 +4,7 @@
  * node is running, every request is refused.
  */
 
-import type { Bundle, Command } from "../counter/index.ts";
+import type { Bundle, Command, RepeatedCommand } from "../counter/index.ts";
 import { type Configuration, type Member, type NodeId, nodeId } from "../raft/index.ts";
 import type {
   BackupResult,
@@ -24,6 +24,7 @@ import type {
   ReadResult,
   TransferResult,
   WriteResult,
+  WritesResult,
 } from "../service/index.ts";
 import { Bundler, ClusterWatch, withUpgradeGate } from "../service/index.ts";
 import type { Query } from "../store/index.ts";
@@ -85,8 +86,8 @@ export class LocalService implements NodeService, NodeView {
     return this.#gatedWrite(command);
   }
 
-  writeNow(bundle: Bundle): Promise<BundleResult> {
-    return this.#failFast.writeAll(bundle);
+  writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult> {
+    return this.#failFast.writeAll(commands);
   }
 
   /** Submits a batch of writes that a front-end thread has collected. Calls `callback` exactly once. */

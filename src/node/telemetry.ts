@@ -22,7 +22,7 @@ import {
   type Traffic,
   threadUse,
 } from "../service/index.ts";
-import type { Applied, NodeStore, StateDigest } from "../store/index.ts";
+import type { NodeStore, PackedApplied, StateDigest } from "../store/index.ts";
 import type { Packet, Transport } from "../transport/index.ts";
 import type { Response } from "./decide/events.ts";
 import type { NodeReducer } from "./decide/reducer.ts";
@@ -357,13 +357,13 @@ export class Telemetry implements TelemetrySource {
     };
   }
 
-  applied({ digests }: Applied, ms: number): void {
+  applied({ digests }: PackedApplied, ms: number): void {
     this.#recordDuration("apply", ms);
     if (digests.length > 0) this.#digests = [...this.#digests, ...digests].slice(-DIGESTS_SHOWN);
   }
 
   /** Records that a snapshot has replaced the state. */
-  restored({ index }: SnapshotMeta, { digests }: Applied): void {
+  restored({ index }: SnapshotMeta, { digests }: PackedApplied): void {
     this.#digests = digests.slice(-DIGESTS_SHOWN);
     this.report({ kind: "snapshotRestored", index });
   }

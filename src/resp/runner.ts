@@ -10,8 +10,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
 import { assert, defined } from "../base/index.ts";
 import {
-  type Bundle,
-  Combiner,
   type CounterRow,
   commandProblem,
   type IdempotencyToken,
@@ -21,8 +19,8 @@ import {
   type Operation,
   type Outcome,
   outcomeOf,
-  partOf,
   type Read,
+  type RepeatedCommand,
   type Ticket,
   type Watched,
 } from "../counter/index.ts";
@@ -49,11 +47,8 @@ const HOLD_MS = 3_000;
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
-/**
- * Increments are submitted to the node in groups of about this many bytes, which is a few hundred counters. Identical
- * increments count only once towards the size.
- */
-const BUNDLE_BYTES = 16_384;
+/** Increments are submitted to the node in groups of at most this many plans. Each group stays in one log entry. */
+const GROUP_PLANS_MAX = 256;
 
 /** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
 class Inadmissible extends CommandError {}
@@ -91,9 +86,9 @@ export class Runner {
     this.#service = service;
     this.#identity = identity;
     const writeNow: NodeService["write"] = async (command) => {
-      const combiner = new Combiner();
-      const ticket = combiner.add(command);
-      return resultOf(await service.writeNow(combiner.take()), ticket);
+      const result = await service.writeNow([command]);
+      if (result.kind !== "applied") return result;
+      return resultOf(result, defined(result.tickets[0], "resp: each command has a ticket"));
     };
     this.#writeLocally = withUpgradeGate(service.cluster, writeNow, 0);
     this.#toLeader = toLeader;
@@ -287,29 +282,16 @@ export class Runner {
    * Runs simple increments. Identical increments are merged into one operation with a repeat count, which costs as much
    * as one increment. A failed increment does not affect the others.
    */
-  async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
+  #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
+    if (plans.length <= GROUP_PLANS_MAX) return this.#addGroup(plans);
     const replies: Promise<readonly string[]>[] = [];
-    let combiner = new Combiner();
-    let [from, tickets]: [number, Ticket[]] = [0, []];
-    for (const [at, { operations, times }] of plans.entries()) {
-      for (const operation of operations) tickets.push(combiner.add({ operation }, times));
-      if (combiner.bytes < BUNDLE_BYTES && at < plans.length - 1) continue;
-      replies.push(this.#addBundle(plans.slice(from, at + 1), combiner.take(), tickets));
-      [combiner, from, tickets] = [new Combiner(), at + 1, []];
-    }
-    return replies.length === 1 ? ((await replies[0]) ?? []) : (await Promise.all(replies)).flat();
+    for (let from = 0; from < plans.length; from += GROUP_PLANS_MAX)
+      replies.push(this.#addGroup(plans.slice(from, from + GROUP_PLANS_MAX)));
+    return Promise.all(replies).then((groups) => groups.flat());
   }
 
-  /**
-   * Submits `bundle`, a group of merged increments, to this node.
-   * @param tickets - one for each plan. A ticket locates the plan's outcome in the result.
-   */
-  async #addBundle(
-    plans: readonly OperationPlan[],
-    bundle: Bundle,
-    tickets: readonly Ticket[],
-  ): Promise<readonly string[]> {
-    const result = await this.#service.writeNow(bundle);
+  async #addGroup(plans: readonly OperationPlan[]): Promise<readonly string[]> {
+    const result = await this.#service.writeNow(plans.map(toCommand));
     // Nothing was applied. Retry the increments as a `list` operation, because that path can forward them to the
     // leader, or wait for a leader or for capacity.
     if (result.kind === "redirect" || (result.kind === "failed" && TRANSIENT.has(result.code)))
@@ -319,9 +301,9 @@ export class Runner {
       return plans.map(({ times = 1 }) => failure.repeat(times));
     }
     return plans.map((plan, at) => {
-      const ticket = defined(tickets[at], "resp: each add has a ticket");
+      const ticket = defined(result.tickets[at], "resp: each add has a ticket");
       if (plan.times === undefined) return plan.reply([outcomeOf(result.outcomes, ticket)], 0);
-      return repliesOf(plan, plan.times, partOf(result.outcomes, ticket, plan.times));
+      return repliesOf(plan, plan.times, result.outcomes, ticket);
     });
   }
 
@@ -455,13 +437,25 @@ function expandRepeats(plan: OperationPlan): readonly OperationPlan[] {
 }
 
 /** Returns the concatenated replies to an increment that was repeated `times` times. */
-function repliesOf(plan: OperationPlan, times: number, outcome: ItemOutcome): string {
-  assert(outcome.kind === "run", "resp: plain adds are a run");
-  const { first, by, applied, refusal } = outcome;
-  const done = integers(first.value, by, applied);
-  if (refusal === undefined) return done;
-  const refused: Outcome = { kind: "refused", ...refusal, position: 0, replayed: false };
+function repliesOf(
+  plan: OperationPlan,
+  times: number,
+  outcomes: readonly ItemOutcome[],
+  ticket: Ticket,
+): string {
+  const run = outcomes[ticket.item];
+  assert(run?.kind === "run", "resp: plain adds are a run");
+  const { first, by } = run;
+  const applied = Math.min(Math.max(run.applied - ticket.offset, 0), times);
+  const done = integers(first.value + by * BigInt(ticket.offset), by, applied);
+  if (applied === times) return done;
+  const refused = outcomeOf(outcomes, { item: ticket.item, offset: run.applied });
   return done + plan.reply([refused], 0).repeat(times - applied);
+}
+
+/** The command for a plan that {@link isPlainAdd} accepts. */
+function toCommand({ operations, times }: OperationPlan): RepeatedCommand {
+  return { operation: defined(operations[0], "resp: an increment has an operation"), times };
 }
 
 function listResult(outcome: Outcome): ListDone {

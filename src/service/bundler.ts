@@ -2,15 +2,20 @@
 
 import {
   type Bundle,
+  type Combined,
   Combiner,
   type Command,
+  encodeBundle,
   InvalidCommand,
+  type Item,
+  type ItemOutcome,
   outcomeOf,
-  partOf,
+  type RepeatedCommand,
   type Ticket,
+  unpackOutcomes,
 } from "../counter/index.ts";
 import { BatchingDelay } from "./batching-delay.ts";
-import type { BundleResult, WriteResult } from "./types.ts";
+import type { BundleResult, NodeRefusal, WriteResult, WritesResult } from "./types.ts";
 
 /**
  * The maximum number of commands in a bundle (batch of writes). The limit keeps each bundle short, so that the main
@@ -20,11 +25,21 @@ const COMMANDS_MAX = 256;
 /** A bundle (batch of writes) is full as soon as it reaches this many bytes. */
 const BYTES_MAX = 262_144;
 
+/** The result of a bundle, with its outcomes unpacked. */
+type UnpackedResult =
+  | Exclude<BundleResult, { readonly kind: "applied" }>
+  | {
+      readonly kind: "applied";
+      readonly outcomes: readonly ItemOutcome[];
+      readonly index: number;
+      readonly term: number;
+    };
+
 /** Receives the result of the bundle (batch of writes) that contains the caller's commands. */
-type ResultCallback = (result: BundleResult) => void;
+type ResultCallback = (result: UnpackedResult) => void;
 
 interface PendingBundle {
-  readonly bundle: Bundle;
+  readonly combined: Combined;
   readonly callbacks: readonly ResultCallback[];
 }
 
@@ -69,21 +84,27 @@ export class Bundler {
         const ticket = this.#combiner.add(command);
         this.#enqueue((result) => resolve(resultOf(result, ticket)), this.#combiner.commands);
       } catch (error) {
-        if (!(error instanceof InvalidCommand)) throw error;
-        resolve({ kind: "failed", code: "INVALID_BODY", detail: error.message, retryAfterMs: 0 });
+        resolve(invalid(error));
       }
     });
   }
 
-  /**
-   * Submits commands that the caller has already collected into a batch. They may be merged with other callers' writes.
-   */
-  writeAll(bundle: Bundle): Promise<BundleResult> {
+  /** Submits commands that must share a bundle. They may be merged with other callers' writes. */
+  writeAll(commands: readonly RepeatedCommand[]): Promise<WritesResult> {
     return new Promise((resolve) => {
-      const tickets = this.#combiner.join(bundle);
-      // Measure the size in items, not commands. Identical adds to one counter are merged into one item, which costs as
-      // much as a single command.
-      this.#enqueue((result) => resolve(extractBundleResult(result, bundle, tickets)), this.#combiner.items);
+      try {
+        const tickets = this.#combiner.addAll(commands);
+        const callback: ResultCallback = (result) => {
+          if (result.kind !== "applied") return resolve(result);
+          const { outcomes, index, term } = result;
+          resolve({ kind: "applied", outcomes, tickets, index, term });
+        };
+        // Measure the size in items, not commands. Identical adds to one counter are merged into one item, which costs
+        // as much as a single command.
+        this.#enqueue(callback, this.#combiner.items);
+      } catch (error) {
+        resolve(invalid(error));
+      }
     });
   }
 
@@ -97,7 +118,7 @@ export class Bundler {
   #closeBundle(): PendingBundle {
     const callbacks = this.#callbacks;
     this.#callbacks = [];
-    return { bundle: this.#combiner.take(), callbacks };
+    return { combined: this.#combiner.take(), callbacks };
   }
 
   /**
@@ -136,12 +157,14 @@ export class Bundler {
     this.#check();
   }
 
-  async #send({ bundle, callbacks }: PendingBundle, isFull: boolean): Promise<void> {
+  async #send({ combined, callbacks }: PendingBundle, isFull: boolean): Promise<void> {
+    const bundle = encodeBundle(combined);
     this.#delay.sent(isFull ? 0 : bundle.commands, performance.now());
     this.#inFlight += 1;
     this.#latestSize = bundle.commands;
-    const onResult = (result: BundleResult): void => {
+    const onResult = (packed: BundleResult): void => {
       this.#inFlight -= 1;
+      const result = unpackResult(packed, combined.items);
       // Only deliver the results, without scheduling `#check` to send the next batch. The next write schedules
       // `#check`. By the time `#check` runs, the other callers in this batch have sent their next writes too, and all
       // those writes share one batch.
@@ -151,22 +174,21 @@ export class Bundler {
   }
 }
 
-/** Extracts the result of one caller's bundle from the result of the larger bundle that it was merged into. */
-function extractBundleResult(
-  result: BundleResult,
-  { items }: Bundle,
-  tickets: readonly Ticket[],
-): BundleResult {
+/** Converts an `InvalidCommand` to a refusal, and throws any other error again. */
+function invalid(error: unknown): NodeRefusal {
+  if (!(error instanceof InvalidCommand)) throw error;
+  return { kind: "failed", code: "INVALID_BODY", detail: error.message, retryAfterMs: 0 };
+}
+
+/** @param items - the items of the bundle that the result belongs to. */
+export function unpackResult(result: BundleResult, items: readonly Item[]): UnpackedResult {
   if (result.kind !== "applied") return result;
-  const outcomes = tickets.map((ticket, at) => {
-    const item = items[at];
-    return partOf(result.outcomes, ticket, item?.kind === "run" ? item.count : 1);
-  });
-  return { ...result, outcomes };
+  const { outcomes, index, term } = result;
+  return { kind: "applied", outcomes: unpackOutcomes(outcomes, items), index, term };
 }
 
 /** Extracts the result of one command from the result of its bundle. */
-export function resultOf(result: BundleResult, ticket: Ticket): WriteResult {
+export function resultOf(result: UnpackedResult, ticket: Ticket): WriteResult {
   if (result.kind !== "applied") return result;
   const { outcomes, index, term } = result;
   return { kind: "applied", outcome: outcomeOf(outcomes, ticket), index, term };

@@ -17,7 +17,7 @@
  */
 /** Re-exported because membership requests use these types and functions. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
-export { Bundler, resultOf } from "./bundler.ts";
+export { Bundler, resultOf, unpackResult } from "./bundler.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export {
   type Charge,
@@ -72,6 +72,7 @@ export type {
   TelemetryUpdate,
   TransferResult,
   WriteResult,
+  WritesResult,
 } from "./types.ts";
 export { FORWARDED_METHODS } from "./types.ts";
 export { withUpgradeGate } from "./upgrade-gate.ts";

@@ -4,7 +4,14 @@
  */
 
 import type { ErrorCode } from "../base/index.ts";
-import type { Bundle, Command, ItemOutcome, Outcome } from "../counter/index.ts";
+import type {
+  Command,
+  ItemOutcome,
+  Outcome,
+  PackedOutcomes,
+  RepeatedCommand,
+  Ticket,
+} from "../counter/index.ts";
 import type { Configuration, Member, NodeId } from "../raft/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest } from "../store/index.ts";
@@ -22,11 +29,10 @@ export interface NodeService {
    */
   write(command: Command): Promise<WriteResult>;
   /**
-   * Submits a batch of commands, for callers that batch and retry commands themselves. The call fails at once with
+   * Submits commands that share a log entry, for callers that retry commands themselves. The call fails at once with
    * NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
-   * `resultOf` extracts the result of each command.
    */
-  writeNow(bundle: Bundle): Promise<BundleResult>;
+  writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult>;
   /**
    * Resolves at the latest after the read timeout (3 s by default).
    * @param minIndex - the read waits until this log index has been applied. A client that passes the `index` from a
@@ -100,11 +106,23 @@ export type WriteResult =
   | Redirect
   | NodeRefusal;
 
+/** The result of `writeNow`. `outcomeOf(outcomes, tickets[i])` is the outcome of the command at index i. */
+export type WritesResult =
+  | {
+      readonly kind: "applied";
+      readonly outcomes: readonly ItemOutcome[];
+      readonly tickets: readonly Ticket[];
+      readonly index: number;
+      readonly term: number;
+    }
+  | Redirect
+  | NodeRefusal;
+
 /** The result of a batch of writes: an outcome for each item, or one redirect or refusal for the whole batch. */
 export type BundleResult =
   | {
       readonly kind: "applied";
-      readonly outcomes: readonly ItemOutcome[];
+      readonly outcomes: PackedOutcomes;
       readonly index: number;
       readonly term: number;
     }

@@ -42,12 +42,12 @@ export { blameEntry, describeFailure, EntryFailure, type EntryName, withEntries 
 export { LOST_ADVICE, NoRoom, StorageFailure } from "./errors.ts";
 export { countersIn, readBackup, writeBackup } from "./snapshots/backup.ts";
 export type {
-  Applied,
   BackupManifest,
   BackupStream,
   IncomingSnapshot,
   LogWritten,
   NodeStore,
+  PackedApplied,
   Query,
   QueryAnswer,
   QueryAnswers,

@@ -1,6 +1,6 @@
 /** The interface between the node and its store. `openStore` returns a `NodeStore`. */
 
-import type { CounterRow, ItemOutcome, Totals } from "../counter/index.ts";
+import type { CounterRow, ItemOutcome, PackedOutcomes, Totals } from "../counter/index.ts";
 import type {
   Entry,
   HardState,
@@ -259,6 +259,11 @@ export interface Applied {
   readonly totals: Totals;
 }
 
+/** An {@link Applied} as it leaves the state machine's thread. */
+export interface PackedApplied extends Omit<Applied, "outcomes"> {
+  readonly outcomes: readonly PackedOutcomes[];
+}
+
 /** Describes a snapshot file and its contents. */
 export interface SnapshotManifest {
   readonly format: 1;
@@ -327,7 +332,7 @@ export interface NodeStore {
    */
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]>;
   /** Applies entries that follow the last applied one, in one transaction. */
-  apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<Applied>;
+  apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<PackedApplied>;
   /** Runs the queries after all previously requested applies. */
   query(queries: readonly Query[]): Promise<QueryAnswers>;
   totals(): Promise<Totals>;
@@ -347,7 +352,7 @@ export interface NodeStore {
    * Replaces the state with the snapshot at position `meta`. `IncomingSnapshot.finish` must have stored that snapshot
    * first.
    */
-  restore(meta: SnapshotMeta): Promise<Applied>;
+  restore(meta: SnapshotMeta): Promise<PackedApplied>;
   /** The latest durable snapshot, for sending to followers. */
   latestSnapshot(): SnapshotManifest | undefined;
   /**

@@ -5,7 +5,7 @@ import { hashOfToken } from "../../src/access/index.ts";
 import { serveApi } from "../../src/api/index.ts";
 import type { NodePicture } from "../../src/client/index.ts";
 import { index } from "../../src/raft/index.ts";
-import type { Applied } from "../../src/store/index.ts";
+import type { PackedApplied } from "../../src/store/index.ts";
 import { EventReader } from "../api/event-reader.ts";
 import { type Bench, type Headers, makeBench, OPERATOR } from "../api/kit.ts";
 import { OPERATIONS } from "../api/operations-list.ts";
@@ -26,7 +26,7 @@ async function start(access: "open" | "required"): Promise<Bench> {
   for (const [name, may] of Object.entries(TOKENS))
     await set(`token:${name}`, { hash: hashOfToken(name), may });
   await service.write({ operation: { kind: "add", key: "b:revenue", by: 4_711n } });
-  service.telemetry.applied({ digests: [EARLIER] } as Pick<Applied, "digests"> as Applied, 1);
+  service.telemetry.applied({ digests: [EARLIER] } as Pick<PackedApplied, "digests"> as PackedApplied, 1);
   return bench;
 }
 

@@ -3,7 +3,7 @@
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import {
   applyPayload,
-  type Bundle,
+  type Combined,
   Combiner,
   type Command,
   type CounterRow,
@@ -15,12 +15,12 @@ import {
   type Outcome,
   outcomeOf,
   payloadFormat,
+  type RepeatedCommand,
 } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import type {
   BackupResult,
-  BundleResult,
   Check,
   Consistency,
   MemberStatus,
@@ -34,6 +34,7 @@ import type {
   ReadResult,
   TransferResult,
   WriteResult,
+  WritesResult,
 } from "../../src/service/index.ts";
 import { ClusterWatch, periodAt, withUpgradeGate } from "../../src/service/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
@@ -151,8 +152,11 @@ export class MemoryService implements NodeService {
     return { kind: "applied", outcome: this.#apply(command), index: this.#index, term: TERM };
   }
 
-  async writeNow(bundle: Bundle): Promise<BundleResult> {
-    return { kind: "applied", outcomes: this.#applyAll(bundle), index: this.#index, term: TERM };
+  async writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult> {
+    const combiner = new Combiner();
+    const tickets = combiner.addAll(commands);
+    const outcomes = this.#applyAll(combiner.take());
+    return { kind: "applied", outcomes, tickets, index: this.#index, term: TERM };
   }
 
   #apply(command: Command): Outcome {
@@ -162,7 +166,7 @@ export class MemoryService implements NodeService {
   }
 
   /** Encodes and decodes the commands, as a real node does for its log. */
-  #applyAll({ items, periods }: Bundle): readonly ItemOutcome[] {
+  #applyAll({ items, periods }: Combined): readonly ItemOutcome[] {
     this.#index += 1;
     const { time } = this;
     const data = encodePayload({

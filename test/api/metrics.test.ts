@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import type { ApiOptions } from "../../src/api/index.ts";
+import { packOutcomes } from "../../src/counter/index.ts";
 import { nodeId, term } from "../../src/raft/index.ts";
 import type { BundleResult } from "../../src/service/index.ts";
 import { type Family, parseExposition, type Sample } from "./exposition.ts";
@@ -128,7 +129,12 @@ it("counts how writes and reads ended", async () => {
     replayed: false,
   } as const;
   const applied = (outcome: typeof done | typeof refused | (typeof done & { replayed: never })): void =>
-    answered(1, { kind: "applied", outcomes: [{ kind: "command", outcome }], index: 1, term: 1 });
+    answered(1, {
+      kind: "applied",
+      outcomes: packOutcomes([{ kind: "command", outcome }]),
+      index: 1,
+      term: 1,
+    });
   const failed = (code: "OUTCOME_UNKNOWN" | "OVERLOADED", commands: number): void =>
     answered(commands, { kind: "failed", code, detail: "", retryAfterMs: 1 });
   applied(done);
@@ -141,7 +147,7 @@ it("counts how writes and reads ended", async () => {
   const run = { kind: "run", first, by: 1n, applied: 5, refusal } as const;
   const [values, revisions] = [BigInt64Array.of(7n), Float64Array.of(8)];
   const series = { kind: "series", values, revisions, changes: 4 } as const;
-  answered(8, { kind: "applied", outcomes: [run, series], index: 2, term: 1 });
+  answered(8, { kind: "applied", outcomes: packOutcomes([run, series]), index: 2, term: 1 });
   const families = await scrape();
   const outcomes = Object.fromEntries(
     samplesOf(families, "raftally_writes_total").map(({ labels, value }) => [labels["outcome"], value]),

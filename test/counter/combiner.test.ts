@@ -6,17 +6,18 @@ import {
   type Command,
   changesOf,
   decodePayload,
+  encodeBundle,
   encodePayload,
   INT64_MAX,
-  type Item,
+  joinBundles,
   type List,
   type Outcome,
   outcomeOf,
   type Payload,
-  packBundle,
-  partOf,
+  packOutcomes,
+  splitOutcomes,
   type Ticket,
-  unpackBundle,
+  unpackOutcomes,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import {
@@ -41,7 +42,7 @@ function combine(commands: readonly Command[]): { tickets: Ticket[]; payload: Pa
   const combiner = new Combiner();
   const tickets = commands.map((one) => combiner.add(one));
   const { bytes } = combiner;
-  return { tickets, payload: { elapsed: 1, items: combiner.take().items as Item[] }, bytes };
+  return { tickets, payload: { elapsed: 1, items: combiner.take().items }, bytes };
 }
 
 /** Commands for a period need an entry that names it. */
@@ -314,41 +315,32 @@ describe("Combiner", () => {
     );
   });
 
-  it("ends the runs of earlier bundles at a command", () => {
-    const group = new Combiner();
-    const order = [add("a"), set("a", 7n), add("a")].map((operation) => {
-      const combiner = new Combiner();
-      combiner.add(command(operation));
-      return group.join(combiner.take());
-    });
-    expect(order).toEqual([0, 1, 2].map((item) => [{ item, offset: 0 }]));
-  });
-
   it("gives each item of a bundle its own part of the group, whatever the bundles hold", () => {
     fc.assert(
       fc.property(fc.array(mixed, { minLength: 1, maxLength: 4 }), (bundles) => {
-        const group = new Combiner();
-        const joined = bundles.map((commands) => {
+        const parts = bundles.map((commands) => {
           const combiner = new Combiner();
           const tickets = commands.map((one) => combiner.add(one));
-          const bundle = combiner.take();
-          // As it crosses between threads.
-          const items = unpackBundle(packBundle(bundle));
-          return { commands, tickets, items, order: group.join({ ...bundle, items }) };
+          return { commands, tickets, combined: combiner.take() };
         });
-        const payload = decodePayload(encodePayload({ ...IN_TIME, elapsed: 1, items: group.take().items }));
-        const outcomes = applyPayload(new MemoryTable(), payload, SMALL);
-        const answers = joined.flatMap(({ commands, tickets, items, order }) => {
-          const own = items.map((item, at) =>
-            partOf(outcomes, order[at] as Ticket, item.kind === "run" ? item.count : 1),
-          );
-          return commands.map((one, at) => {
-            const ticket = tickets[at] as Ticket;
-            const { item, offset } = order[ticket.item] as Ticket;
-            return { one, outcome: outcomeOf(own, ticket), item, offset: offset + ticket.offset };
-          });
+        const encoded = parts.map(({ combined }) => structuredClone(encodeBundle(combined)));
+        const head = { ...IN_TIME, elapsed: 1 };
+        const entry = joinBundles(head, encoded);
+        expect(entry).toEqual(
+          encodePayload({ ...head, items: parts.flatMap(({ combined }) => combined.items) }),
+        );
+        const packed = packOutcomes(applyPayload(new MemoryTable(), decodePayload(entry), SMALL));
+        const slices = splitOutcomes(
+          packed,
+          encoded.map(({ items }) => items),
+        );
+        const answers = parts.flatMap(({ commands, tickets, combined }, part) => {
+          const own = unpackOutcomes(structuredClone(slices[part] ?? packed), combined.items);
+          return inPayloadOrder(commands, tickets).map((at) => ({
+            one: commands[at] as Command,
+            outcome: outcomeOf(own, tickets[at] as Ticket),
+          }));
         });
-        answers.sort((a, b) => a.item - b.item || a.offset - b.offset);
         const apart = applyApart(
           new MemoryTable(),
           answers.map(({ one }) => one),

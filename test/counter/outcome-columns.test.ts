@@ -2,9 +2,12 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   applyPayload,
+  countOutcomes,
+  type Item,
   type ItemOutcome,
   LIMITS,
   packOutcomes,
+  splitOutcomes,
   unpackOutcomes,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
@@ -13,9 +16,20 @@ import { MemoryTable } from "./memory-table.ts";
 
 type Outcomes = readonly (readonly ItemOutcome[])[];
 
-/** As it is after its way from one thread to the other. */
-function crossed(outcomes: Outcomes): Outcomes {
-  return unpackOutcomes(structuredClone(packOutcomes(outcomes)));
+/** Only the items of runs matter for unpacking. */
+function itemFor(outcome: ItemOutcome): Item {
+  if (outcome.kind !== "run") return { kind: "command", command: { operation: { kind: "openSession" } } };
+  return { kind: "run", key: outcome.first.key, by: outcome.by, count: outcome.applied };
+}
+
+/** Packs the outcomes of several bundles as one entry, and returns what the front end unpacks for each bundle. */
+function crossed(bundles: Outcomes): Outcomes {
+  const packed = structuredClone(packOutcomes(bundles.flat()));
+  const parts = splitOutcomes(
+    packed,
+    bundles.map(({ length }) => length),
+  );
+  return parts.map((part, at) => unpackOutcomes(structuredClone(part), bundles[at]?.map(itemFor) ?? []));
 }
 
 function done(keys: readonly string[], from = 1): ItemOutcome {
@@ -72,6 +86,20 @@ const SATURATED: ItemOutcome = {
     replayed: false,
   },
 };
+const LIST: ItemOutcome = {
+  kind: "command",
+  outcome: {
+    kind: "done",
+    results: [],
+    parts: [[4, 4], [5]].map((revisions) => ({
+      kind: "done",
+      results: revisions.map((revision) => ({ key: "a", value: 1n, revision, changed: true })),
+      replayed: false,
+    })),
+    time: 7,
+    replayed: false,
+  },
+};
 
 describe("outcomes on their way between threads", () => {
   it("are what they were, whatever a history does", () => {
@@ -87,13 +115,17 @@ describe("outcomes on their way between threads", () => {
 
   it.each([
     ["nothing", []],
-    ["entries without items", [[], [], []]],
-    ["a few, which cross as they are", [[done(["a"]), RUN]]],
+    ["bundles without items", [[], [], []]],
+    ["a single bundle", [[done(["a"]), RUN]]],
     ["every key there could be", [[MANY]]],
-    ["series", [[SERIES, MANY], [SERIES]]],
-    ["runs among commands, over several entries", [[MANY, RUN], [], [RUN, done([]), MANY]]],
     [
-      "what has no common form, in between",
+      "more than the initial buffer holds",
+      [Array.from({ length: 2_000 }, (_, at) => done([`k${at}`], at)), [RUN]],
+    ],
+    ["series", [[SERIES, MANY], [SERIES]]],
+    ["runs among commands, over several bundles", [[MANY, RUN], [], [RUN, done([]), MANY]]],
+    [
+      "refusals, sessions, replays and saturated adds",
       [
         [CUT_RUN, MANY, REFUSED, SESSION],
         [REPLAYED, RUN, SATURATED],
@@ -103,10 +135,23 @@ describe("outcomes on their way between threads", () => {
     expect(crossed(outcomes)).toStrictEqual(outcomes);
   });
 
-  it("cross in columns where there are many of them, and only what has no common form as objects", () => {
-    expect(packOutcomes([[MANY, REFUSED, RUN, SERIES, done(["z"])]])).toMatchObject({
-      others: [REFUSED, SERIES],
-    });
-    expect(packOutcomes([[done(["a"])]])).toEqual({ plain: [[done(["a"])]] });
+  it.each([
+    ["a run that overflows", CUT_RUN, { done: 1, replays: 0, changes: 1, revisions: 1 }],
+    ["a series", SERIES, { done: 1, replays: 0, changes: 12, revisions: 9 }],
+    [
+      "a batch in which every other result is a change",
+      MANY,
+      { done: 1, replays: 0, changes: 5, revisions: 5 },
+    ],
+    ["a replay", REPLAYED, { done: 1, replays: 1, changes: 0, revisions: 0 }],
+    ["a replayed refusal", REFUSED, { done: 0, replays: 1, changes: 0, revisions: 0 }],
+    ["a list whose batch changes one counter twice", LIST, { done: 1, replays: 0, changes: 3, revisions: 2 }],
+  ])("are counted without unpacking: %s", (_name, outcome, counts) => {
+    expect(countOutcomes(packOutcomes([outcome]))).toEqual(counts);
+    expect(countOutcomes(packOutcomes([RUN, outcome])).changes).toBe(2 + counts.changes);
+  });
+
+  it("are not unpacked for fewer items than they belong to", () => {
+    expect(() => unpackOutcomes(packOutcomes([RUN, RUN]), [itemFor(RUN)])).toThrow(/one for each item/);
   });
 });

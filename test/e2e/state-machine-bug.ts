@@ -3,17 +3,13 @@
  * file into every thread, and the variable `BUG_IN` names the part.
  */
 
-import type { ItemOutcome } from "../../src/counter/index.ts";
+import { countOutcomes } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
 import { RowWriter } from "../../src/store/state/changed-rows.ts";
 import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
 
 function check(value: bigint): void {
   if (value === 666n) throw new TypeError("an injected bug");
-}
-
-function checkRuns(outcomes: readonly ItemOutcome[] = []): void {
-  for (const outcome of outcomes) if (outcome.kind === "run") check(outcome.first.value);
 }
 
 const part = process.env["BUG_IN"];
@@ -36,9 +32,12 @@ if (part === "apply") {
     applied.call(this, result, ms);
   };
 } else if (part === "response telemetry") {
+  let changes = 0;
   const { recordResponse: answered } = Telemetry.prototype;
   Telemetry.prototype.recordResponse = function withBug(response) {
-    if (response.kind === "write" && response.result.kind === "applied") checkRuns(response.result.outcomes);
+    const isApplied = response.kind === "write" && response.result.kind === "applied";
+    // The main thread does not see values, so the bug depends on the number of changes.
+    if (isApplied && countOutcomes(response.result.outcomes).changes === 1 && ++changes === 2) check(666n);
     answered.call(this, response);
   };
 }

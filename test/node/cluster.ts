@@ -9,7 +9,10 @@ import {
   Combiner,
   type Command,
   decodePayload,
+  encodeBundle,
+  type Item,
   LIMITS,
+  packOutcomes,
   type Ticket,
 } from "../../src/counter/index.ts";
 import {
@@ -38,9 +41,10 @@ import {
   type ReadResult,
   resultOf,
   type TransferResult,
+  unpackResult,
   type WriteResult,
 } from "../../src/service/index.ts";
-import type { Applied, Query, StateDigest } from "../../src/store/index.ts";
+import type { PackedApplied, Query, StateDigest } from "../../src/store/index.ts";
 import { isScanQuery, runScan } from "../../src/store/state/scan.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { initialMeta } from "../raft/initial-meta.ts";
@@ -98,7 +102,7 @@ export class Member {
   holdDisk = false;
   holdMachine = false;
   /** Where each write is in its bundle. */
-  readonly tickets: Map<number, Ticket> = new Map();
+  readonly tickets: Map<number, { readonly ticket: Ticket; readonly items: readonly Item[] }> = new Map();
   /** All answers to each request, in order. */
   readonly answers: Map<number, Result[]> = new Map();
   /** All answers to each request that concerns the cluster, in order. */
@@ -201,8 +205,10 @@ export class Cluster {
   write(member: Member, command: Command): number {
     const id = member.nextRequest();
     const combiner = new Combiner();
-    member.tickets.set(id, combiner.add(command));
-    this.step(member, { kind: "write", id, bundle: combiner.take() });
+    const ticket = combiner.add(command);
+    const combined = combiner.take();
+    member.tickets.set(id, { ticket, items: combined.items });
+    this.step(member, { kind: "write", id, bundle: encodeBundle(combined) });
     return id;
   }
 
@@ -329,8 +335,11 @@ export class Cluster {
     for (const response of responses) {
       const { id } = response;
       if (response.kind === "write") {
-        const ticket = defined(member.tickets.get(id), "test: only writes are answered as such");
-        member.answers.set(id, [...(member.answers.get(id) ?? []), resultOf(response.result, ticket)]);
+        const { ticket, items } = defined(member.tickets.get(id), "test: only writes are answered as such");
+        member.answers.set(id, [
+          ...(member.answers.get(id) ?? []),
+          resultOf(unpackResult(response.result, items), ticket),
+        ]);
       } else if (response.kind === "read") {
         member.answers.set(id, [...(member.answers.get(id) ?? []), response.result]);
       } else member.operated.set(id, [...(member.operated.get(id) ?? []), response.result]);
@@ -346,12 +355,17 @@ export class Cluster {
     if (to !== undefined) this.step(to, { kind: "receive", message });
   }
 
-  #apply(member: Member, { entries, wantOutcomes }: NonNullable<Effects["apply"]>): Applied {
+  #apply(member: Member, { entries, wantOutcomes }: NonNullable<Effects["apply"]>): PackedApplied {
     const outcomes = entries.flatMap((entry) =>
       entry.kind === "command" ? [applyPayload(member.table, decodePayload(entry.data), LIMITS)] : [],
     );
     const { index, term, chain } = defined(entries.at(-1), "test: an apply has entries");
     member.position = { ...member.position, index, term, chain };
-    return { index, outcomes: wantOutcomes ? outcomes : [], digests: [], totals: member.table.totals() };
+    return {
+      index,
+      outcomes: wantOutcomes ? outcomes.map(packOutcomes) : [],
+      digests: [],
+      totals: member.table.totals(),
+    };
   }
 }

@@ -8,7 +8,7 @@ import { Prng } from "../../src/base/index.ts";
 import { EMPTY_TOTALS } from "../../src/counter/index.ts";
 import type { Effects, NodeEvent } from "../../src/node/index.ts";
 import { index, term } from "../../src/raft/index.ts";
-import type { Applied, NodeStore, SnapshotManifest } from "../../src/store/index.ts";
+import type { NodeStore, PackedApplied, SnapshotManifest } from "../../src/store/index.ts";
 import { cases, least } from "../support/cases.ts";
 import { metaAt, scriptedDriver } from "./driver-kit.ts";
 
@@ -88,7 +88,7 @@ class LazyStore {
     return Object.values(this.#jobs).every((jobs) => jobs.length === 0);
   }
 
-  #change(): [string, Applied] {
+  #change(): [string, PackedApplied] {
     const at = ++this.#numbers;
     this.revision = at;
     const totals = { ...EMPTY_TOTALS, revision: at };

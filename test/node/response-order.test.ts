@@ -1,7 +1,7 @@
 /** Callers hear of their writes before the state machine gets its work. */
 
 import { expect, it, vi } from "vitest";
-import { EMPTY_TOTALS } from "../../src/counter/index.ts";
+import { EMPTY_TOTALS, encodeBundle, packOutcomes } from "../../src/counter/index.ts";
 import { NodeDriver } from "../../src/node/driver.ts";
 import { type Effects, LocalService, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
@@ -17,7 +17,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
   const reducer = {
     step: (event: NodeEvent) => {
       if (event.kind !== "write") return;
-      const result = { kind: "applied", outcomes: [], index: 1, term: 1 } as never;
+      const result = { kind: "applied", outcomes: packOutcomes([]), index: 1, term: 1 } as const;
       responses.push({ kind: "write", id: event.id, commands: 1, result });
     },
     drain: (): Partial<Effects> => ({
@@ -72,7 +72,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
   service.run({ driver, reducer } as never);
   // As the door does: see answersOf in src/front-end/front-end.ts.
   service.writeBundle(
-    { items: [], commands: 1, bytes: 1 },
+    encodeBundle({ items: [], commands: 1, bytes: 1 }),
     () => void order.push("the caller has its answer"),
   );
   await expect.poll(() => order).toHaveLength(2);

@@ -1,13 +1,13 @@
 /** What becomes of a write whose proposal comes to nothing, or to nothing that is known. */
 
 import { describe, expect, it } from "vitest";
-import type { Bundle } from "../../src/counter/index.ts";
+import { encodeBundle } from "../../src/counter/index.ts";
 import { WriteQueue } from "../../src/node/decide/write-queue.ts";
 import { index, term } from "../../src/raft/index.ts";
 import { periodAt } from "../../src/service/index.ts";
 
 const LIMITS = { holdMs: 1_000, writeMs: 5_000 };
-const ADD: Bundle = { items: [{ kind: "run", key: "a", by: 1n, count: 1 }], commands: 1, bytes: 50 };
+const ADD = encodeBundle({ items: [{ kind: "run", key: "a", by: 1n, count: 1 }], commands: 1, bytes: 50 });
 
 /** Write 1 is in an entry of the log. */
 function proposed(): { readonly queue: WriteQueue; readonly id: number } {

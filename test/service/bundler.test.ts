@@ -4,8 +4,10 @@ import {
   type Bundle,
   type Command,
   decodePayload,
-  encodePayload,
+  joinBundles,
   LIMITS,
+  outcomeOf,
+  packOutcomes,
 } from "../../src/counter/index.ts";
 import { type BundleResult, Bundler } from "../../src/service/index.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
@@ -22,8 +24,8 @@ class Machine {
 
   readonly take = (bundle: Bundle, answer: (result: BundleResult) => void): void => {
     this.bundles.push(bundle);
-    const payload = decodePayload(encodePayload({ elapsed: 1, items: bundle.items }));
-    const outcomes = applyPayload(this.#table, payload, LIMITS);
+    const payload = decodePayload(joinBundles({ elapsed: 1 }, [bundle]));
+    const outcomes = packOutcomes(applyPayload(this.#table, payload, LIMITS));
     answer({ kind: "applied", outcomes, index: this.bundles.length, term: 1 });
   };
 }
@@ -59,7 +61,7 @@ describe("the writes of one turn", () => {
       [9n, 1],
       [10n, 1],
     ]);
-    expect(machine.bundles.map(({ items, commands }) => [items.length, commands])).toEqual([[4, 5]]);
+    expect(machine.bundles.map(({ items, commands }) => [items, commands])).toEqual([[4, 5]]);
     expect(await valuesOf([bundler.write(add("a"))])).toEqual([[11n, 2]]);
   });
 
@@ -86,6 +88,19 @@ describe("the writes of one turn", () => {
     );
     expect(machine.bundles.map(({ commands }) => commands)).toEqual([2, 2, 2, 2, 2]);
   });
+});
+
+it("admits the commands of one call all or none, and locates each of them among other callers' writes", async () => {
+  const bundler = new Bundler(new Machine().take);
+  const [, invalid, second] = await Promise.all([
+    bundler.writeAll([{ ...add("a"), times: 3 }]),
+    bundler.writeAll([add("a"), add("a", 2n ** 63n)]),
+    bundler.writeAll([add("b"), add("a")]),
+  ]);
+  expect(invalid).toMatchObject({ kind: "failed", code: "INVALID_BODY" });
+  expect(
+    second.kind === "applied" && second.tickets.map((one) => outcomeOf(second.outcomes, one)),
+  ).toMatchObject([{ results: [{ key: "b", value: 1n }] }, { results: [{ key: "a", value: 4n }] }]);
 });
 
 it("gives all callers of a bundle its refusal", async () => {

@@ -2,7 +2,13 @@
 
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { Bundle, Command } from "../../src/counter/index.ts";
+import {
+  type Bundle,
+  type Command,
+  decodePayload,
+  joinBundles,
+  packOutcomes,
+} from "../../src/counter/index.ts";
 import type { Effects, NodeEvent, NodeReducer, Response } from "../../src/node/index.ts";
 import type { BundleResult, WriteResult } from "../../src/service/index.ts";
 import { checkOutRelease } from "../support/released.ts";
@@ -41,9 +47,9 @@ function bundled(released: typeof NodeReducer): typeof NodeReducer {
   };
 }
 
-function onlyCommand({ items, commands }: Bundle): Command {
-  const [item] = items;
-  if (commands !== 1 || item === undefined || item.kind === "packed")
+function onlyCommand(bundle: Bundle): Command {
+  const [item] = decodePayload(joinBundles({ elapsed: 0 }, [bundle])).items;
+  if (bundle.commands !== 1 || item === undefined || item.kind === "invalid")
     throw new Error("test: one command each");
   return item.kind === "command" ? item.command : { operation: { kind: "add", key: item.key, by: item.by } };
 }
@@ -53,5 +59,5 @@ function bundledResponse(response: Response): Response {
   const result = response.result as BundleResult | WriteResult;
   if (!("outcome" in result)) return response;
   const { outcome, ...rest } = result;
-  return { ...response, result: { ...rest, outcomes: [{ kind: "command", outcome }] } };
+  return { ...response, result: { ...rest, outcomes: packOutcomes([{ kind: "command", outcome }]) } };
 }

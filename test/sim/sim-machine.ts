@@ -9,12 +9,14 @@ import {
   decodePayload,
   type ItemOutcome,
   type Limits,
+  type PackedOutcomes,
+  packOutcomes,
   type Table,
 } from "../../src/counter/index.ts";
 import type { NodeEvent } from "../../src/node/index.ts";
 import type { Entry, SnapshotMeta } from "../../src/raft/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
-import type { Applied, Query, StateDigest } from "../../src/store/index.ts";
+import type { PackedApplied, Query, StateDigest } from "../../src/store/index.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { SimDisk, StateAt } from "./sim-disk.ts";
 
@@ -109,13 +111,13 @@ export class SimMachine {
     const { disk, prng } = this.#options;
     const { table } = disk.state;
     if (prng.chance(0.1)) disk.keepState();
-    const outcomes: (readonly ItemOutcome[])[] = [];
+    const outcomes: PackedOutcomes[] = [];
     const digests: StateDigest[] = [];
     let { position } = disk.state;
     table.transact((rows) => {
       for (const entry of entries) {
         const returned = this.#applyEntry(rows, entry);
-        if (wantOutcomes && returned !== undefined) outcomes.push(returned);
+        if (wantOutcomes && returned !== undefined) outcomes.push(packOutcomes(returned));
         position = positionAfter(position, entry);
         if (entry.index % DIGEST_EVERY !== 0) continue;
         digests.push({ index: entry.index, digest: rows.totals().digest });
@@ -134,7 +136,7 @@ export class SimMachine {
     return outcomes;
   }
 
-  #done(applied: Applied): void {
+  #done(applied: PackedApplied): void {
     this.#say({ kind: "applied", applied });
   }
 

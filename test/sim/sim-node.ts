@@ -7,6 +7,8 @@ import { defined, type Prng } from "../../src/base/index.ts";
 import {
   Combiner,
   type Command,
+  encodeBundle,
+  type Item,
   type Limits,
   requiredVersion,
   type Ticket,
@@ -19,7 +21,7 @@ import {
   type Response,
 } from "../../src/node/index.ts";
 import type { EntriesToLoad, Message, NodeId, RaftSettings, SnapshotMeta } from "../../src/raft/index.ts";
-import { type PeriodAt, periodAt, resultOf } from "../../src/service/index.ts";
+import { type PeriodAt, periodAt, resultOf, unpackResult } from "../../src/service/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import type { StateDigest } from "../../src/store/index.ts";
 import type { EventQueue } from "./event-queue.ts";
@@ -118,7 +120,10 @@ export class SimNode {
   #combiner = new Combiner();
   /** In the bundle that is being gathered. */
   #gathered: BundledWrite[] = [];
-  readonly #bundles: Map<number, readonly BundledWrite[]> = new Map();
+  readonly #bundles: Map<
+    number,
+    { readonly writes: readonly BundledWrite[]; readonly items: readonly Item[] }
+  > = new Map();
 
   constructor(options: SimNodeOptions) {
     this.id = options.id;
@@ -307,9 +312,10 @@ export class SimNode {
   #sendBundle(): void {
     const [first] = this.#gathered;
     if (first === undefined) return;
-    this.#bundles.set(first.id, this.#gathered);
+    const combined = this.#combiner.take();
+    this.#bundles.set(first.id, { writes: this.#gathered, items: combined.items });
     this.#gathered = [];
-    this.#step({ kind: "write", id: first.id, bundle: this.#combiner.take() });
+    this.#step({ kind: "write", id: first.id, bundle: encodeBundle(combined) });
   }
 
   feed(event: NodeEvent): void {
@@ -436,9 +442,10 @@ export class SimNode {
         this.#answer(response);
         continue;
       }
-      const { kind, id: bundle, result } = response;
-      const writes = defined(this.#bundles.get(bundle), "sim: each bundle ends once");
+      const { kind, id: bundle } = response;
+      const { writes, items } = defined(this.#bundles.get(bundle), "sim: each bundle ends once");
       this.#bundles.delete(bundle);
+      const result = unpackResult(response.result, items);
       for (const { id, ticket } of writes) this.#answer({ kind, id, result: resultOf(result, ticket) });
     }
   }

@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import type { Worker } from "node:worker_threads";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { type PackedOutcomes, packOutcomes } from "../../src/counter/index.ts";
 import { type Entry, index, term } from "../../src/raft/index.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore, type StateStoreOptions } from "../../src/store/state/state-store.ts";
@@ -31,6 +32,10 @@ async function open(more: Partial<StateStoreOptions> = {}): Promise<StateStore> 
   return state;
 }
 
+function bytesAndText({ records, text }: PackedOutcomes): readonly string[] {
+  return [Buffer.from(records).toString("hex"), text];
+}
+
 describe("the state of a node", () => {
   it("gives the outcomes, totals and rows that a table in memory gives, also after it was closed", async () => {
     const log = new LogMaker(1);
@@ -51,7 +56,7 @@ describe("the state of a node", () => {
       got.push(...(await state.apply(entries.slice(at, at + count), true)).outcomes);
       at += count;
     }
-    expect(got).toEqual(outcomes);
+    expect(got.map(bytesAndText)).toEqual(outcomes.map(packOutcomes).map(bytesAndText));
     expect(table.totals().counters).toBeGreaterThan(20);
     expect(table.totals().rememberedKeys).toBeGreaterThan(10);
     expect(table.totals().sessions).toBeGreaterThan(2);

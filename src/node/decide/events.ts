@@ -20,7 +20,7 @@ import type {
   ReadResult,
   TransferResult,
 } from "../../service/index.ts";
-import type { Applied, Query, QueryAnswers, StateDigest } from "../../store/index.ts";
+import type { PackedApplied, Query, QueryAnswers, StateDigest } from "../../store/index.ts";
 
 /** Identifies a request within this process. */
 export type RequestId = number;
@@ -44,7 +44,7 @@ export type NodeEvent =
   /** The log write with this sequence number, and all earlier ones, are durable. */
   | { readonly kind: "persisted"; readonly seq: number }
   /** The oldest pending `apply` or `restore` effect has finished. */
-  | { readonly kind: "applied"; readonly applied: Applied }
+  | { readonly kind: "applied"; readonly applied: PackedApplied }
   /**
    * The state machine has returned the results of a batch of queries. `ticket` is the batch's number in
    * `Effects.queries`.

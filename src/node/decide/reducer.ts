@@ -5,7 +5,7 @@
  * Writes use group commit: all writes that arrive while one entry is being synced to disk share the next entry.
  */
 
-import { TIMED_VERSION } from "../../base/index.ts";
+import { defined, TIMED_VERSION } from "../../base/index.ts";
 import {
   type Configuration,
   type Entry,
@@ -23,7 +23,7 @@ import {
   versionOf,
 } from "../../raft/index.ts";
 import type { MembershipRequest, NodeRefusal, PeriodAt, PlanResult } from "../../service/index.ts";
-import type { Applied, StateDigest } from "../../store/index.ts";
+import type { PackedApplied, StateDigest } from "../../store/index.ts";
 import { ApplyQueue } from "./apply-queue.ts";
 import { ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
@@ -526,7 +526,7 @@ export class NodeReducer {
     };
   }
 
-  #applied(applied: Applied, nowMs: number): void {
+  #applied(applied: PackedApplied, nowMs: number): void {
     const { time, ends, nextEnd } = applied.totals;
     this.#clock.reached(time, nowMs);
     this.#nextExpiry = ends === 0 ? undefined : nextEnd;
@@ -536,7 +536,11 @@ export class NodeReducer {
       // writes.
       for (const index of indexes) this.#writes.diverged(index);
     } else if (applied.outcomes.length > 0) {
-      for (const [at, index] of indexes.entries()) this.#writes.gave(index, applied.outcomes[at] ?? []);
+      for (const [at, index] of indexes.entries())
+        this.#writes.gave(
+          index,
+          defined(applied.outcomes[at], "reducer: each command entry has its outcomes"),
+        );
     }
     this.#raft.step({ kind: "applied", index: applied.index });
     this.#contact.applied(applied.index);

@@ -11,13 +11,11 @@
 import { crc32c, defined } from "../../base/index.ts";
 import {
   type Bundle,
-  Combiner,
-  encodePayload,
-  type ItemOutcome,
+  joinBundles,
+  type PackedOutcomes,
   type Payload,
-  partOf,
   payloadFormat,
-  type Ticket,
+  splitOutcomes,
 } from "../../counter/index.ts";
 import type { EntryId, ProposalId, ProposalOutcome } from "../../raft/index.ts";
 import type { BundleResult, NodeRefusal, PeriodAt } from "../../service/index.ts";
@@ -40,14 +38,8 @@ interface EntryParameters {
   readonly clusterVersion: number;
 }
 
-/**
- * The batches of writes (bundles) that share one log entry. For each item of a bundle, `tickets` gives that item's
- * position within the entry.
- */
-interface Group {
-  readonly proposal: ProposalId;
-  readonly writes: readonly { readonly write: PendingWrite; readonly tickets: readonly Ticket[] }[];
-}
+/** The batches of writes (bundles) that share one log entry, in the order of their items. */
+type Group = readonly PendingWrite[];
 
 interface NewBundle {
   readonly id: RequestId;
@@ -126,28 +118,28 @@ export class WriteQueue {
    * `bytesMax`, but at least one. If no batch is waiting, the entry carries only the time.
    */
   propose({ elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
-    const combiner = new Combiner();
-    const writes: Group["writes"][number][] = [];
-    for (const write of this.#waiting) {
-      if (writes.length > 0 && combiner.bytes + write.bundle.bytes > bytesMax) break;
-      writes.push({ write, tickets: combiner.join(write.bundle) });
+    let [count, bytes, commands] = [0, 0, 0];
+    for (const { bundle } of this.#waiting) {
+      if (count > 0 && bytes + bundle.bytes > bytesMax) break;
+      count++;
+      bytes += bundle.bytes;
+      commands += bundle.commands;
     }
-    this.#waiting = this.#waiting.slice(writes.length);
-    const { items, commands, periods } = combiner.take();
-    const later = time === undefined ? {} : { time, ...this.#periodsAt(time, periods) };
-    const data = encodePayload({
-      ...later,
-      format: payloadFormat(clusterVersion),
-      elapsed: elapsedMs,
-      items,
-    });
+    const group = this.#waiting.splice(0, count);
+    const bundles = group.map(({ bundle }) => bundle);
+    const later = time === undefined ? {} : { time, ...this.#periodsAt(time, bundles) };
+    const data = joinBundles(
+      { ...later, format: payloadFormat(clusterVersion), elapsed: elapsedMs },
+      bundles,
+    );
     const id = ++this.#proposals;
-    this.#proposed.set(id, { proposal: id, writes });
+    this.#proposed.set(id, group);
     return { id, data, crc: crc32c(data), commands };
   }
 
-  #periodsAt(time: number, all: Bundle["periods"]): Pick<Payload, "periods"> {
-    return all === undefined ? {} : { periods: new Map(all.map((per) => [per, this.#periodAt(per, time)])) };
+  #periodsAt(time: number, bundles: readonly Bundle[]): Pick<Payload, "periods"> {
+    const all = bundles.flatMap(({ periods = [] }) => periods);
+    return all.length === 0 ? {} : { periods: new Map(all.map((per) => [per, this.#periodAt(per, time)])) };
   }
 
   /** Handles the outcome that Raft reports for a proposal. */
@@ -164,21 +156,22 @@ export class WriteQueue {
       case "rejected":
         if (outcome.reason === "overloaded") return this.#respondToGroup(group, overloaded("writes"));
         // The entry will never be applied, so its writes wait for a leader again, ahead of later writes.
-        this.#waiting = [...group.writes.map(({ write }) => write).filter(isOpen), ...this.#waiting];
+        this.#waiting = [...group.filter(isOpen), ...this.#waiting];
     }
   }
 
   /** Responds to the writes of the committed entry at `index` with the outcomes from the state machine. */
-  gave(index: number, outcomes: readonly ItemOutcome[]): void {
+  gave(index: number, outcomes: PackedOutcomes): void {
     const found = this.#committed.get(index);
     if (found === undefined) return;
     this.#committed.delete(index);
     const { at, group } = found;
-    for (const { write, tickets } of group.writes) {
-      const own = write.bundle.items.map((item, position) => {
-        const ticket = defined(tickets[position], "writes: each item has a position in its entry");
-        return partOf(outcomes, ticket, item.kind === "run" ? item.count : 1);
-      });
+    const parts = splitOutcomes(
+      outcomes,
+      group.map(({ bundle }) => bundle.items),
+    );
+    for (const [position, write] of group.entries()) {
+      const own = defined(parts[position], "writes: each bundle has its outcomes");
       this.#respond(write, { kind: "applied", outcomes: own, index: at.index, term: at.term });
     }
   }
@@ -233,8 +226,8 @@ export class WriteQueue {
         if (late(write, limits.holdMs)) this.#respond(write, noLeader(limits.holdMs));
     }
     const groups = [...this.#proposed.values(), ...[...this.#committed.values()].map(({ group }) => group)];
-    for (const { writes } of groups) {
-      for (const { write } of writes) {
+    for (const group of groups) {
+      for (const write of group) {
         // The timeout only ends the caller's wait. The entry may still be applied, so the outcome is reported as
         // unknown.
         if (late(write, limits.writeMs))
@@ -255,7 +248,7 @@ export class WriteQueue {
   }
 
   #respondToGroup(group: Group, result: BundleResult): void {
-    for (const { write } of group.writes) this.#respond(write, result);
+    for (const write of group) this.#respond(write, result);
   }
 
   #respond(write: PendingWrite, result: BundleResult): void {

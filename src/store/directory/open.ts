@@ -27,12 +27,12 @@ import { chainAt } from "../log/wal-shape.ts";
 import { SnapshotStore } from "../snapshots/snapshot-store.ts";
 import { StateStore } from "../state/state-store.ts";
 import type {
-  Applied,
   Identity,
   IncomingSnapshot,
   LocalSnapshot,
   LogWritten,
   NodeStore,
+  PackedApplied,
   Query,
   QueryAnswers,
   Recovered,
@@ -214,7 +214,7 @@ class OpenStore implements NodeStore {
     );
   }
 
-  apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<Applied> {
+  apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<PackedApplied> {
     this.#committed = entries.at(-1) ?? this.#committed;
     return this.#run(() => this.#parts.state.apply(entries, wantOutcomes));
   }
@@ -235,7 +235,7 @@ class OpenStore implements NodeStore {
     return this.#run(() => this.#parts.snapshots.take(this.#parts.state));
   }
 
-  restore(meta: SnapshotMeta): Promise<Applied> {
+  restore(meta: SnapshotMeta): Promise<PackedApplied> {
     return this.#run(() => restoreFrom(this.#parts, meta));
   }
 
@@ -310,7 +310,7 @@ class OpenStore implements NodeStore {
   }
 }
 
-async function restoreFrom({ state, snapshots }: StoreParts, meta: SnapshotMeta): Promise<Applied> {
+async function restoreFrom({ state, snapshots }: StoreParts, meta: SnapshotMeta): Promise<PackedApplied> {
   const snapshot = defined(snapshots.find(meta), "store: only a local snapshot is restored");
   const file = defined(snapshots.hold(meta), "store: a local snapshot can be held");
   try {

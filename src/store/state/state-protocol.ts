@@ -1,8 +1,8 @@
 /** The calls to the state worker, and the format in which entries are sent to it. */
 
-import type { PackedOutcomes, Totals } from "../../counter/index.ts";
+import type { Totals } from "../../counter/index.ts";
 import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
-import type { Applied, Query, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
+import type { PackedApplied, Query, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
 
 export interface StateWorkerOptions {
   /** The path of state.db. */
@@ -30,8 +30,6 @@ interface PackedEntries {
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-type PackedApplied = Omit<Applied, "outcomes"> & { readonly outcomes: PackedOutcomes };
-
 export interface StateCalls {
   /** Opens state.db, and returns the position of the last applied entry. This must be the first call. */
   readonly open: () => SnapshotMeta;
@@ -43,7 +41,7 @@ export interface StateCalls {
   readonly commit: () => Promise<void> | undefined;
   /** Checkpoints SQLite's WAL if it has grown too large. */
   readonly checkpoint: () => Promise<void>;
-  readonly restore: (file: string, manifest: SnapshotManifest) => Applied;
+  readonly restore: (file: string, manifest: SnapshotManifest) => PackedApplied;
   readonly close: () => void;
 }
 

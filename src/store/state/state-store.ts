@@ -4,13 +4,19 @@
  */
 
 import { defined } from "../../base/index.ts";
-import { type Totals, unpackOutcomes } from "../../counter/index.ts";
+import type { Totals } from "../../counter/index.ts";
 import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
 import { fileSize } from "../disk.ts";
-import { withEntries } from "../entry-failure.ts";
 import { StorageFailure } from "../errors.ts";
 import { SerialQueue } from "../serial-queue.ts";
-import type { Applied, Query, QueryAnswer, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
+import type {
+  PackedApplied,
+  Query,
+  QueryAnswer,
+  QueryAnswers,
+  SnapshotManifest,
+  StateDigest,
+} from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import { isScanQuery } from "./scan.ts";
 import { ScanQueue } from "./scan-queue.ts";
@@ -101,10 +107,9 @@ export class StateStore {
    * Applies entries that follow the last applied one.
    * @param skip - the index of an entry to treat as empty.
    */
-  async apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Promise<Applied> {
+  apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Promise<PackedApplied> {
     const packed = packEntries(entries);
-    const applied = await this.#call("apply", [packed, wantOutcomes, skip], [packed.bytes.buffer]);
-    return { ...applied, outcomes: withEntries(entries, () => unpackOutcomes(applied.outcomes)) };
+    return this.#call("apply", [packed, wantOutcomes, skip], [packed.bytes.buffer]);
   }
 
   /**
@@ -158,7 +163,7 @@ export class StateStore {
    * @param file - the snapshot's file. The caller must protect it from deletion until the promise settles.
    * @throws {CorruptionError} if the file does not match the manifest.
    */
-  restore(file: string, manifest: SnapshotManifest): Promise<Applied> {
+  restore(file: string, manifest: SnapshotManifest): Promise<PackedApplied> {
     if (this.#isHolding()) return this.#hold(() => this.restore(file, manifest));
     // The restore waits in `#serial` until no snapshot is being copied from state.db. SQLite finds the WAL by file
     // name, so it would otherwise mix the old WAL with the new file. While the restore waits, later calls are queued in

@@ -37,7 +37,7 @@ serveCalls<StateCalls>(
       apply: (packed, wantOutcomes, skip) => {
         const entries = unpackEntries(packed);
         const applied = state.apply(entries, wantOutcomes, skip);
-        const outcomes = withEntries(entries, () => packOutcomes(applied.outcomes));
+        const outcomes = withEntries(entries, () => applied.outcomes.map(packOutcomes));
         commits.applied();
         return { ...applied, outcomes };
       },
@@ -46,7 +46,7 @@ serveCalls<StateCalls>(
       digests: () => state.digests(),
       commit: () => commits.commit(),
       checkpoint: () => new Promise((resolve) => state.checkpoint(resolve)),
-      restore: (file, manifest) => state.restore(file, manifest),
+      restore: (file, manifest) => ({ ...state.restore(file, manifest), outcomes: [] }),
       close: () => {
         commits.stop();
         state.close();

@@ -1,0 +1,34 @@
+/**
+ * A bundle is a group of requests that arrived together. The front end encodes its commands once, as the items that the
+ * log will hold. The leader builds a log entry by concatenating bundles, and only the state machine decodes them.
+ */
+
+import { encodePayloadWith, writeItem } from "./codec.ts";
+import type { Combined } from "./combiner.ts";
+import type { Payload } from "./types.ts";
+import { WireWriter } from "./wire-writer.ts";
+
+export interface Bundle extends Omit<Combined, "items"> {
+  /** The encoded items, one after the other. */
+  readonly data: Uint8Array;
+  /** The number of items in `data`. */
+  readonly items: number;
+  /** If set, the bundle is refused at once while no leader is known, instead of waiting for a leader. */
+  readonly failFast?: true;
+}
+
+const scratch = new WireWriter();
+
+export function encodeBundle(combined: Combined): Bundle {
+  scratch.clear();
+  for (const item of combined.items) writeItem(scratch, item);
+  return { ...combined, items: combined.items.length, data: scratch.take() };
+}
+
+/** Encodes a log entry that holds the items of `bundles`, in order. See `encodePayload` for the other fields. */
+export function joinBundles(head: Omit<Payload, "items">, bundles: readonly Bundle[]): Uint8Array {
+  const count = bundles.reduce((sum, { items }) => sum + items, 0);
+  return encodePayloadWith(head, count, (out) => {
+    for (const { data } of bundles) out.raw(data);
+  });
+}
