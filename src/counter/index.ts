@@ -25,7 +25,7 @@
  * | admission.ts | which commands may enter the log, and the cluster version that each needs |
  * | combiner.ts | combines equal adds to one key into a single log item, a run |
  * | codec.ts, outcome-codec.ts | the bytes of payloads; the bytes of remembered outcomes |
- * | wire.ts, wire-writer.ts | MessagePack |
+ * | wire.ts, wire-reader.ts, wire-writer.ts | MessagePack |
  * | bundle.ts | encodes the commands that arrive together, and joins them into a log entry |
  * | outcome-columns.ts | packs outcomes for other threads |
  * | apply.ts, transaction.ts | applies an entry; the state while it is applied |

@@ -1,6 +1,8 @@
 /**
  * MessagePack with arrays, integers, bigints, strings, bytes, booleans and null only.
  *
+ * wire-reader.ts and wire-writer.ts handle the usual values themselves, and leave the others to msgpackr.
+ *
  * This hides two quirks of msgpackr:
  * - Without its native reader it drops a byte order mark at the beginning of longer strings, so that replicas would
  *   differ. Such strings are wrapped in an array, behind another character.
@@ -10,6 +12,7 @@
 
 import { Packr } from "msgpackr";
 import { INT64_MAX, INT64_MIN } from "./validate.ts";
+import { readWire } from "./wire-reader.ts";
 
 /** Thrown for bytes that are not a valid payload, operation or outcome. */
 export class MalformedBytes extends Error {
@@ -39,7 +42,7 @@ export function packWithMsgpackr(value: Wire): Uint8Array {
 export function unpackArray(bytes: Uint8Array): readonly unknown[] {
   let value: unknown;
   try {
-    value = packr.unpack(bytes.subarray());
+    value = readWire(bytes) ?? packr.unpack(bytes.subarray());
   } catch (cause) {
     throw new MalformedBytes("the bytes are not one MessagePack value", { cause });
   }
@@ -99,7 +102,12 @@ export function decodeCount(value: unknown): number {
   return value === 0 ? 0 : value;
 }
 
+/** Whether an optional field of a tuple is neither null nor missing. */
+export function isSet(value: unknown): boolean {
+  return value !== undefined && value !== null;
+}
+
 /** Decodes an optional field of a tuple. Returns undefined if the field is null or missing. */
 export function decodeOptional<T>(value: unknown, read: (value: unknown) => T): T | undefined {
-  return value === undefined || value === null ? undefined : read(value);
+  return isSet(value) ? read(value) : undefined;
 }
