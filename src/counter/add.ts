@@ -7,6 +7,7 @@ import { changedTo, nextRevision, overflow, unchanged } from "./results.ts";
 import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
 import type { Add, Change, Changed, Period } from "./types.ts";
 import { INT64_MAX, INT64_MIN, isInt64, utf8Bytes } from "./validate.ts";
+import { wireInt64 } from "./wire.ts";
 
 type OptionName = Exclude<keyof Add, "kind" | "key" | "by">;
 type Parts = (number | string)[];
@@ -21,8 +22,8 @@ interface Option<Value> {
   bytes?(value: Value): number;
   /**
    * How the option enters the request's fingerprint, the hash that identifies a retry. "always": the option is hashed
-   * even if it is not set. `wrap` is called only if the option is set, so requests without the option keep their
-   * fingerprints.
+   * even if it is not set. `wrap` adds parts at both ends. It is called only if the option is set, so requests without
+   * the option keep their fingerprints.
    */
   readonly fingerprint: "always" | { wrap(parts: Parts, value: Value): Parts };
 }
@@ -54,15 +55,18 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
   },
 };
 
-const ROWS = Object.entries(OPTIONS) as [OptionName, Option<unknown>][];
-/** The number of fields that every add has: `kind`, `key` and `by`. */
-const REQUIRED_FIELDS = 3;
+/** The rows of `OPTIONS` that wrap the fingerprint, in order. */
+const WRAPPERS = (Object.entries(OPTIONS) as [OptionName, Option<unknown>][]).flatMap(
+  ([name, { fingerprint }]) => (fingerprint === "always" ? [] : [{ name, wrap: fingerprint.wrap }]),
+);
 
 /**
- * The rows of `OPTIONS` for the options that this add sets. Most adds set none, which the field count shows quickly.
+ * Whether a field of an add is an option. The functions below visit the fields of an add with `for...in`, which is much
+ * faster than looking up each option of the table in the add.
  */
-function optionsSet(add: Add): typeof ROWS {
-  return Object.keys(add).length === REQUIRED_FIELDS ? [] : ROWS.filter(([name]) => add[name] !== undefined);
+function isOption(field: string): field is OptionName {
+  // The comparisons spare most fields the slower lookup.
+  return field !== "kind" && field !== "key" && field !== "by" && field in OPTIONS;
 }
 
 /**
@@ -70,27 +74,47 @@ function optionsSet(add: Add): typeof ROWS {
  * because it changes nothing and so gets no new revision.
  */
 export function isPlain(change: Change): change is Add {
-  return change.kind === "add" && change.by !== 0n && optionsSet(change).length === 0;
+  if (change.kind !== "add" || change.by === 0n) return false;
+  for (const field in change) if (isOption(field) && change[field] !== undefined) return false;
+  return true;
 }
 
 /** The oldest cluster version that understands all options of the add. */
 export function addVersion(add: Add): number {
-  return optionsSet(add).reduce((newest, [, { version }]) => Math.max(newest, version), FIRST_VERSION);
+  let version = FIRST_VERSION;
+  for (const field in add)
+    if (isOption(field) && add[field] !== undefined) version = Math.max(version, OPTIONS[field].version);
+  return version;
 }
 
 /** An upper bound for the bytes that the add's options take in a log entry, beyond `ITEM_BYTES` in combiner.ts. */
 export function optionBytes(add: Add): number {
-  return optionsSet(add).reduce((sum, [name, { bytes }]) => sum + (bytes?.(add[name]) ?? 0), 0);
+  let bytes = 0;
+  for (const field in add)
+    if (isOption(field) && add[field] !== undefined)
+      bytes += (OPTIONS[field] as Option<unknown>).bytes?.(add[field]) ?? 0;
+  return bytes;
 }
 
 /** The values that are hashed into the add's fingerprint (see fingerprint.ts). */
 export function addParts(add: Add): Parts {
   const { key, by, min, max, once = "", saturate } = add;
   const kind = saturate === true ? "add, saturating" : "add";
-  let parts: Parts = [kind, key, `${by}`, `${min ?? "none"}`, `${max ?? "none"}`, once];
-  for (const [name, { fingerprint }] of optionsSet(add))
-    if (fingerprint !== "always") parts = fingerprint.wrap(parts, add[name]);
+  let parts: Parts = [kind, key, amountPart(by), amountPart(min), amountPart(max), once];
+  for (const { name, wrap } of WRAPPERS) {
+    const value = add[name];
+    if (value !== undefined) parts = wrap(parts, value);
+  }
   return parts;
+}
+
+function amountPart(amount: bigint | undefined): string {
+  return amount === undefined ? "none" : digits(amount);
+}
+
+/** The decimal digits of an integer. Converting a number takes half as long as converting a bigint. */
+function digits(value: bigint): string {
+  return `${wireInt64(value)}`;
 }
 
 /**
@@ -114,23 +138,25 @@ function findPeriod({ periods }: Transaction, { per }: Add): Period | undefined 
 export function tryAdd(transaction: Transaction, add: Add, base: number): Changed | CommandRefusal {
   const counter = transaction.writeSet.at(targetKey(transaction, add));
   const id = add.strict === true ? undefined : add.once;
-  const report = (result: Changed, applied: bigint): Changed =>
-    add.saturate === true ? { ...result, applied } : result;
-
   if (id !== undefined && isCounted(transaction, counter, id, base)) {
     updateHold(transaction, counter, id, add);
-    return report(unchanged(counter), 0n);
+    return report(add, unchanged(counter), 0n);
   }
   const goal = resolve(counter, add, transaction.format);
-  if (goal === "unchanged") return report(unchanged(counter), 0n);
+  if (goal === "unchanged") return report(add, unchanged(counter), 0n);
   if (goal === "overflow") return overflow(counter.value, add.by);
   if (typeof goal !== "bigint") return limitReached(transaction, counter, add, goal.passed);
 
   const applied = goal - counter.value;
   transaction.writeSet.write(counter, goal, nextRevision(transaction, counter, base));
-  if (id !== undefined) recordId(transaction, counter, id, { ...add, by: applied });
+  if (id !== undefined) recordId(transaction, counter, id, applied, add);
   applyExpiry(transaction, counter, add);
-  return report(changedTo(transaction, counter), applied);
+  return report(add, changedTo(transaction, counter), applied);
+}
+
+/** The result of a saturating add also has the amount that was added. */
+function report({ saturate }: Add, result: Changed, applied: bigint): Changed {
+  return saturate === true ? Object.assign(result, { applied }) : result;
 }
 
 /**
@@ -146,8 +172,8 @@ function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["
   const isAbove = max !== undefined && sum > max;
   const isBelow = min !== undefined && sum < min;
   // Check the limits before overflow: they lie within the 64-bit range, so a sum exceeds a limit before it overflows.
-  if (saturate !== true && isAbove) return { passed: `above the maximum of ${max}` };
-  if (saturate !== true && isBelow) return { passed: `below the minimum of ${min}` };
+  if (saturate !== true && isAbove) return { passed: `above the maximum of ${digits(max)}` };
+  if (saturate !== true && isBelow) return { passed: `below the minimum of ${digits(min)}` };
 
   if (strict === true) {
     const goal = isBelow ? min : isAbove ? max : sum;
@@ -206,7 +232,13 @@ function updateHold(transaction: Transaction, counter: OpenCounter, id: string, 
     writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at: expiryTime(transaction, expiry) } });
 }
 
-function recordId(transaction: Transaction, counter: OpenCounter, id: string, { by, expiry }: Add): void {
+function recordId(
+  transaction: Transaction,
+  counter: OpenCounter,
+  id: string,
+  by: bigint,
+  { expiry }: Add,
+): void {
   const hold =
     expiry?.holds === true
       ? { key: counter.key, at: expiryTime(transaction, expiry), hold: { id, by } }
@@ -230,12 +262,13 @@ function limitReached(
   passed: string,
 ): CommandRefusal {
   const { by } = add;
-  const detail = `The counter is at ${value}; adding ${by} would bring it to ${value + by}, ${passed}.`;
-  const refusal = { code: "LIMIT_REACHED", detail } as const;
-  if (transaction.format === undefined) return refusal;
+  const sum = digits(value + by);
+  const detail = `The counter is at ${digits(value)}; adding ${digits(by)} would bring it to ${sum}, ${passed}.`;
+  const code = "LIMIT_REACHED";
+  if (transaction.format === undefined) return { code, detail };
   // Report when counting restarts from 0: when the counter expires or, with the `per` option, when the next hour, day
   // or month begins, whichever comes first.
   const at = Math.min(expiry ?? NEVER, findPeriod(transaction, add)?.until ?? NEVER);
-  const reset = at === NEVER ? {} : { expiry: { at, inMs: at - transaction.totals.time } };
-  return { ...refusal, limit: { value, ...reset } };
+  const limit = at === NEVER ? { value } : { value, expiry: { at, inMs: at - transaction.totals.time } };
+  return { code, detail, limit };
 }

@@ -38,7 +38,6 @@ import type {
   Change,
   Command,
   DecodedPayload,
-  Delete,
   ExpectedRevision,
   Expiry,
   IdempotencyToken,
@@ -50,14 +49,18 @@ import type {
   Operation,
   Payload,
   Period,
+  SetExpiry,
   SetSetting,
   SetValue,
   Watched,
 } from "./types.ts";
 import { BATCH_MAX } from "./validate.ts";
 import * as wire from "./wire.ts";
-import { MalformedBytes, type Wire } from "./wire.ts";
+import { isSet, MalformedBytes, type Wire } from "./wire.ts";
 import { WireWriter } from "./wire-writer.ts";
+
+/** A value that is being decoded. Assigning its optional fields is much faster than spreading them. */
+type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
 
 /** The payload formats. Formats 2 and 3 have the same encoding, and differ only in the rules for applying commands. */
 const FORMAT = 1;
@@ -156,24 +159,21 @@ export function decodePayload(bytes: Uint8Array): DecodedPayload {
     );
   }
   const periods = format === FORMAT ? undefined : wire.decodeOptional(named, decodePeriods);
-  const payload = {
+  const payload: Draft<DecodedPayload> = {
     elapsed: wire.decodeCount(elapsed),
     items: wire.decodeArray(items).map((item) => decodeLoggedItem(item, periods)),
   };
   if (format === FORMAT) return payload;
-  const time = wire.decodeOptional(at, wire.decodeCount);
-  return {
-    format,
-    ...payload,
-    ...(time === undefined ? {} : { time }),
-    ...(periods === undefined ? {} : { periods }),
-  };
+  payload.format = format;
+  if (isSet(at)) payload.time = wire.decodeCount(at);
+  if (periods !== undefined) payload.periods = periods;
+  return payload;
 }
 
 function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | InvalidItem {
   try {
     const item = decodeItem(value);
-    if (hasPeriods(item, periods)) return item;
+    if (item.kind === "run" || hasPeriods(item.command.operation, periods)) return item;
     return { kind: "invalid", reason: "a command has a period that the entry does not name" };
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
@@ -254,11 +254,12 @@ function checkListSize({ length }: List["operations"]): void {
   if (length > LIST_MAX) throw new MalformedBytes("a list that is too long");
 }
 
-function hasPeriods(item: Item, periods: Payload["periods"]): boolean {
-  if (item.kind === "run") return true;
-  return distinctChanges(item.command.operation).every(
-    (change) => change.kind !== "add" || change.per === undefined || periods?.has(change.per) === true,
-  );
+function hasPeriods(operation: Operation, periods: Payload["periods"]): boolean {
+  if (operation.kind === "add") return operation.per === undefined || periods?.has(operation.per) === true;
+  if (operation.kind !== "batch" && operation.kind !== "list") return true;
+  for (const part of operation.kind === "batch" ? operation.changes : operation.operations)
+    if (!hasPeriods(part, periods)) return false;
+  return true;
 }
 
 function decodePeriods(value: unknown): ReadonlyMap<string, Period> {
@@ -297,18 +298,18 @@ export function writeCommand(out: WireWriter, { operation, idempotency }: Comman
 }
 
 function decodeItem(value: unknown): Item {
-  const [tag, first, second, third] = wire.decodeArray(value);
-  if (tag === COMMAND) return { kind: "command", command: decodeCommand(first, second) };
-  if (tag !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
-  const by = wire.decodeInt64(second);
-  const count = wire.decodeCount(third);
+  const fields = wire.decodeArray(value);
+  if (fields[0] === COMMAND) return { kind: "command", command: decodeCommand(fields[1], fields[2]) };
+  if (fields[0] !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
+  const by = wire.decodeInt64(fields[2]);
+  const count = wire.decodeCount(fields[3]);
   if (by === 0n || count === 0) throw new MalformedBytes("a run adds something at least once");
-  return { kind: "run", key: wire.decodeString(first), by, count };
+  return { kind: "run", key: wire.decodeString(fields[1]), by, count };
 }
 
 function decodeCommand(operation: unknown, idempotency: unknown): Command {
   const decoded = decodeOperation(operation);
-  if (idempotency === undefined || idempotency === null) return { operation: decoded };
+  if (!isSet(idempotency)) return { operation: decoded };
   return { operation: decoded, idempotency: decodeIdempotency(idempotency) };
 }
 
@@ -521,113 +522,103 @@ function isCanonicalOrder(order: Uint16Array<ArrayBuffer>, changes: number): boo
 }
 
 function decodeChange(value: unknown): Change {
-  const [tag, key, number, third, fourth, fifth, ...later] = wire.decodeArray(value);
-  switch (tag) {
-    case EXTENDED_ADD:
-      return decodeExtendedAdd([key, number, third, fourth, fifth], later);
-    case SET_WITH_EXPIRY:
-      return decodeSetWithExpiry([key, number, third, fourth, fifth]);
-    case EXPIRY: {
-      const ifRevision = wire.decodeOptional(third, decodeExpected);
-      const ifExpiry = wire.decodeOptional(fourth, (at) => EXPIRY_CONDITIONS[wire.decodeCount(at)]);
-      return {
-        kind: "expire",
-        key: wire.decodeString(key),
-        expiry: wire.decodeOptional(number, decodeExpiry),
-        ...(ifRevision === undefined ? {} : { ifRevision }),
-        ...(ifExpiry === undefined ? {} : { ifExpiry }),
-      };
-    }
-    case RESOLVE_HOLD:
-      if (typeof third !== "boolean") throw new MalformedBytes("a hold is kept or not");
-      return {
-        kind: "resolveHold",
-        key: wire.decodeString(key),
-        id: wire.decodeString(number),
-        confirms: third,
-      };
+  const fields = wire.decodeArray(value);
+  switch (fields[0]) {
     case ADD:
-      return decodeAdd([key, number, third, fourth, fifth]);
-    case SATURATING_ADD:
-      return decodeSaturatingAdd([key, number, third, fourth, fifth]);
+      return decodeAdd(fields);
+    case SATURATING_ADD: {
+      const add = decodeAdd(fields);
+      add.saturate = true;
+      checkSaturation(add);
+      return add;
+    }
+    case EXTENDED_ADD:
+      return decodeExtendedAdd(fields);
     case SET:
-      return decodeSet([key, number, third]);
+      return decodeSet(fields);
+    case SET_WITH_EXPIRY:
+      return decodeSetWithExpiry(fields);
     case DELETE: {
-      const remove: Delete = { kind: "delete", key: wire.decodeString(key) };
-      const ifRevision = wire.decodeOptional(number, decodeExpected);
-      return ifRevision === undefined ? remove : { ...remove, ifRevision };
+      const key = wire.decodeString(fields[1]);
+      return isSet(fields[2])
+        ? { kind: "delete", key, ifRevision: decodeExpected(fields[2]) }
+        : { kind: "delete", key };
+    }
+    case EXPIRY:
+      return decodeSetExpiry(fields);
+    case RESOLVE_HOLD: {
+      const [, key, id, confirms] = fields;
+      if (typeof confirms !== "boolean") throw new MalformedBytes("a hold is kept or not");
+      return { kind: "resolveHold", key: wire.decodeString(key), id: wire.decodeString(id), confirms };
     }
     default:
       throw new MalformedBytes("an operation of an unknown kind");
   }
 }
 
-function decodeAdd([key, by, lowest, highest, id]: readonly unknown[]): Add {
-  const min = wire.decodeOptional(lowest, wire.decodeInt64);
-  const max = wire.decodeOptional(highest, wire.decodeInt64);
-  const once = wire.decodeOptional(id, wire.decodeString);
-  return {
-    kind: "add",
-    key: wire.decodeString(key),
-    by: wire.decodeInt64(by),
-    ...(min === undefined ? {} : { min }),
-    ...(max === undefined ? {} : { max }),
-    ...(once === undefined ? {} : { once }),
-  };
+function decodeAdd(fields: readonly unknown[]): Draft<Add> {
+  const min = isSet(fields[3]) ? wire.decodeInt64(fields[3]) : undefined;
+  const max = isSet(fields[4]) ? wire.decodeInt64(fields[4]) : undefined;
+  const once = isSet(fields[5]) ? wire.decodeString(fields[5]) : undefined;
+  const add: Draft<Add> = { kind: "add", key: wire.decodeString(fields[1]), by: wire.decodeInt64(fields[2]) };
+  if (min !== undefined) add.min = min;
+  if (max !== undefined) add.max = max;
+  if (once !== undefined) add.once = once;
+  return add;
 }
 
-function decodeSet([key, value, expected]: readonly unknown[]): SetValue {
-  const set: SetValue = { kind: "set", key: wire.decodeString(key), value: wire.decodeInt64(value) };
-  const ifRevision = wire.decodeOptional(expected, decodeExpected);
-  return ifRevision === undefined ? set : { ...set, ifRevision };
-}
-
-function decodeSetWithExpiry(fields: readonly unknown[]): SetValue {
-  const expiry = wire.decodeOptional(fields[3], decodeExpiry);
-  const keepsExpiry = fields[4] === true;
-  if (expiry === undefined && !keepsExpiry) throw new MalformedBytes("a set that gives an end has one");
-  return {
-    ...decodeSet(fields),
-    ...(expiry === undefined ? {} : { expiry }),
-    ...(keepsExpiry ? { keepExpiry: true } : {}),
-  };
-}
-
-function decodeExtendedAdd(fields: readonly unknown[], later: readonly unknown[]): Add {
-  const flags = wire.decodeCount(later[1]);
-  const [saturates, strict] = [(flags & SATURATES) !== 0, (flags & STRICT) !== 0];
-  const plain = saturates && !strict ? decodeSaturatingAdd(fields) : decodeAdd(fields);
-  const per = wire.decodeOptional(later[2], wire.decodeString);
-  const add: Add = {
-    ...plain,
-    ...(saturates ? { saturate: true } : {}),
-    ...(per === undefined ? {} : { per }),
-    ...(strict ? { strict } : {}),
-  };
-  const expiry = wire.decodeOptional(later[0], decodeExpiry);
-  if (expiry === undefined) {
-    const isOther = per !== undefined || strict;
+function decodeExtendedAdd(fields: readonly unknown[]): Add {
+  const flags = wire.decodeCount(fields[7]);
+  const add = decodeAdd(fields);
+  if ((flags & SATURATES) !== 0) add.saturate = true;
+  if ((flags & STRICT) !== 0) add.strict = true;
+  checkSaturation(add);
+  if (isSet(fields[8])) add.per = wire.decodeString(fields[8]);
+  if (!isSet(fields[6])) {
+    const isOther = add.per !== undefined || add.strict === true;
     if (!isOther || (flags & (RENEWS | HOLDS)) !== 0) throw new MalformedBytes("an add lacks its end");
     return add;
   }
-  const holds = (flags & HOLDS) !== 0;
-  if (holds && add.once === undefined) throw new MalformedBytes("an add that holds has a member");
-  return {
-    ...add,
-    expiry: {
-      ...expiry,
-      ...((flags & RENEWS) === 0 ? {} : { renews: true }),
-      ...(holds ? { holds } : {}),
-    },
-  };
+  const expiry: Draft<NonNullable<Add["expiry"]>> = decodeExpiry(fields[6]);
+  if ((flags & RENEWS) !== 0) expiry.renews = true;
+  if ((flags & HOLDS) !== 0) expiry.holds = true;
+  add.expiry = expiry;
+  checkHold(add);
+  return add;
 }
 
-function decodeSaturatingAdd(fields: readonly unknown[]): Add {
-  const add = decodeAdd(fields);
-  if (add.min === undefined && add.max === undefined) {
-    throw new MalformedBytes("an add that saturates has a bound");
-  }
-  return { ...add, saturate: true };
+function decodeSet(fields: readonly unknown[]): Draft<SetValue> {
+  const set: Draft<SetValue> = {
+    kind: "set",
+    key: wire.decodeString(fields[1]),
+    value: wire.decodeInt64(fields[2]),
+  };
+  if (isSet(fields[3])) set.ifRevision = decodeExpected(fields[3]);
+  return set;
+}
+
+function decodeSetWithExpiry(fields: readonly unknown[]): SetValue {
+  const expiry = wire.decodeOptional(fields[4], decodeExpiry);
+  const keepsExpiry = fields[5] === true;
+  if (expiry === undefined && !keepsExpiry) throw new MalformedBytes("a set that gives an end has one");
+  const set = decodeSet(fields);
+  if (expiry !== undefined) set.expiry = expiry;
+  if (keepsExpiry) set.keepExpiry = true;
+  return set;
+}
+
+function decodeSetExpiry(fields: readonly unknown[]): SetExpiry {
+  const ifRevision = wire.decodeOptional(fields[3], decodeExpected);
+  const ifExpiry = isSet(fields[4]) ? EXPIRY_CONDITIONS[wire.decodeCount(fields[4])] : undefined;
+  const key = wire.decodeString(fields[1]);
+  const change: Draft<SetExpiry> = {
+    kind: "expire",
+    key,
+    expiry: wire.decodeOptional(fields[2], decodeExpiry),
+  };
+  if (ifRevision !== undefined) change.ifRevision = ifRevision;
+  if (ifExpiry !== undefined) change.ifExpiry = ifExpiry;
+  return change;
 }
 
 function encodeSessionToken(token: Extract<IdempotencyToken, { kind: "session" }>): Wire {

@@ -14,7 +14,8 @@ import { defined } from "../base/index.ts";
 import { changesOf } from "./codec.ts";
 import type { Change, Changed, Operation, Outcome, Read, RefusalCode } from "./types.ts";
 import * as wire from "./wire.ts";
-import { MalformedBytes, type Wire } from "./wire.ts";
+import { MalformedBytes } from "./wire.ts";
+import { WireWriter } from "./wire-writer.ts";
 
 const OUTCOME_FORMAT = 1;
 
@@ -40,40 +41,82 @@ const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
   Object.entries(CODE_NUMBERS).map(([code, number]) => [number, code as RefusalCode]),
 );
 
+const scratch = new WireWriter();
+
 /**
  * Encodes an outcome so that it can be remembered for retries.
  * @param operation - the operation that produced the outcome.
  */
 export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
-  return wire.pack(encodeOutcomeFields(outcome, operation));
+  scratch.clear();
+  writeOutcome(scratch, outcome, operation);
+  return scratch.take();
 }
 
-function encodeOutcomeFields(outcome: Outcome, operation: Operation): Wire {
+function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation): void {
   if (outcome.kind === "refused") {
     const { code, detail, position, limit } = outcome;
-    const met = limit === undefined ? [] : [wire.wireInt64(limit.value), limit.expiry?.at];
-    return wire.wireTuple([OUTCOME_FORMAT, REFUSED, CODE_NUMBERS[code], detail, position, ...met]);
+    writeHead(out, REFUSED, limit === undefined ? 5 : limit.expiry === undefined ? 6 : 7);
+    out.number(CODE_NUMBERS[code]);
+    out.value(detail);
+    out.number(position);
+    if (limit !== undefined) out.int64(limit.value);
+    if (limit?.expiry !== undefined) out.number(limit.expiry.at);
+  } else if (operation.kind === "list") {
+    writeHead(out, DONE_LIST, 4);
+    out.array(operation.operations.length);
+    for (const [at, one] of operation.operations.entries())
+      writeOutcome(out, defined(outcome.parts?.[at], "list: each operation has an outcome"), one);
+    out.number(outcome.time ?? 0);
+  } else writeDone(out, outcome.results, outcome.session, changesOf(operation));
+}
+
+/** Starts an outcome of `length` fields. */
+function writeHead(out: WireWriter, kind: number, length: number): void {
+  out.array(length);
+  out.number(OUTCOME_FORMAT);
+  out.number(kind);
+}
+
+function writeDone(
+  out: WireWriter,
+  results: readonly Changed[],
+  session: number | undefined,
+  changes: readonly Change[],
+): void {
+  let amounts = 0;
+  let keys = 0;
+  let hasExpiries = false;
+  for (const { applied, expiresAt } of results) {
+    if (applied !== undefined) amounts++;
+    if (expiresAt !== undefined) hasExpiries = true;
   }
-  if (operation.kind === "list") {
-    const parts = operation.operations.map((one, at) =>
-      encodeOutcomeFields(defined(outcome.parts?.[at], "list: each operation has an outcome"), one),
-    );
-    return [OUTCOME_FORMAT, DONE_LIST, parts, outcome.time ?? 0];
+  for (const change of changes) if (isInPeriod(change)) keys++;
+  // Absent fields at the end are left out.
+  const length = keys > 0 ? 7 : hasExpiries ? 6 : amounts > 0 ? 5 : session !== undefined ? 4 : 3;
+  writeHead(out, DONE, length);
+  out.array(3 * results.length);
+  for (const { value, revision, changed } of results) {
+    out.int64(value);
+    out.number(revision);
+    out.boolean(changed);
   }
-  const results: Wire[] = [];
-  const amounts: Wire[] = [];
-  const hasExpiries = outcome.results.some(({ expiresAt: expiries }) => expiries !== undefined);
-  const expiries = hasExpiries ? outcome.results.map((result) => result.expiresAt ?? null) : undefined;
-  for (const { value, revision, changed, applied } of outcome.results) {
-    results.push(wire.wireInt64(value), revision, changed);
-    if (applied !== undefined) amounts.push(wire.wireInt64(applied));
-  }
-  const saturated = amounts.length > 0 ? amounts : undefined;
-  const keys = changesOf(operation).flatMap((change, at) =>
-    isInPeriod(change) ? (outcome.results[at]?.key ?? []) : [],
-  );
-  const named = keys.length > 0 ? keys.map(wire.wireString) : undefined;
-  return wire.wireTuple([OUTCOME_FORMAT, DONE, results, outcome.session, saturated, expiries, named]);
+  if (length > 3) out.value(session);
+  if (length > 4) startOptionalArray(out, amounts);
+  if (amounts > 0) for (const { applied } of results) if (applied !== undefined) out.int64(applied);
+  if (length > 5) startOptionalArray(out, hasExpiries ? results.length : 0);
+  if (hasExpiries) for (const { expiresAt } of results) out.value(expiresAt);
+  if (keys === 0) return;
+  out.array(keys);
+  for (let at = 0; at < changes.length; at++)
+    if (isInPeriod(changes[at] as Change))
+      out.string(defined(results[at], "outcome: each change has a result").key);
+}
+
+/** Starts an array, or writes null in place of an empty array. */
+function startOptionalArray(out: WireWriter, length: number): void {
+  if (length === 0) out.nil();
+  else out.array(length);
 }
 
 /** Thrown if an outcome that was stored for retries is well-formed, but does not fit the operation being retried. */

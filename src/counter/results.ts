@@ -23,8 +23,8 @@ export function currentRevision(counter: OpenCounter): number {
 
 /** The result of a change. If the change set an expiry that has already passed, this also removes the counter. */
 export function changedTo({ writeSet, totals }: Transaction, counter: OpenCounter): Changed {
-  const { key, value, revision, expiry } = counter;
-  const result = { key, value, revision, changed: true, ...expiryField(counter) };
+  const { revision, expiry } = counter;
+  const result = toResult(counter, revision, true);
   if (expiry !== undefined && expiry <= totals.time) writeSet.expire(counter, revision);
   return result;
 }
@@ -34,8 +34,13 @@ export function expiryField({ expiry }: Pick<OpenCounter, "expiry">): Pick<Chang
 }
 
 export function unchanged(counter: OpenCounter): Changed {
-  const { key, value } = counter;
-  return { key, value, revision: currentRevision(counter), changed: false, ...expiryField(counter) };
+  return toResult(counter, currentRevision(counter), false);
+}
+
+function toResult({ key, value, expiry }: OpenCounter, revision: number, changed: boolean): Changed {
+  return expiry === undefined
+    ? { key, value, revision, changed }
+    : { key, value, revision, changed, expiresAt: expiry };
 }
 
 export function overflow(value: bigint, by: bigint): CommandRefusal {

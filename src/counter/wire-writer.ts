@@ -72,8 +72,9 @@ export class WireWriter {
 
   /** Writes an integer as `wireInt64` encodes it, or null for undefined. */
   int64(value: bigint | undefined): void {
-    if (value === undefined) this.nil();
-    else this.value(wireInt64(value));
+    const encoded = value === undefined ? undefined : wireInt64(value);
+    if (typeof encoded === "number") this.number(encoded);
+    else this.value(encoded);
   }
 
   /** Writes a string as `wireString` encodes it, or null for undefined. */

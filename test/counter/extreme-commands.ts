@@ -8,6 +8,7 @@ import {
   INT64_MAX,
   INT64_MIN,
   type Operation,
+  type Outcome,
   type Payload,
 } from "../../src/counter/index.ts";
 
@@ -34,17 +35,17 @@ const EDGES = [0n, 5n, 7n, 8n, 15n, 16n, 30n, 31n, 32n, 53n].flatMap((bits) =>
   [-1n, 0n, 1n].map((offset) => 2n ** bits + offset),
 );
 
-export const extremeInt64: fc.Arbitrary<bigint> = mostly(
+const extremeInt64: fc.Arbitrary<bigint> = mostly(
   fc.constantFrom(...EDGES, ...EDGES.map((edge) => -edge), INT64_MAX, INT64_MIN),
   fc.constantFrom(INT64_MAX + 1n, 2n ** 64n - 1n),
 );
 
-export const extremeCount: fc.Arbitrary<number> = mostly(
+const extremeCount: fc.Arbitrary<number> = mostly(
   fc.constantFrom(...EDGES.map(Number), EXPIRY_MS_MAX),
   fc.constantFrom(-0, -1, -2, 0.5, EXPIRY_MS_MAX + 1, Number.NaN, Number.POSITIVE_INFINITY),
 );
 
-export const extremeText: fc.Arbitrary<string> = fc
+const extremeText: fc.Arbitrary<string> = fc
   .tuple(
     mostly(
       fc.constantFrom("", "", "", "=", "é", "\ufeff", "😀"),
@@ -131,4 +132,46 @@ export const extremePayload: fc.Arbitrary<Payload> = record(
     time: extremeCount,
     periods: fc.constant(new Map([["day utc", { name: "2026-12-24", until: 1_798_156_800_000 }]])),
   },
+);
+
+const result = record(
+  { key, value: extremeInt64, revision: extremeCount, changed: fc.boolean() },
+  { applied: extremeInt64, expiresAt: extremeCount },
+);
+const limit = record({ value: extremeInt64 }, { expiry: record({ at: extremeCount, inMs: extremeCount }) });
+const refusal = record<Outcome>(
+  {
+    kind: kind("refused"),
+    code: fc.constantFrom("LIMIT_REACHED", "HOLD_NOT_FOUND"),
+    detail: extremeText,
+    position: extremeCount,
+  },
+  { limit },
+);
+
+const batchOutcome = fc.array(fc.tuple(change, result), { maxLength: 7 }).chain((pairs) =>
+  fc.tuple(
+    fc.oneof(
+      {
+        weight: 3,
+        arbitrary: record<Outcome>(
+          { kind: kind("done"), results: fc.constant(pairs.map(([, one]) => one)) },
+          { session: extremeCount },
+        ),
+      },
+      refusal,
+    ),
+    fc.constant({ kind: "batch", changes: pairs.map(([one]) => one) } as const),
+  ),
+);
+
+/** An outcome with its operation, which is a batch or a list of batches. */
+export const extremeOutcome: fc.Arbitrary<readonly [Outcome, Operation]> = fc.oneof(
+  batchOutcome,
+  fc
+    .tuple(fc.array(batchOutcome, { maxLength: 2 }), extremeCount)
+    .map(([pairs, time]): [Outcome, Operation] => [
+      { kind: "done", results: [], parts: pairs.map(([one]) => one), time, replayed: false },
+      { kind: "list", operations: pairs.map(([, one]) => one) },
+    ]),
 );

@@ -3,21 +3,27 @@
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, describe, expect, it, type TestContext } from "vitest";
+import { Prng } from "../../src/base/index.ts";
+import { fingerprintOf } from "../../src/counter/fingerprint.ts";
 import * as current from "../../src/counter/index.ts";
+import { mutateBytes } from "../fuzz/bytes.ts";
+import { mutateMsgpack } from "../fuzz/msgpack.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
-import { extremePayload } from "./extreme-commands.ts";
+import { WIDE } from "./commands.ts";
+import { extremeOperation, extremeOutcome, extremePayload } from "./extreme-commands.ts";
+import type { MemoryTable } from "./memory-table.ts";
 
 const SEED = 20_261_225;
 
 let checkout: ReturnType<typeof checkOutRelease> | undefined;
 afterAll(() => checkout?.remove());
 
-function load<Module = typeof current>(context: TestContext, file: string = "index.ts"): Promise<Module> {
+function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
   requires(context, "history");
   checkout ??= checkOutRelease(SECOND_RELEASE.commit);
-  return import(join(checkout.folder, "src/counter", file));
+  return import(join(checkout.folder, "src/counter/index.ts"));
 }
 
 /** The release's names for fields and kinds of operations. */
@@ -41,7 +47,8 @@ function renamed<T>(value: T): T {
   if (typeof value !== "object" || value === null || value instanceof Map || value instanceof Uint16Array)
     return value;
   const fields = Object.entries(value).map(([name, field]) => [
-    RELEASED_NAMES.get(name) ?? name,
+    // The expiry of a refusal's limit is the only one that the release calls `ends`.
+    field?.inMs === undefined ? (RELEASED_NAMES.get(name) ?? name) : "ends",
     name === "kind" ? (RELEASED_NAMES.get(field) ?? field) : renamed(field),
   ]);
   return Object.fromEntries(fields);
@@ -70,5 +77,72 @@ describe("the encoder", () => {
     );
     const payload = { elapsed: 0, items };
     expect(hex(current.encodePayload(payload)) === hex(released.encodePayload(payload))).toBe(true);
+  });
+});
+
+describe("the decoder", () => {
+  /** The release throws for the whole entry where this program finds an invalid item. */
+  function decoded(program: typeof current, bytes: Uint8Array): unknown {
+    try {
+      const payload = program.decodePayload(bytes);
+      return payload.items.some(({ kind }) => kind === "invalid") ? "refused" : payload;
+    } catch (error) {
+      if (error instanceof program.MalformedBytes) return "refused";
+      throw error;
+    }
+  }
+
+  it("accepts the same entries as the release, intact or damaged, and reads the same commands", async (context) => {
+    const released = await load(context);
+    const prng = new Prng(SEED);
+    const entries = fc
+      .sample(extremePayload, { seed: SEED, numRuns: cases(3_000) })
+      .map((payload) => Buffer.from(current.encodePayload({ ...payload, format: payload.format && 2 })));
+    let accepted = 0;
+    for (const entry of entries) {
+      const other = prng.pick(entries);
+      const cut = entry.subarray(0, prng.between(0, entry.length - 1));
+      for (const bytes of [entry, cut, mutateBytes(entry, prng, other), mutateMsgpack(entry, prng, other)]) {
+        // Whether msgpackr exhausts the stack on deeply nested arrays varies from call to call.
+        if (bytes.includes(Buffer.alloc(1_000, 0x91))) continue;
+        const ours = decoded(current, bytes);
+        // The release does not know format 3.
+        if ((ours as current.Payload).format === 3) continue;
+        expect(renamed(ours), hex(bytes)).toStrictEqual(decoded(released, bytes));
+        if (ours !== "refused") accepted++;
+      }
+    }
+    expect(accepted).toBeGreaterThan(entries.length / 4);
+  });
+});
+
+describe("what is remembered for a retry", () => {
+  it("has the same fingerprint as in the release", async (context) => {
+    const released = await load(context);
+    const periods = new Map(["day utc", "hour asia/tokyo"].map((per) => [per, { name: "1", until: 1 }]));
+    const valid = extremeOperation
+      .filter((operation) => current.commandProblem({ operation }) === undefined)
+      .map((operation) => current.unpackOperation(current.packOperation(operation)));
+    fc.assert(
+      fc.property(valid, (operation) => {
+        const table = new released.MemoryTable();
+        const command = { operation, idempotency: { kind: "key", key: "k" } } as const;
+        const payload = { format: 2, elapsed: 0, periods, items: [{ kind: "command", command }] } as const;
+        released.applyPayload(table, renamed(payload), { ...WIDE, ...{ membersRemoved: 1 } });
+        expect(fingerprintOf(operation)).toBe(table.outcome("k")?.fingerprint);
+      }),
+      { seed: SEED, numRuns: cases(3_000) },
+    );
+  });
+
+  it("has the same bytes as in the release", async (context) => {
+    const released = await load(context);
+    fc.assert(
+      fc.property(extremeOutcome, ([outcome, operation]) => {
+        const theirs = released.encodeOutcome(renamed(outcome), renamed(operation));
+        expect(hex(current.encodeOutcome(outcome, operation))).toBe(hex(theirs));
+      }),
+      { seed: SEED, numRuns: cases(3_000) },
+    );
   });
 });
