@@ -101,10 +101,11 @@ export function hash52(parts: readonly (number | string)[]): Hash52 {
 
 /** Adds the hash of a table row to a digest (the sum of all row hashes). The order of the rows does not matter. */
 export function digestAdd(digest: Hash52, row: Hash52): Hash52 {
-  return (digest + row) % HASH_MODULUS;
+  const sum = digest + row;
+  return sum < HASH_MODULUS ? sum : sum - HASH_MODULUS;
 }
 
 /** Subtracts the hash of a table row from a digest, which undoes `digestAdd`. */
 export function digestRemove(digest: Hash52, row: Hash52): Hash52 {
-  return (digest - row + HASH_MODULUS) % HASH_MODULUS;
+  return digest >= row ? digest - row : digest - row + HASH_MODULUS;
 }

@@ -373,6 +373,7 @@ class Server {
       ...(autoremoveMs === undefined ? {} : { autoremoveMs, wantedVoters }),
       bootstrapMs: foundingWait,
       directory: data,
+      cacheBytes: this.#values.cacheMb * 1_048_576,
       listenPeer,
       detours,
       secret: this.#watchSecrets(frontEnd),

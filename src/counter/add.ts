@@ -4,7 +4,7 @@ import { assert, defined, FIRST_VERSION, TIMED_VERSION } from "../base/index.ts"
 import { expiryParts, expiryTime, NEVER, releaseHold } from "./expiry.ts";
 import { keyInPeriod, PERIOD_BYTES_MAX } from "./periods.ts";
 import { changedTo, nextRevision, overflow, unchanged } from "./results.ts";
-import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
+import type { CommandRefusal, Transaction } from "./transaction.ts";
 import type { Add, Change, Changed, Period } from "./types.ts";
 import { INT64_MAX, INT64_MIN, isInt64, utf8Bytes } from "./validate.ts";
 import { wireInt64 } from "./wire.ts";

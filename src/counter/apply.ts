@@ -9,10 +9,10 @@ import {
   effectiveWindow,
   expireOutcomes,
   expireSessions,
-  flushSessions,
   openSession,
   performInSession,
   performKeyed,
+  storeSessions,
 } from "./idempotency.ts";
 import { currentRevision, expiryField, mismatch, overflow, unchanged } from "./results.ts";
 import { applySeries } from "./series.ts";
@@ -30,19 +30,19 @@ import type {
   List,
   Operation,
   Outcome,
-  Table,
 } from "./types.ts";
 import { INT64_MAX, INT64_MIN } from "./validate.ts";
+import type { WorkingSet } from "./working-set/working-set.ts";
 
 /**
  * Applies one log entry: advances the state machine's clocks, removes expired rows, and applies the entry's items in
  * order. Returns the outcome of each item.
  *
- * If this throws, the table is incomplete: the caller must roll it back or stop.
+ * If this throws, the working set is incomplete: the caller must discard it, and never flush it.
  * @throws {InvariantViolation} if the table or the payload is not what this program writes.
  * @throws {MalformedBytes} if an outcome that was stored for retries cannot be read.
  */
-export function applyPayload(table: Table, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
+export function applyPayload(table: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
   const transaction = beginTransaction(table, payload, limits);
   const budget = Math.max(limits.expiredRemoved, 2 * payload.items.length);
   expireOutcomes(transaction, budget);
@@ -98,10 +98,11 @@ function applyList(transaction: Transaction, { operations, watched = [] }: List)
 
 function finish(transaction: Transaction): void {
   const { table, totals } = transaction;
-  transaction.writeSet.flush();
-  flushSessions(transaction);
+  transaction.writeSet.finish();
+  storeSessions(transaction);
   totals.idempotencyWindowMs = effectiveWindow(table, totals, transaction.limits);
-  table.putTotals({ ...totals });
+  table.putTotals(totals);
+  table.evict();
 }
 
 function applyChange(transaction: Transaction, change: Change): Outcome {

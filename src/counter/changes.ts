@@ -4,9 +4,10 @@ import { assert, assertNever } from "../base/index.ts";
 import { tryAdd } from "./add.ts";
 import { expiryTime, NEVER, releaseHold } from "./expiry.ts";
 import { changedTo, currentRevision, mismatch, nextRevision, unchanged } from "./results.ts";
-import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
+import type { CommandRefusal, Transaction } from "./transaction.ts";
 import type { Change, Changed, Delete, ExpectedRevision, ResolveHold, SetExpiry, SetValue } from "./types.ts";
 import { isInt64 } from "./validate.ts";
+import type { OpenCounter } from "./write-set.ts";
 
 /**
  * Applies a change, or returns why it is refused.

@@ -23,8 +23,11 @@ const HOLD = 6;
 const GENERATION = 7;
 const SETTING = 8;
 
-export function counterRowHash(row: CounterRow): Hash52 {
-  const { key, value, revision } = row;
+export function counterRowHash({ key, value, revision }: CounterRow): Hash52 {
+  return counterHash(key, value, revision);
+}
+
+export function counterHash(key: string, value: bigint, revision: number): Hash52 {
   const small = Number(value);
   // Hashing the value as a number is faster than hashing its digits, and is exact for safe integers.
   if (Number.isSafeInteger(small))

@@ -1,9 +1,11 @@
 /** The expiry of counters with a TTL, and of holds (temporary adds that are undone unless they are confirmed). */
 
 import { defined } from "../base/index.ts";
-import { type OpenCounter, ownerOf, type Transaction } from "./transaction.ts";
+import { ownerOf } from "./id-sets.ts";
+import type { Transaction } from "./transaction.ts";
 import type { Expiry, ExpiryRow } from "./types.ts";
 import { INT64_MAX, INT64_MIN } from "./validate.ts";
+import type { OpenCounter } from "./write-set.ts";
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 
@@ -19,7 +21,7 @@ export function expiryTime({ totals }: Transaction, expiry: Expiry): number {
 export function removeExpired(transaction: Transaction, budget: number): void {
   const { table, totals, writeSet } = transaction;
   if (totals.ends === 0 || totals.nextEnd > totals.time) return;
-  for (const row of table.expiriesUpTo(totals.time, budget)) {
+  for (const row of table.expiryRows.upTo(totals.time, budget)) {
     if (row.generation !== undefined) writeSet.removeEarlierIds(row);
     else if (row.hold === undefined) writeSet.at(row.key);
     else {

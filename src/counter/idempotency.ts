@@ -7,6 +7,7 @@ import { digestAdd, digestRemove, type Hash52 } from "../base/index.ts";
 import { outcomeRowHash, sessionResponse, sessionRowHash } from "./digest.ts";
 import { fingerprintOf } from "./fingerprint.ts";
 import { decodeOutcome, encodeOutcome, OutcomeMismatch } from "./outcome-codec.ts";
+import { sessionBytes } from "./session-responses.ts";
 import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
 import type {
   IdempotencyToken,
@@ -15,9 +16,9 @@ import type {
   Outcome,
   RememberedOutcome,
   SessionRow,
-  Table,
   Totals,
 } from "./types.ts";
+import type { WorkingSet } from "./working-set/working-set.ts";
 
 /**
  * Returns the outcome that is remembered for the idempotency key. If there is none, performs the operation and
@@ -48,7 +49,7 @@ export function performKeyed(
 
 /** The outcome that is remembered for this idempotency key. An expired outcome is removed instead of returned. */
 function remembered(transaction: Transaction, key: string): RememberedOutcome | undefined {
-  const row = transaction.table.outcome(key);
+  const row = transaction.table.outcomeRows.get(key);
   if (row === undefined || !isExpired(transaction, row)) return row;
   forget(transaction, row);
   return undefined;
@@ -60,7 +61,7 @@ function remembered(transaction: Transaction, key: string): RememberedOutcome | 
  */
 function hasRoom(transaction: Transaction): boolean {
   while (transaction.totals.rememberedKeys >= transaction.limits.capacity) {
-    const oldest = transaction.table.oldestOutcome();
+    const oldest = transaction.table.outcomeRows.oldest();
     if (oldest === undefined || transaction.now - oldest.at <= transaction.limits.floorMs) return false;
     forget(transaction, oldest);
   }
@@ -69,19 +70,25 @@ function hasRoom(transaction: Transaction): boolean {
 
 function remember(
   transaction: Transaction,
-  made: Pick<RememberedOutcome, "key" | "fingerprint" | "outcome">,
+  { key, fingerprint, outcome }: Pick<RememberedOutcome, "key" | "fingerprint" | "outcome">,
 ): void {
   const { table, totals } = transaction;
   totals.outcomeSerial++;
-  const row: RememberedOutcome = { ...made, at: transaction.now, serial: totals.outcomeSerial };
-  table.putOutcome(row);
+  const row: RememberedOutcome = {
+    key,
+    fingerprint,
+    outcome,
+    at: transaction.now,
+    serial: totals.outcomeSerial,
+  };
+  table.outcomeRows.add(row);
   totals.digest = digestAdd(totals.digest, outcomeRowHash(row));
   totals.rememberedKeys++;
 }
 
 function forget(transaction: Transaction, row: RememberedOutcome): void {
   const { table, totals } = transaction;
-  table.deleteOutcome(row);
+  table.outcomeRows.delete(row);
   totals.digest = digestRemove(totals.digest, outcomeRowHash(row));
   totals.rememberedKeys--;
 }
@@ -89,7 +96,7 @@ function forget(transaction: Transaction, row: RememberedOutcome): void {
 /** Removes at most `budget` expired outcomes, oldest first. */
 export function expireOutcomes(transaction: Transaction, budget: number): void {
   for (let left = budget; left > 0; left--) {
-    const oldest = transaction.table.oldestOutcome();
+    const oldest = transaction.table.outcomeRows.oldest();
     if (oldest === undefined || !isExpired(transaction, oldest)) return;
     forget(transaction, oldest);
   }
@@ -106,9 +113,9 @@ function isExpired(transaction: Transaction, row: RememberedOutcome): boolean {
  * The result is exact, because outcomes are removed oldest first. The table only drops below capacity when outcomes
  * expire, and by then all outcomes that were evicted early would have expired too.
  */
-export function effectiveWindow(table: Table, totals: Totals, limits: Limits): number {
+export function effectiveWindow(table: WorkingSet, totals: Totals, limits: Limits): number {
   if (totals.rememberedKeys < limits.capacity) return limits.windowMs;
-  const age = totals.logTime - (table.oldestOutcome()?.at ?? totals.logTime);
+  const age = totals.logTime - (table.outcomeRows.oldest()?.at ?? totals.logTime);
   return Math.min(limits.windowMs, Math.max(limits.floorMs, age));
 }
 
@@ -158,7 +165,7 @@ export function performInSession(
   const outcome = perform(transaction, operation);
   if (isRemembered(outcome)) {
     session.outcomes.set(token.seq, sessionResponse(fingerprint, encodeOutcome(outcome, operation)));
-    // Mark the session as changed again, because `openSession` may have flushed it while the operation ran.
+    // Mark the session as changed again, because `openSession` may have stored it while the operation ran.
     session.changed = true;
   }
   return outcome;
@@ -168,17 +175,10 @@ function isFull({ format, limits }: Transaction, session: OpenSessionRow): boole
   return format === 3 && sessionBytes(session) >= limits.sessionBytesMax;
 }
 
-/** The bytes of the responses that a session remembers. */
-export function sessionBytes({ outcomes }: Pick<SessionRow, "outcomes">): number {
-  let bytes = 0;
-  for (const { outcome } of outcomes.values()) bytes += outcome.length;
-  return bytes;
-}
-
 function liveSession(transaction: Transaction, id: number): OpenSessionRow | undefined {
   const open = transaction.sessions.get(id);
   if (open !== undefined) return open;
-  const stored = transaction.table.session(id);
+  const stored = transaction.table.sessionRows.get(id);
   if (stored === undefined) return undefined;
   if (isSessionExpired(transaction, stored)) {
     removeSession(transaction, stored);
@@ -223,8 +223,8 @@ export function openSession(transaction: Transaction): Outcome {
 /** Removes the least recently used session if it was not used for `floorMs`. */
 function evictSession(transaction: Transaction): boolean {
   // Write the sessions that this log entry has used first, or the table could pick one of them as the oldest.
-  flushSessions(transaction);
-  const oldest = transaction.table.oldestSession();
+  storeSessions(transaction);
+  const oldest = transaction.table.sessionRows.oldest();
   if (oldest === undefined || transaction.now - oldest.usedAt <= transaction.limits.floorMs) return false;
   removeSession(transaction, oldest);
   return true;
@@ -233,8 +233,8 @@ function evictSession(transaction: Transaction): boolean {
 /** Removes at most `budget` expired sessions. Must run before the items of an entry. */
 export function expireSessions(transaction: Transaction, budget: number): void {
   for (let left = budget; left > 0; left--) {
-    if (!isSessionExpired(transaction, { usedAt: transaction.table.sessionsUsedSince() })) return;
-    const oldest = transaction.table.oldestSession();
+    if (!isSessionExpired(transaction, { usedAt: transaction.table.sessionRows.usedSince })) return;
+    const oldest = transaction.table.sessionRows.oldest();
     if (oldest === undefined || !isSessionExpired(transaction, oldest)) return;
     removeSession(transaction, oldest);
   }
@@ -242,7 +242,7 @@ export function expireSessions(transaction: Transaction, budget: number): void {
 
 function removeSession(transaction: Transaction, row: SessionRow): void {
   const { table, totals } = transaction;
-  table.deleteSession(row.id);
+  table.sessionRows.delete(row);
   transaction.sessions.delete(row.id);
   totals.digest = digestRemove(totals.digest, sessionRowHash(row));
   totals.sessions--;
@@ -253,7 +253,7 @@ function isSessionExpired(transaction: Transaction, session: Pick<SessionRow, "u
 }
 
 /** Writes the changed sessions of the entry to the table. */
-export function flushSessions(transaction: Transaction): void {
+export function storeSessions(transaction: Transaction): void {
   const { table, totals } = transaction;
   for (const session of transaction.sessions.values()) {
     if (!session.changed) continue;
@@ -261,7 +261,7 @@ export function flushSessions(transaction: Transaction): void {
     // Copy the outcomes, because later commands of this entry may change the session again.
     const row: SessionRow = { id, usedAt, firstUnanswered, outcomes: new Map(session.outcomes) };
     if (stored !== undefined) totals.digest = digestRemove(totals.digest, sessionRowHash(stored));
-    table.putSession(row);
+    table.sessionRows.put(row);
     totals.digest = digestAdd(totals.digest, sessionRowHash(row));
     session.stored = row;
     session.changed = false;

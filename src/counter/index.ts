@@ -13,14 +13,14 @@
  * Callers must do the following:
  *   - Put commands into the log only through a `Combiner`, which rejects those that a node could not decode or apply.
  *   - Round `elapsed` down and carry the rest over to the next entry, so that nothing expires early.
- *   - Write the changes of applyPayload and the applied index in one transaction. If it throws, roll back and stop: the
+ *   - Write each flush and the applied index in one transaction. If applyPayload throws, stop without a flush: the
  *     same entry would fail again.
  *   - Put the whole table into snapshots.
  *   - Compare `Totals.digest` between nodes only at the same index.
  *
  * | file | contents |
  * |---|---|
- * | types.ts | commands, outcomes, rows, the `Table` that stores them, limits |
+ * | types.ts | commands, outcomes, rows, limits |
  * | validate.ts | checks of keys, `once` IDs, settings and idempotency keys |
  * | admission.ts | which commands may enter the log, and the cluster version that each needs |
  * | combiner.ts | combines equal adds to one key into a single log item, a run |
@@ -28,14 +28,15 @@
  * | wire.ts, wire-reader.ts, wire-writer.ts | MessagePack |
  * | bundle.ts | encodes the commands that arrive together, and joins them into a log entry |
  * | outcome-columns.ts | packs outcomes for other threads |
- * | apply.ts, transaction.ts | applies an entry; the state while it is applied |
+ * | apply.ts, transaction.ts, write-set.ts | applies an entry; the state while it is applied |
+ * | working-set/ | the rows in memory, and what to write back |
+ * | id-sets.ts, key-order.ts | names the sets of `once` IDs; sorts keys as SQLite does |
  * | add.ts, changes.ts, results.ts | what an add does; what the other changes do; their results |
  * | series.ts | the fast path for batches of adds without options |
  * | expiry.ts | TTLs and holds |
- * | idempotency.ts, fingerprint.ts | idempotency keys and client sessions |
+ * | idempotency.ts, fingerprint.ts, session-responses.ts | idempotency keys and client sessions |
  * | periods.ts | counters of an hour, a day or a month |
  * | settings.ts | cluster settings |
- * | counter-cache.ts | caches the counters that are in use |
  * | digest.ts | row hashes, and the digest that is their sum |
  *
  * The bytes of outcomes, the texts of remembered refusals, row hashes, fingerprints and limits are part of the
@@ -65,7 +66,6 @@ export {
   unpackOperation,
 } from "./codec.ts";
 export { type Combined, Combiner, outcomeOf, type RepeatedCommand, type Ticket } from "./combiner.ts";
-export { CounterCache } from "./counter-cache.ts";
 export {
   counterRowHash,
   expiryRowHash,
@@ -75,7 +75,8 @@ export {
   sessionRowHash,
   settingRowHash,
 } from "./digest.ts";
-export { sessionBytes } from "./idempotency.ts";
+export { NOTHING_LEFT } from "./id-sets.ts";
+export { compareKeys } from "./key-order.ts";
 export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
 export {
   countOutcomes,
@@ -92,6 +93,7 @@ export {
   perOf,
 } from "./periods.ts";
 export { eachResult } from "./series.ts";
+export { unpackResponses } from "./session-responses.ts";
 export {
   type Add,
   type Batch,
@@ -101,7 +103,6 @@ export {
   type CounterRow,
   type DecodedPayload,
   type Delete,
-  type DeletedIds,
   EMPTY_TOTALS,
   type ExpectedRevision,
   type Expiry,
@@ -127,7 +128,6 @@ export {
   type SetSetting,
   type SettingRow,
   type SetValue,
-  type Table,
   type Totals,
   type Watched,
 } from "./types.ts";
@@ -144,3 +144,6 @@ export {
   utf8Bytes,
 } from "./validate.ts";
 export { MalformedBytes } from "./wire.ts";
+export type { CounterChange } from "./working-set/change-history.ts";
+export { expiryMember, type Flush, GENERATION, type StoredRows } from "./working-set/stored-rows.ts";
+export { WorkingSet, type WorkingSetOptions } from "./working-set/working-set.ts";

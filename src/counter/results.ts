@@ -3,8 +3,9 @@
  * must be equal on all nodes, so do not reword them.
  */
 
-import type { CommandRefusal, OpenCounter, Transaction } from "./transaction.ts";
+import type { CommandRefusal, Transaction } from "./transaction.ts";
 import type { Changed, ExpectedRevision } from "./types.ts";
+import type { OpenCounter } from "./write-set.ts";
 
 /**
  * The revision for a change to `counter`. A command gives each counter at most one new revision.

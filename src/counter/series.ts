@@ -6,9 +6,10 @@
 import { assert, defined } from "../base/index.ts";
 import { isPlain } from "./add.ts";
 import { nextRevision } from "./results.ts";
-import type { OpenCounter, Transaction } from "./transaction.ts";
+import type { Transaction } from "./transaction.ts";
 import type { Add, Batch, Changed, Series, SeriesOutcome } from "./types.ts";
 import { isInt64 } from "./validate.ts";
+import type { OpenCounter } from "./write-set.ts";
 
 /**
  * Applies a batch of plain adds in one step, writing each counter once. This works if no counter can overflow, because

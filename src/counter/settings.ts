@@ -14,12 +14,12 @@ const SETTINGS_MAX = 1_000;
 
 export function applySetting({ table, totals }: Transaction, operation: SetSetting): Outcome {
   const { name, value, ifAbsent } = operation;
-  const before = table.setting(name);
+  const before = table.settingRows.get(name);
   if (ifAbsent === true && before !== undefined) {
     return refused({ code: "REVISION_MISMATCH", detail: "There is a setting of this name." });
   }
   const done: Outcome = { kind: "done", results: [], replayed: false };
-  if (before?.value === value) return done;
+  if (before === value) return done;
   if (value !== undefined) {
     const isFull = before === undefined && totals.settings >= SETTINGS_MAX;
     const problem = isFull
@@ -28,16 +28,14 @@ export function applySetting({ table, totals }: Transaction, operation: SetSetti
     if (problem !== undefined) return refused({ code: "SETTINGS_LIMIT", detail: problem });
   }
   if (before !== undefined) {
-    table.deleteSetting(name);
-    totals.digest = digestRemove(totals.digest, settingRowHash(before));
+    totals.digest = digestRemove(totals.digest, settingRowHash({ name, value: before }));
     totals.settings--;
   }
   if (value !== undefined) {
-    const row = { name, value };
-    table.putSetting(row);
-    totals.digest = digestAdd(totals.digest, settingRowHash(row));
+    totals.digest = digestAdd(totals.digest, settingRowHash({ name, value }));
     totals.settings++;
   }
+  table.settingRows.set(name, value);
   totals.settingsChanged++;
   return done;
 }

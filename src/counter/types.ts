@@ -454,76 +454,8 @@ export interface Totals {
   readonly settingsChanged: number;
 }
 
-export interface DeletedIds {
-  readonly ids: number;
-  readonly holds: number;
-  /** The sum of the hashes of the deleted rows, to subtract from the digest. */
-  readonly hash: Hash52;
-}
-
-/**
- * The rows of the state machine: SQLite in production, memory in the simulator. All writes for one entry are applied,
- * or none. `put` replaces the row with the same key or id. `delete` of an absent row does nothing. Rows are never
- * mutated.
- */
-export interface Table {
-  counter(key: string): CounterRow | undefined;
-  putCounter(row: CounterRow): void;
-  /**
-   * Deletes a counter. `revision` (that of the deletion) and `expired` are passed on to watchers. The counter may be
-   * missing from the table, because one log entry can both create and delete it.
-   */
-  deleteCounter(key: string, revision: number, expired: boolean): void;
-  /** @param set - the name of a counter's set of `once` IDs (see `idSetName`). */
-  hasId(set: string, id: string): boolean;
-  /** The ID must not be in the set yet. */
-  addId(set: string, id: string): void;
-  /** The ID must be in the set. */
-  deleteId(set: string, id: string): void;
-  /**
-   * Removes at most `limit` deduplication IDs from the sets whose names are in [`from`, `to`), along with any {@link
-   * Hold} of those IDs. The lowest IDs in byte order go first. The sets may contain millions of IDs.
-   */
-  deleteIds(from: string, to: string, limit: number): DeletedIds;
-  /** When a counter expires, ms since 1970; undefined if it has no expiry. */
-  expiry(key: string): number | undefined;
-  /** The expiry row of the {@link Hold} (a temporary add) with this ID; undefined if there is no such hold. */
-  hold(set: string, id: string): ExpiryRow | undefined;
-  /**
-   * The row that names the current set of a counter's `once` IDs. Undefined unless the counter was deleted with more
-   * IDs than one log entry may remove.
-   */
-  generation(key: string): ExpiryRow | undefined;
-  /** Replaces an existing row for the same counter, hold or generation. */
-  putExpiry(row: ExpiryRow): void;
-  deleteExpiry(row: ExpiryRow): void;
-  /** At most `limit` rows that are due by `time`, sorted by their time and then by `expiryRowHash`. */
-  expiriesUpTo(time: number, limit: number): readonly ExpiryRow[];
-  /** The earliest time of any expiry row; undefined if there are no such rows. */
-  firstExpiry(): number | undefined;
-  outcome(key: string): RememberedOutcome | undefined;
-  putOutcome(row: RememberedOutcome): void;
-  /** The remembered outcome with the lowest serial. */
-  oldestOutcome(): RememberedOutcome | undefined;
-  /** @param row - must be a row that this table returned. */
-  deleteOutcome(row: RememberedOutcome): void;
-  session(id: number): SessionRow | undefined;
-  putSession(row: SessionRow): void;
-  deleteSession(id: number): void;
-  /** The least recently used session. Ties go to the lowest id, so that all replicas agree. */
-  oldestSession(): SessionRow | undefined;
-  /**
-   * A lower bound for `usedAt` of all sessions, ms. The bound need not be exact, which makes this call cheaper than
-   * {@link oldestSession}.
-   */
-  sessionsUsedSince(): number;
-  setting(name: string): SettingRow | undefined;
-  putSetting(row: SettingRow): void;
-  deleteSetting(name: string): void;
-  /** Returns EMPTY_TOTALS until totals have been put. */
-  totals(): Totals;
-  putTotals(totals: Totals): void;
-}
+/** The totals while a log entry is being applied. */
+export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };
 
 /**
  * Limits of the state machine, mostly on what it remembers for retries. Times are in ms, on the clock of

@@ -39,6 +39,8 @@ export interface NodeOptions extends NodeInfo {
   /** Automatic removal never reduces the number of voters below this. The default is 3. */
   readonly wantedVoters?: number;
   readonly directory: string;
+  /** The memory for the state machine's working set; 128 MiB by default. */
+  readonly cacheBytes?: number;
   readonly listenPeer: { readonly host: string; readonly port: number };
   /** Address overrides: to reach a peer at the host:port in a key, this node dials the host:port in the value. */
   readonly detours?: ReadonlyMap<string, string>;
@@ -65,12 +67,16 @@ export interface NodeOptions extends NodeInfo {
 /** The disk and the network of a node, so that tests can wrap them. */
 export interface NodeParts {
   /** @param onFailure - is called if the disk fails while no store call is in progress. */
-  readonly openStore: (directory: DataDirectory, onFailure: (failure: Error) => void) => Promise<NodeStore>;
+  readonly openStore: (
+    directory: DataDirectory,
+    onFailure: (failure: Error) => void,
+    cacheBytes?: number,
+  ) => Promise<NodeStore>;
   /** Listens for peers and dials them. @throws {TransportError} (rejects) */
   readonly openTransport: (options: TransportOptions) => Promise<Transport>;
 }
 
 export const REAL_PARTS: NodeParts = {
-  openStore: (directory, onFailure) => directory.openStore({ onFailure }),
+  openStore: (directory, onFailure, cacheBytes) => directory.openStore({ onFailure, cacheBytes }),
   openTransport,
 };

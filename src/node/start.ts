@@ -184,7 +184,11 @@ class Start {
       this.#transport = await this.#listen(this.#knownPeers());
       await this.#form();
     }
-    const store = await this.#parts.openStore(this.#directory, (error) => this.#driver?.fail(error));
+    const store = await this.#parts.openStore(
+      this.#directory,
+      (error) => this.#driver?.fail(error),
+      this.#options.cacheBytes,
+    );
     this.#store = store;
     const reducer = this.#makeReducer(store);
     this.#reducer = reducer;

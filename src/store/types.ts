@@ -1,6 +1,6 @@
 /** The interface between the node and its store. `openStore` returns a `NodeStore`. */
 
-import type { CounterRow, ItemOutcome, PackedOutcomes, Totals } from "../counter/index.ts";
+import type { CounterChange, CounterRow, ItemOutcome, PackedOutcomes, Totals } from "../counter/index.ts";
 import type {
   Entry,
   HardState,
@@ -221,17 +221,6 @@ export interface GroupSum {
   readonly prefix: string;
   readonly sum: bigint;
   readonly counters: number;
-}
-
-/** The state of a counter after its latest change. */
-export interface CounterChange {
-  readonly key: string;
-  /** 0 if the counter was deleted. */
-  readonly value: bigint;
-  readonly revision: number;
-  readonly deleted: boolean;
-  /** Set if the counter was deleted because it expired. */
-  readonly expired?: true;
 }
 
 export interface QueryAnswers {

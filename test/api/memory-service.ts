@@ -38,7 +38,6 @@ import type {
 } from "../../src/service/index.ts";
 import { ClusterWatch, periodAt, withUpgradeGate } from "../../src/service/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
-import { ChangeHistory } from "../../src/store/state/change-history.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { answerMany } from "./memory-queries.ts";
 
@@ -58,26 +57,10 @@ export const OWN: MemberStatus = {
   catchUp: undefined,
 };
 
-/** Remembers changes, as state.db does. */
-class TableWithHistory extends MemoryTable {
-  history: ChangeHistory = new ChangeHistory(0);
-
-  override putCounter(row: CounterRow): void {
-    super.putCounter(row);
-    this.history.note({ ...row, deleted: false });
-  }
-
-  override deleteCounter(key: string, revision: number, expired: boolean): void {
-    super.deleteCounter(key);
-    const deletion = { key, value: 0n, revision, deleted: true };
-    this.history.note(expired ? { ...deletion, expired } : deletion);
-  }
-}
-
 export class MemoryService implements NodeService {
   readonly id: NodeId = ID;
   readonly version: string = "0.0.0";
-  #table = new TableWithHistory();
+  #table = new MemoryTable();
   #index = 0;
   /** The cluster's, ms since 1970. */
   time = 0;
@@ -179,7 +162,6 @@ export class MemoryService implements NodeService {
     this.onEntry?.(data);
     const payload = decodePayload(data);
     const outcomes = applyPayload(this.#table, payload, LIMITS);
-    this.#table.history.commit();
     return outcomes;
   }
 
@@ -197,7 +179,10 @@ export class MemoryService implements NodeService {
     }
     if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };
     if (query.kind === "changes") {
-      return this.#table.history.after(query.after, query.limit, this.#table.totals().revision);
+      return {
+        kind: "changes",
+        ...this.#table.history.after(query.after, query.limit, this.#table.totals().revision),
+      };
     }
     if (query.kind === "getMany") {
       const rows = query.keys.map((key) => this.#table.read(key));
@@ -210,7 +195,7 @@ export class MemoryService implements NodeService {
 
   /** Forgets all changes so far, like a node that was restarted or has received a snapshot. */
   forgetChanges(): void {
-    this.#table.history = new ChangeHistory(this.#table.totals().revision);
+    this.#table = this.#table.clone();
   }
 
   /** A counter read directly from the state machine. */

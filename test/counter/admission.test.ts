@@ -115,8 +115,8 @@ describe("two different requests with the same fingerprint", () => {
     apply(other, second, { once: keyed("k") });
     const [row, colliding] = [table.outcome("k"), other.outcome("k")];
     if (row === undefined || colliding === undefined) return expect.fail("both outcomes are remembered");
-    table.deleteOutcome(row);
-    table.putOutcome({ ...row, fingerprint: colliding.fingerprint });
+    table.outcomeRows.delete(row);
+    table.outcomeRows.add({ ...row, serial: row.serial + 1, fingerprint: colliding.fingerprint });
     expect(apply(table, second, { once: keyed("k") })).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
   });
 });

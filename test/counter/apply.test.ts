@@ -1,12 +1,5 @@
 import { describe, expect, it } from "vitest";
-import {
-  applyPayload,
-  type CounterRow,
-  type Item,
-  type Operation,
-  outcomeOf,
-  type SessionRow,
-} from "../../src/counter/index.ts";
+import { applyPayload, type Item, type Operation, outcomeOf } from "../../src/counter/index.ts";
 import { add, apply, batch, item, OPEN, place, remove, SMALL, set, ticketOf, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -14,24 +7,26 @@ import { MemoryTable } from "./memory-table.ts";
 class CountingTable extends MemoryTable {
   readonly calls: string[] = [];
 
-  override counter(key: string): CounterRow | undefined {
-    this.calls.push(`read ${key}`);
-    return super.counter(key);
-  }
-
-  override putCounter(row: CounterRow): void {
-    this.calls.push(`put ${row.key}=${row.value}`);
-    super.putCounter(row);
-  }
-
-  override deleteCounter(key: string): void {
-    this.calls.push(`delete ${key}`);
-    super.deleteCounter(key);
-  }
-
-  override putSession(row: SessionRow): void {
-    this.calls.push(`session ${row.id}`);
-    super.putSession(row);
+  constructor() {
+    super();
+    const { counterRows: rows, sessionRows } = this;
+    const [put, remove, putSession] = [
+      rows.put.bind(rows),
+      rows.delete.bind(rows),
+      sessionRows.put.bind(sessionRows),
+    ];
+    rows.put = (slot, value, ...rest) => {
+      this.calls.push(`put ${rows.key(slot)}=${value}`);
+      return put(slot, value, ...rest);
+    };
+    rows.delete = (slot, revision) => {
+      this.calls.push(`delete ${rows.key(slot)}`);
+      remove(slot, revision);
+    };
+    sessionRows.put = (row) => {
+      this.calls.push(`session ${row.id}`);
+      putSession(row);
+    };
   }
 }
 
@@ -42,9 +37,9 @@ function calls(table: CountingTable, items: Item[]): string[] {
 }
 
 describe("an entry", () => {
-  it("reads each counter once and writes it once, however many commands change it", () => {
+  it("writes each counter once, however many commands change it", () => {
     const items = [item(add("a")), item(set("b", 5n)), item(add("a", 2n)), item(batch(add("b"), add("a")))];
-    expect(calls(new CountingTable(), items)).toEqual(["read a", "read b", "put a=4", "put b=6"]);
+    expect(calls(new CountingTable(), items)).toEqual(["put a=4", "put b=6"]);
   });
 
   it("writes no counter that it leaves as it was", () => {
@@ -52,15 +47,12 @@ describe("an entry", () => {
     apply(table, set("a", 5n));
     const refused = batch(add("a"), remove("a"), set("b", 1n), set("a", 1n, 99));
     const items = [item(add("a", 0n)), item(set("a", 5n)), item(add("a", 1n, { max: 5n })), item(refused)];
-    expect(calls(table, items)).toEqual(["read a", "read b"]);
+    expect(calls(table, items)).toEqual([]);
   });
 
   it("leaves nothing of a counter that comes and goes within it but its revisions, and says that it went", () => {
     const table = new CountingTable();
-    expect(calls(table, [item(add("a", 1n, { once: "m" })), item(remove("a"))])).toEqual([
-      "read a",
-      "delete a",
-    ]);
+    expect(calls(table, [item(add("a", 1n, { once: "m" })), item(remove("a"))])).toEqual(["delete a"]);
     expect(table.totals()).toMatchObject({ revision: 2, counters: 0, digest: 0 });
     expect(table.hasId("a", "m")).toBe(false);
   });
@@ -69,7 +61,7 @@ describe("an entry", () => {
     const table = new CountingTable();
     apply(table, OPEN);
     const items = [1, 2, 3].map((seq) => item(add("a"), place(1, seq, 1)));
-    expect(calls(table, items)).toEqual(["read a", "put a=3", "session 1"]);
+    expect(calls(table, items)).toEqual(["put a=3", "session 1"]);
   });
 
   it("replaces a counter and its members that are deleted and made anew", () => {

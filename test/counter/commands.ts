@@ -26,8 +26,8 @@ import {
   type SetExpiry,
   type SetSetting,
   type SetValue,
-  type Table,
   type Ticket,
+  type WorkingSet,
 } from "../../src/counter/index.ts";
 import type { MemoryTable } from "./memory-table.ts";
 
@@ -115,7 +115,7 @@ export function told<O extends Outcome>(outcome: O): O {
 
 /** Applies one command in an entry of its own. */
 export function apply(
-  table: Table,
+  table: WorkingSet,
   operation: Operation,
   rest: { readonly once?: IdempotencyToken; readonly elapsed?: number; readonly limits?: Limits } = {},
 ): Outcome {
@@ -123,7 +123,7 @@ export function apply(
   return outcomeOf(applyPayload(table, payload, rest.limits ?? SMALL), ticketOf(operation));
 }
 
-export function pass(table: Table, elapsed: number, limits: Limits = SMALL): ItemOutcome[] {
+export function pass(table: WorkingSet, elapsed: number, limits: Limits = SMALL): ItemOutcome[] {
   return applyPayload(table, { elapsed, items: [] }, limits);
 }
 

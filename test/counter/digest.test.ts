@@ -16,7 +16,8 @@ import {
   settingRowHash,
 } from "../../src/counter/index.ts";
 import { add, apply, keyed, OPEN, place, remove, setting } from "./commands.ts";
-import { digestOfRows, MemoryTable } from "./memory-table.ts";
+import { digestOfRows } from "./memory-disk.ts";
+import { MemoryTable } from "./memory-table.ts";
 
 const COUNTER: CounterRow = { key: "a", value: 5n, revision: 3 };
 const OUTCOME: RememberedOutcome = {

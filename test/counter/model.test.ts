@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { idSetName } from "../../src/counter/id-sets.ts";
 import {
   applyPayload,
   decodePayload,
@@ -7,7 +8,6 @@ import {
   type Limits,
   type Payload,
 } from "../../src/counter/index.ts";
-import { idSetName } from "../../src/counter/transaction.ts";
 import { cases } from "../support/cases.ts";
 import { anyHistory, SMALL, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";

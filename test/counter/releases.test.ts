@@ -15,7 +15,7 @@ const LIMITS = { ...SMALL, membersRemoved: SMALL.idsRemoved };
 const SEED = 20_261_225;
 
 /** The remembered form of each command's outcome. The digest covers the effects of runs and series. */
-function outcomeBytes(program: typeof current, table: current.Table, entry: Uint8Array): unknown[] {
+function outcomeBytes(program: typeof current, table: current.WorkingSet, entry: Uint8Array): unknown[] {
   const payload = program.decodePayload(entry);
   return program.applyPayload(table, payload, LIMITS).map((outcome, at) => {
     const item = payload.items[at];

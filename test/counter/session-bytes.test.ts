@@ -8,8 +8,9 @@ import {
   type Operation,
   type Outcome,
   outcomeOf,
-  sessionBytes,
+  WorkingSet,
 } from "../../src/counter/index.ts";
+import { sessionBytes } from "../../src/counter/session-responses.ts";
 import { add, batch, item, OPEN, periodsAt, place, set, ticketOf } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -83,7 +84,9 @@ describe("the responses that a session remembers", () => {
         return Reflect.get(bytes, property);
       },
     });
-    table.putSession({ ...session, outcomes: new Map([[1, { ...response, outcome }]]) });
+    table.sessionRows.put({ ...session, outcomes: new Map([[1, { ...response, outcome }]]) });
+    // A flush has to read the responses, so apply the entry without one.
+    table.putTotals = WorkingSet.prototype.putTotals;
     expect(run(add("a"), place(1, 2, 1)).kind).toBe("done");
     expect(bytesRead).toBe(0);
   });

@@ -201,7 +201,7 @@ describe("too many sessions", () => {
   it("make room by the lowest id of several that were used at the same time", () => {
     const items = [item(add("a"), place(2, 1)), item(add("a"), place(1, 1))];
     applyPayload(table, { elapsed: 1, items }, SMALL);
-    expect(table.oldestSession()?.id).toBe(1);
+    expect(table.sessionRows.oldest()?.id).toBe(1);
     apply(table, OPEN, { elapsed: 21 });
     expect([table.session(1), table.session(2)?.id]).toEqual([undefined, 2]);
   });

@@ -4,9 +4,9 @@
  */
 
 import { countOutcomes } from "../../src/counter/index.ts";
+import { CounterRows } from "../../src/counter/working-set/counter-rows.ts";
 import { Telemetry } from "../../src/node/index.ts";
-import { RowWriter } from "../../src/store/state/changed-rows.ts";
-import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
+import { RowWriter } from "../../src/store/state/row-writer.ts";
 
 function check(value: bigint): void {
   if (value === 666n) throw new TypeError("an injected bug");
@@ -14,10 +14,11 @@ function check(value: bigint): void {
 
 const part = process.env["BUG_IN"];
 if (part === "apply") {
-  const { putCounter } = SqliteTable.prototype;
-  SqliteTable.prototype.putCounter = function withBug(row) {
-    putCounter.call(this, row);
-    check(row.value);
+  const { put } = CounterRows.prototype;
+  CounterRows.prototype.put = function withBug(slot, value, ...rest) {
+    const hash = put.call(this, slot, value, ...rest);
+    check(value);
+    return hash;
   };
 } else if (part === "commit") {
   const { write } = RowWriter.prototype;

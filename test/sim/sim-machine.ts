@@ -11,7 +11,7 @@ import {
   type Limits,
   type PackedOutcomes,
   packOutcomes,
-  type Table,
+  type WorkingSet,
 } from "../../src/counter/index.ts";
 import type { NodeEvent } from "../../src/node/index.ts";
 import type { Entry, SnapshotMeta } from "../../src/raft/index.ts";
@@ -128,7 +128,7 @@ export class SimMachine {
     this.#done({ index: position.index, outcomes, digests, totals: table.totals() });
   }
 
-  #applyEntry(rows: Table, entry: Entry): ItemOutcome[] | undefined {
+  #applyEntry(rows: WorkingSet, entry: Entry): ItemOutcome[] | undefined {
     const { limits, applied } = this.#options;
     const isCommand = entry.kind === "command";
     const outcomes = isCommand ? applyPayload(rows, decodePayload(entry.data), limits) : undefined;

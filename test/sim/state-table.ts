@@ -3,19 +3,20 @@
  */
 
 import Sqlite, { type Database } from "better-sqlite3";
-import type { CounterRow, Table, Totals } from "../../src/counter/index.ts";
+import { type CounterRow, type Totals, WorkingSet } from "../../src/counter/index.ts";
 import type { SnapshotMeta } from "../../src/raft/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
+import { RowWriter } from "../../src/store/state/row-writer.ts";
 import { isScanQuery, type RowSource, runScan } from "../../src/store/state/scan.ts";
 import { createState, MetaWriter, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
+import { StoredState } from "../../src/store/state/stored-state.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { memorySource } from "../store/memory-source.ts";
 
 export interface StateTable {
   totals(): Totals;
   /** Runs `work` in one transaction. It changes the table and returns the new position. */
-  transact(work: (table: Table) => SnapshotMeta): void;
+  transact(work: (table: WorkingSet) => SnapshotMeta): void;
   answer(query: Query): QueryAnswer;
   /** An independent copy. */
   clone(): StateTable;
@@ -36,7 +37,7 @@ export class MemoryState implements StateTable {
     return this.#table.totals();
   }
 
-  transact(work: (table: Table) => SnapshotMeta): void {
+  transact(work: (table: WorkingSet) => SnapshotMeta): void {
     work(this.#table);
   }
 
@@ -74,7 +75,9 @@ function answerMany(keys: readonly string[], look: (key: string) => CounterRow |
 
 interface Opened {
   readonly database: Database;
-  readonly table: SqliteTable;
+  readonly stored: StoredState;
+  readonly table: WorkingSet;
+  readonly rows: RowWriter;
   readonly meta: MetaWriter;
 }
 
@@ -106,23 +109,21 @@ export class SqliteState implements StateTable {
     return this.#opened?.table.totals() ?? this.#totals;
   }
 
-  transact(work: (table: Table) => SnapshotMeta): void {
-    const { database, table, meta } = this.#open();
-    database
-      .transaction(() => {
-        const position = work(table);
-        table.flush();
-        meta.write({ clusterId: this.#clusterId, position, totals: table.totals() });
-      })
-      .immediate();
+  transact(work: (table: WorkingSet) => SnapshotMeta): void {
+    const { stored, table, rows, meta } = this.#open();
+    const position = work(table);
+    rows.write(table.beginFlush());
+    meta.write({ clusterId: this.#clusterId, position, totals: table.totals() });
+    stored.committed(table.totals());
+    table.endFlush();
   }
 
   answer(query: Query): QueryAnswer {
     const { table } = this.#open();
     if (query.kind === "get") return { kind: "get", row: table.read(query.key) };
     if (query.kind === "changes")
-      return table.changes.after(query.after, query.limit, table.totals().revision);
-    if (query.kind === "settings") return { kind: "settings", settings: table.settings() };
+      return { kind: "changes", ...table.history.after(query.after, query.limit, table.totals().revision) };
+    if (query.kind === "settings") return { kind: "settings", settings: table.settingRows.all() };
     if (isScanQuery(query)) {
       const source: RowSource = {
         row: (key) => table.read(key),
@@ -156,7 +157,9 @@ export class SqliteState implements StateTable {
     const database = new Sqlite(this.#bytes);
     const { totals } = readMeta(database, this.#clusterId);
     verifyRows(database, totals);
-    this.#opened = { database, table: new SqliteTable(database, totals), meta: new MetaWriter(database) };
+    const stored = new StoredState(database, totals);
+    const table = new WorkingSet(stored, totals, { bytesMax: 1_024, seed: 1 });
+    this.#opened = { database, stored, table, rows: new RowWriter(database), meta: new MetaWriter(database) };
     return this.#opened;
   }
 }

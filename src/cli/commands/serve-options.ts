@@ -160,6 +160,15 @@ export const SERVE_OPTIONS = {
     help: "Minimum number of voters that --autoremove-after leaves, 1 to 9.",
     read: wholeNumber(1, 9),
   }),
+  cacheMb: defaulted("cache-mb", 128, {
+    env: "RAFTALLY_CACHE_MB",
+    placeholder: "MIB",
+    fallbackLabel: "128",
+    help:
+      "How many MiB of memory a node may use for cached counters and for changes that are not in SQLite yet. " +
+      "A counter takes about 100 bytes plus its key. Other counters are read from disk when they are needed.",
+    read: wholeNumber(1, 2_048),
+  }),
   catchUpLogMb: defaulted("catch-up-log-mb", 1_024, {
     env: "RAFTALLY_CATCH_UP_LOG_MB",
     placeholder: "MIB",

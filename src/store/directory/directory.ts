@@ -26,6 +26,13 @@ import {
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { openStore } from "./open.ts";
 
+interface StoreOptions {
+  /** Called once when the store fails, even if no call is waiting. */
+  readonly onFailure: (failure: Error) => void;
+  /** The memory for the state machine's working set; 128 MiB by default. */
+  readonly cacheBytes?: number | undefined;
+}
+
 interface OpenDirectoryOptions {
   readonly directory: string;
   readonly clusterId: string;
@@ -53,7 +60,7 @@ export interface DataDirectory {
    * Opens the store. On a cluster's first start this also forms the cluster, so `pinMember` must have been called for
    * every member. The store releases the directory's lock when it closes.
    */
-  openStore(options: { readonly onFailure: (failure: Error) => void }): Promise<NodeStore>;
+  openStore(options: StoreOptions): Promise<NodeStore>;
   /** Releases the directory's lock. Call this if no store was opened. Idempotent. */
   close(): void;
 }
@@ -166,7 +173,7 @@ class LockedDirectory implements DataDirectory {
     await this.#file.pinMember(id, incarnation);
   }
 
-  async openStore(options: { readonly onFailure: (failure: Error) => void }): Promise<NodeStore> {
+  async openStore(options: StoreOptions): Promise<NodeStore> {
     const identity = await this.#file.form();
     return await openStore({ directory: this.#directory, identity, lock: this.#lock, ...options });
   }

@@ -54,6 +54,8 @@ interface OpenStoreOptions {
   readonly lock?: DirectoryLock;
   /** Called once when the store fails, even if no call is waiting. The process must exit. */
   readonly onFailure?: (failure: Error) => void;
+  /** The memory for the state machine's working set; 128 MiB by default. */
+  readonly cacheBytes?: number | undefined;
   /** The segment size in bytes at which the log starts a new segment file; 8 MiB by default. */
   readonly segmentBytes?: number;
   /** The file system used for the log and the snapshot folder. Tests pass their own. */
@@ -150,6 +152,7 @@ class OpenStore implements NodeStore {
         path: join(directory, "state.db"),
         clusterId,
         initial,
+        cacheBytes: options.cacheBytes,
         onFailure,
       });
       opened.push(state);

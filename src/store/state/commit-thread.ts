@@ -1,9 +1,4 @@
-/**
- * The apply thread's handle on the commit thread. The commit thread is started by the first request.
- *
- * Only one of the two threads may write to state.db at a time. Before the apply thread writes, it waits until the
- * commit thread is idle. Otherwise the new writes could overtake rows that were handed over earlier.
- */
+/** The apply thread's handle on the commit thread, which is started by the first request. */
 
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import { startThread } from "../worker.ts";
@@ -11,11 +6,8 @@ import type { Commit } from "./committer.ts";
 
 export type CommitRequest =
   | { readonly kind: "commit"; readonly commit: Commit }
-  /**
-   * Checkpoints SQLite's WAL if it is too large. `isDeferred` means that the last checkpoint was blocked by a reader,
-   * which has now finished.
-   */
-  | { readonly kind: "checkpoint"; readonly isDeferred: boolean }
+  /** Checkpoints SQLite's WAL if it is too large, even if a reader blocked the previous attempt. */
+  | { readonly kind: "checkpoint" }
   /** Closes state.db until the next request. */
   | { readonly kind: "release" }
   | { readonly kind: "stop" };

@@ -37,7 +37,7 @@ function handle(request: CommitRequest): void {
   opened ??= open();
   const { committer } = opened;
   if (request.kind === "commit") committer.commit(request.commit);
-  committer.checkpointIfDue(request.kind === "checkpoint" && request.isDeferred);
+  committer.checkpointIfDue(request.kind === "checkpoint");
 }
 
 function replyTo(request: CommitRequest): CommitReply {

@@ -1,20 +1,15 @@
-/**
- * Commits applied changes to state.db and limits the size of SQLite's WAL. The apply thread and the commit thread each
- * have their own `Committer`.
- */
+/** Commits applied changes to state.db and limits the size of SQLite's WAL. */
 
 import { statSync } from "node:fs";
 import type { Database } from "better-sqlite3";
+import type { Flush } from "../../counter/index.ts";
 import type { StateDigest } from "../types.ts";
-import { type PackedRows, RowWriter } from "./changed-rows.ts";
+import { RowWriter } from "./row-writer.ts";
 import { BUSY_MS, MetaWriter, type StateMeta } from "./sqlite-schema.ts";
 
-/**
- * The changes since the last commit. Expiries, settings and `once` IDs (which deduplicate increments) are not included,
- * because they are written to SQLite immediately.
- */
+/** The changes since the last commit. */
 export interface Commit {
-  readonly rows: PackedRows;
+  readonly rows: Flush;
   readonly meta: StateMeta;
   readonly digests: readonly StateDigest[];
 }
@@ -52,9 +47,9 @@ export class Committer {
     this.#checkpointAt = walBytesMax;
   }
 
-  /** Commits the changes atomically, together with any writes in the open transaction. */
+  /** Commits the changes atomically. */
   commit({ rows, meta, digests }: Commit): void {
-    if (!this.#database.inTransaction) this.#database.exec("BEGIN IMMEDIATE");
+    this.#database.exec("BEGIN IMMEDIATE");
     this.#rows.write(rows);
     for (const digest of digests) this.#meta.writeDigest(digest);
     this.#meta.write(meta);

@@ -5,7 +5,7 @@
  */
 
 import { assert, assertNever, compileGlob, type Glob } from "../../base/index.ts";
-import type { CounterRow } from "../../counter/index.ts";
+import { type CounterRow, compareKeys } from "../../counter/index.ts";
 import type { GroupSum, Query, QueryAnswer, ScanQuery } from "../types.ts";
 
 /** Where a scan finds its rows. */
@@ -312,23 +312,4 @@ export function upperBound(prefix: string): Buffer | undefined {
     return bytes.subarray(0, length);
   }
   return undefined;
-}
-
-/** Orders keys by their UTF-8 bytes. */
-export function compareKeys(a: string, b: string): number {
-  const length = Math.min(a.length, b.length);
-  for (let at = 0; at < length; at++) {
-    const [one, other] = [a.charCodeAt(at), b.charCodeAt(at)];
-    if (one !== other) return utf8Rank(one) - utf8Rank(other);
-  }
-  return a.length - b.length;
-}
-
-/**
- * Maps a UTF-16 code unit to its rank in UTF-8 order. Surrogates (characters above U+FFFF) sort
- * before U+E000 in UTF-16, but last in UTF-8.
- */
-function utf8Rank(unit: number): number {
-  if (unit < 0xd800) return unit;
-  return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;
 }

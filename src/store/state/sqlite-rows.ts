@@ -10,27 +10,20 @@ import {
   counterRowHash,
   type ExpiryRow,
   expiryRowHash,
+  GENERATION,
   idRowHash,
   outcomeRowHash,
   type RememberedOutcome,
-  type SessionResponse,
   type SessionRow,
   type SettingRow,
-  sessionResponse,
   sessionRowHash,
   settingRowHash,
+  unpackResponses,
 } from "../../counter/index.ts";
 import { type CorruptionError, stateDamage } from "../errors.ts";
 
 /** The column values of one row, in the order in which they were selected. In a damaged file they can have any type. */
 export type Columns = readonly unknown[];
-
-/**
- * A reserved value for the `member` column of the expiry table `ends`. A row with this value is not an expiry. It
- * stores a counter's generation, which identifies the counter's current set of `once` IDs (the IDs that deduplicate
- * increments).
- */
-export const GENERATION = "\u0001";
 
 /** Decodes the rows of one database file. Every decoding method throws {@link CorruptionError} for a damaged row. */
 export class RowReader {
@@ -70,16 +63,14 @@ export class RowReader {
   }
 
   /**
-   * Verifies a row that stores one of a counter's `once` IDs (the IDs that deduplicate increments). Returns the row's
-   * hash, since the row has no other data.
+   * Decodes one of a counter's `once` IDs (the IDs that deduplicate increments).
    * @param columns - key, member, hash.
    */
-  id(columns: Columns): Hash52 {
-    const [key, id, hash] = columns;
-    if (typeof key !== "string" || typeof id !== "string") throw this.#damage("members", key);
-    const own = idRowHash(key, id);
-    this.#check("members", key, hash, own);
-    return own;
+  id(columns: Columns): { readonly set: string; readonly id: string } {
+    const [set, id, hash] = columns;
+    if (typeof set !== "string" || typeof id !== "string") throw this.#damage("members", set);
+    this.#check("members", set, hash, idRowHash(set, id));
+    return { set, id };
   }
 
   /** @param columns - serial, key, fingerprint, at, outcome, hash. */
@@ -100,7 +91,7 @@ export class RowReader {
   /** @param columns - id, used_at, first_unanswered, outcomes, hash. */
   session(columns: Columns): SessionRow {
     const [id, usedAt, firstUnanswered, packed, hash] = columns;
-    const outcomes = packed instanceof Uint8Array ? unpackSessionOutcomes(packed) : undefined;
+    const outcomes = packed instanceof Uint8Array ? unpackResponses(packed) : undefined;
     if (outcomes === undefined) throw this.#damage("sessions", id);
     const row: SessionRow = {
       id: this.#integer("sessions", id, id),
@@ -146,54 +137,6 @@ export class RowReader {
   }
 }
 
-/**
- * The size of the header before each outcome stored in a session: sequence number (8 bytes), fingerprint (8) and length
- * (4).
- */
-const OUTCOME_HEAD_BYTES = 20;
-
-/**
- * Encodes a session's outcomes for storage. Each outcome is a header followed by its bytes, and the outcomes are in no
- * particular order.
- */
-export function packSessionOutcomes(row: SessionRow): Uint8Array {
-  let length = 0;
-  for (const { outcome } of row.outcomes.values()) length += OUTCOME_HEAD_BYTES + outcome.length;
-  const bytes = new Uint8Array(length);
-  const view = new DataView(bytes.buffer);
-  let at = 0;
-  for (const [seq, { fingerprint, outcome }] of row.outcomes) {
-    // `seq` and `fingerprint` are integers below 2^53, so a double holds them exactly.
-    view.setFloat64(at, seq);
-    view.setFloat64(at + 8, fingerprint);
-    view.setUint32(at + 16, outcome.length);
-    bytes.set(outcome, at + OUTCOME_HEAD_BYTES);
-    at += OUTCOME_HEAD_BYTES + outcome.length;
-  }
-  return bytes;
-}
-
-/** The inverse of {@link packSessionOutcomes}. Returns undefined if the bytes are malformed. */
-function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | undefined {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const outcomes = new Map<number, SessionResponse>();
-  let at = 0;
-  while (at < bytes.length) {
-    if (bytes.length - at < OUTCOME_HEAD_BYTES) return undefined;
-    const from = at + OUTCOME_HEAD_BYTES;
-    const to = from + view.getUint32(at + 16);
-    if (to > bytes.length) return undefined;
-    const seq = view.getFloat64(at);
-    const fingerprint = view.getFloat64(at + 8);
-    // Check for fractions here, because the row's hash ignores them and would not reveal such damage.
-    if (!Number.isSafeInteger(seq) || !Number.isSafeInteger(fingerprint)) return undefined;
-    // Copy the bytes, so that keeping one outcome does not keep the whole buffer alive.
-    outcomes.set(seq, sessionResponse(fingerprint, new Uint8Array(bytes.subarray(from, to))));
-    at = to;
-  }
-  return outcomes;
-}
-
 /*
  * Paged reads of `counters` and `outcomes`, the two tables that can hold a million rows. Reading row by row through the
  * SQLite binding takes twice as long, and four times as long for rows with blobs, because each blob becomes a buffer.
@@ -203,7 +146,7 @@ function unpackSessionOutcomes(bytes: Uint8Array): SessionRow["outcomes"] | unde
  * The number of rows read per query, chosen so that one query takes at most about 12 MiB of memory. The largest row is
  * the stored outcome of a full batch of operations, which takes about 20 KiB, plus 40 KiB while it is hex-encoded.
  */
-const PAGE_ROWS = 200;
+export const PAGE_ROWS = 200;
 
 /**
  * Yields the columns for `RowReader.counter`, in key order.
@@ -220,14 +163,19 @@ export function counterRows(database: Database, expected: number): Iterable<Colu
  * @param expected - the expected number of rows, as in {@link counterRows}.
  */
 export function outcomeRows(database: Database, expected: number): Iterable<Columns> {
-  // Select NULL unless `outcome` is a blob, so that the row is reported as damaged. hex() alone would hide that a blob
-  // has turned into text, because it returns the same digits for both.
-  const digits = "iif(typeof(outcome) = 'blob', hex(outcome), NULL)";
-  const select = `SELECT serial, key, fingerprint, at, ${digits}, hash FROM outcomes`;
-  return paged(database, { select, by: "serial", asBigints: false, most: expected + 1 }, withBytes);
+  const table = { select: SELECT_OUTCOMES, by: "serial", asBigints: false, most: expected + 1 };
+  return paged(database, table, withBytes);
 }
 
-function withBytes([serial, key, fingerprint, at, digits, hash]: Columns): Columns {
+/**
+ * Selects the columns for {@link withBytes}. The digits are NULL unless `outcome` is a blob, so that the row is reported
+ * as damaged. hex() alone would hide that a blob has turned into text, because it returns the same digits for both.
+ */
+export const SELECT_OUTCOMES =
+  "SELECT serial, key, fingerprint, at, iif(typeof(outcome) = 'blob', hex(outcome), NULL), hash FROM outcomes";
+
+/** Converts a row of {@link SELECT_OUTCOMES} to the columns for `RowReader.outcome`. */
+export function withBytes([serial, key, fingerprint, at, digits, hash]: Columns): Columns {
   const outcome = typeof digits === "string" ? Buffer.from(digits, "hex") : null;
   return [serial, key, fingerprint, at, outcome, hash];
 }

@@ -1,8 +1,9 @@
 /** A node's state machine, stored in SQLite (state.db). This code runs in the apply thread (state-worker.ts). */
 
+import { randomInt } from "node:crypto";
 import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Database, Statement } from "better-sqlite3";
+import type { Database } from "better-sqlite3";
 import { assert, crc32c, defined } from "../../base/index.ts";
 import {
   applyPayload,
@@ -12,6 +13,7 @@ import {
   LIMITS,
   MalformedBytes,
   type Totals,
+  WorkingSet,
 } from "../../counter/index.ts";
 import { chainHash, type Entry, type Index, type SnapshotMeta } from "../../raft/index.ts";
 import { syncNow } from "../disk.ts";
@@ -33,14 +35,16 @@ import {
   readMeta,
   verifyRows,
 } from "./sqlite-schema.ts";
-import { SqliteTable } from "./sqlite-table.ts";
 import type { StateWorkerOptions } from "./state-protocol.ts";
+import { StoredState } from "./stored-state.ts";
 
 /**
  * A state.db up to this size is fully verified when it is opened. Verifying 200,000 counters takes a fraction of a
  * second.
  */
 const VERIFY_BYTES_MAX = 8_388_608;
+/** The default memory for the working set: about 1.2 million counters with short keys. */
+const CACHE_BYTES = 134_217_728;
 
 /**
  * An open state.db. If any method throws, the object must not be used again, and uncommitted
@@ -48,16 +52,12 @@ const VERIFY_BYTES_MAX = 8_388_608;
  */
 export class StateDatabase {
   readonly #options: StateWorkerOptions;
-  /** The thread that commits large batches. If undefined, all commits run in this thread. */
+  /** The thread that writes to state.db. Undefined in offline tools, which write in this thread. */
   readonly #thread: CommitThread | undefined;
   #opened: Opened;
   #position: SnapshotMeta;
   /** The state digests (checksums of the whole state, which nodes compare) that have not been written to SQLite yet. */
   #digests: StateDigest[] = [];
-  /** Whether a write transaction is open. */
-  #isWriting = false;
-  /** Whether a read transaction is open. The transaction ends when the current apply or query finishes. */
-  #isReading = false;
   #committed: Index;
   /** The changes of all entries up to this index are committed to state.db, or their commit is in progress. */
   #flushStarted: Index;
@@ -98,21 +98,27 @@ export class StateDatabase {
     const outcomes: (readonly ItemOutcome[])[] = [];
     const digests: StateDigest[] = [];
     for (const entry of entries) {
+      if (this.#opened.table.isFull) this.#makeRoom();
       const made = this.#applyEntry(entry, entry.index === skip);
       if (wantOutcomes && made !== undefined) outcomes.push(made);
       if (entry.index % DIGEST_INTERVAL === 0) {
-        digests.push({ index: entry.index, digest: this.totals().digest });
+        const digest = { index: entry.index, digest: this.totals().digest };
+        digests.push(digest);
+        this.#digests.push(digest);
       }
     }
-    this.#opened.table.publishChanges();
-    this.#endReading();
-    this.#digests.push(...digests);
+    this.#opened.stored.endReading();
     return { index: this.#position.index, outcomes, digests, totals: this.totals() };
   }
 
-  /** The number of uncommitted rows. */
-  get unwritten(): number {
-    return this.#opened.table.unwritten;
+  /** The number of rows that the next commit would write. */
+  get dirtyRows(): number {
+    return this.#opened.table.dirtyRows;
+  }
+
+  /** Whether uncommitted rows take so much memory that a commit should begin as soon as possible. */
+  get needsCommit(): boolean {
+    return this.#opened.table.needsFlush;
   }
 
   /** The index of the last entry committed to state.db. */
@@ -120,38 +126,38 @@ export class StateDatabase {
     return this.#committed;
   }
 
-  /**
-   * Whether this thread has written to SQLite in a transaction that is still open. If so, the next commit cannot be
-   * handed to the commit thread.
-   */
-  get hasOpenWrite(): boolean {
-    return this.#isWriting;
-  }
-
-  /** Atomically commits all applied changes to state.db, together with the applied index. */
+  /** Atomically commits all applied changes to state.db, together with the applied index. Blocks until that is done. */
   commit(): void {
-    this.#thread?.waitUntilIdle();
+    this.#waitForThread();
     if (this.#flushStarted === this.#position.index) return;
+    if (this.#thread !== undefined) {
+      this.beginCommit();
+      this.#waitForThread();
+      return;
+    }
     const commit = this.#takeCommit();
     this.#opened.committer.commit(commit);
-    this.#isWriting = false;
     this.#onCommitted(commit);
-    if (this.#thread === undefined) this.#opened.committer.checkpointIfDue();
-    else if (this.#opened.committer.isDue()) this.#thread.send({ kind: "checkpoint", isDeferred: false });
+    this.#opened.committer.checkpointIfDue();
   }
 
-  /** Like {@link commit}, but commits in the commit thread, so that this thread can continue applying entries. */
-  handOver(): void {
-    assert(!this.hasOpenWrite, "state: an open write transaction cannot be handed over");
+  /** Like {@link commit}, but returns at once, so that applies can continue. No other commit may be running. */
+  beginCommit(): void {
     const commit = this.#takeCommit();
-    defined(this.#thread, "state: a hand-over needs a commit thread").send({ kind: "commit", commit }, () =>
-      this.#onCommitted(commit),
-    );
+    const thread = defined(this.#thread, "state: a background commit needs a commit thread");
+    thread.send({ kind: "commit", commit }, () => this.#onCommitted(commit));
   }
 
-  #onCommitted({ meta }: Commit): void {
-    this.#opened.table.endFlush();
-    this.#committed = meta.position.index;
+  /** Blocks until the working set has room for another entry. */
+  #makeRoom(): void {
+    this.#waitForThread();
+    if (this.#opened.table.isFull) this.commit();
+  }
+
+  #waitForThread(): void {
+    // An open read transaction would not see the commit, and would block the checkpoint after it.
+    this.#opened.stored.endReading();
+    this.#thread?.waitUntilIdle();
   }
 
   #takeCommit(): Commit {
@@ -166,26 +172,10 @@ export class StateDatabase {
     return commit;
   }
 
-  /** Opens a write transaction, unless one is open. Called before each unbuffered write to SQLite. */
-  #begin(): void {
-    if (this.#isWriting) return;
-    this.#endReading();
-    this.#thread?.waitUntilIdle();
-    this.#opened.database.exec("BEGIN IMMEDIATE");
-    this.#isWriting = true;
-  }
-
-  /** Opens a read transaction before rows are read. Outside a transaction, each read would take four times as long. */
-  #beginReading(): void {
-    if (this.#isReading || this.#isWriting) return;
-    this.#opened.sql.begin.run();
-    this.#isReading = true;
-  }
-
-  #endReading(): void {
-    if (!this.#isReading) return;
-    this.#opened.sql.commit.run();
-    this.#isReading = false;
+  #onCommitted({ meta }: Commit): void {
+    this.#opened.stored.committed(meta.totals);
+    this.#opened.table.endFlush();
+    this.#committed = meta.position.index;
   }
 
   #applyEntry(entry: Entry, isSkipped: boolean): ItemOutcome[] | undefined {
@@ -216,7 +206,7 @@ export class StateDatabase {
 
   query(queries: readonly Query[]): QueryAnswers {
     const answers = queries.map((query) => this.#runQuery(query));
-    this.#endReading();
+    this.#opened.stored.endReading();
     return { answers, index: this.#position.index, term: this.#position.term };
   }
 
@@ -231,9 +221,11 @@ export class StateDatabase {
       return { kind: "getMany", values, revisions, ...(hasExpiry ? { ends } : {}) };
     }
     if (query.kind === "changes") {
-      return this.#opened.table.changes.after(query.after, query.limit, this.totals().revision);
+      const { after, limit } = query;
+      return { kind: "changes", ...this.#opened.table.history.after(after, limit, this.totals().revision) };
     }
-    if (query.kind === "settings") return { kind: "settings", settings: this.#opened.table.settings() };
+    if (query.kind === "settings")
+      return { kind: "settings", settings: this.#opened.table.settingRows.all() };
     assert(query.kind === "list", "state: scans are answered in a thread of their own");
     const { prefix, after, limit } = query;
     assert(Number.isSafeInteger(limit) && limit > 0, "state: a list asks for at least one row");
@@ -258,20 +250,6 @@ export class StateDatabase {
     return { index: this.#position.index, outcomes: [], digests: [], totals: this.totals() };
   }
 
-  /**
-   * Checkpoints SQLite's WAL if it is too large, even if a reader blocked the previous attempt.
-   * @param done - called afterwards, whether or not a checkpoint ran.
-   */
-  checkpoint(done: () => void = () => undefined): void {
-    if (this.hasOpenWrite) this.commit();
-    if (this.#thread !== undefined && this.#opened.committer.isDue(true)) {
-      this.#thread.send({ kind: "checkpoint", isDeferred: true }, done);
-      return;
-    }
-    this.#opened.committer.checkpointIfDue(true);
-    done();
-  }
-
   close(): void {
     this.commit();
     this.#thread?.release();
@@ -284,18 +262,16 @@ export class StateDatabase {
   }
 
   #open(): Opened {
-    const { path, clusterId, initial, walBytesMax } = this.#options;
+    const { path, clusterId, initial, walBytesMax, cacheBytes = CACHE_BYTES } = this.#options;
     const database = openToWrite(path);
     try {
       if (isBlank(database)) createState(database, clusterId, initial);
       const { position, totals } = readMeta(database, clusterId);
       if (databaseBytes(database) <= VERIFY_BYTES_MAX) verifyWhole(database, totals);
-      const table = new SqliteTable(database, totals, {
-        beforeRead: () => this.#beginReading(),
-        beforeWrite: () => this.#begin(),
-      });
-      const sql = { begin: database.prepare("BEGIN"), commit: database.prepare("COMMIT") };
-      return { database, table, committer: new Committer(database, walBytesMax), sql, position };
+      const stored = new StoredState(database, totals);
+      const table = new WorkingSet(stored, totals, { bytesMax: cacheBytes, seed: randomInt(2 ** 32) });
+      stored.endReading();
+      return { database, stored, table, committer: new Committer(database, walBytesMax), position };
     } catch (error) {
       database.close();
       throw error;
@@ -305,9 +281,9 @@ export class StateDatabase {
 
 interface Opened {
   readonly database: Database;
-  readonly table: SqliteTable;
+  readonly stored: StoredState;
+  readonly table: WorkingSet;
   readonly committer: Committer;
-  readonly sql: { readonly begin: Statement; readonly commit: Statement };
   readonly position: SnapshotMeta;
 }
 

@@ -12,6 +12,8 @@ export interface StateWorkerOptions {
   readonly initial: Configuration;
   /** The size of SQLite's WAL that triggers a checkpoint between two applies. */
   readonly walBytesMax: number;
+  /** The memory for cached and uncommitted rows; 128 MiB by default. */
+  readonly cacheBytes?: number | undefined;
 }
 
 type CommandEntry = Extract<Entry, { kind: "command" }>;
@@ -38,7 +40,9 @@ export interface StateCalls {
   readonly totals: () => Totals;
   readonly digests: () => readonly StateDigest[];
   /** Resolves when all earlier applies are committed to state.db. */
-  readonly commit: () => Promise<void> | undefined;
+  readonly commit: () => Promise<void>;
+  /** Like `commit`, but may wait longer, so that scans cause at most two commits a second. */
+  readonly commitForScan: () => Promise<void>;
   /** Checkpoints SQLite's WAL if it has grown too large. */
   readonly checkpoint: () => Promise<void>;
   readonly restore: (file: string, manifest: SnapshotManifest) => PackedApplied;

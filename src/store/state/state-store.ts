@@ -32,6 +32,8 @@ export interface StateStoreOptions {
   readonly initial: Configuration;
   /** The size of SQLite's WAL that triggers a checkpoint between two applies; 16 MiB by default. */
   readonly walBytesMax?: number;
+  /** The memory for cached and uncommitted rows; 128 MiB by default. */
+  readonly cacheBytes?: number | undefined;
   /** The time limit for one scan; 2 s by default. */
   readonly scanMs?: number;
   /** Called once when the store fails, even if no call is waiting. */
@@ -63,13 +65,13 @@ export class StateStore {
    * @throws {StorageFailure} if it cannot be read or written.
    */
   static async open(options: StateStoreOptions): Promise<StateStore> {
-    const { path, clusterId, initial, walBytesMax = WAL_BYTES_MAX } = options;
+    const { path, clusterId, initial, walBytesMax = WAL_BYTES_MAX, cacheBytes } = options;
     let store: StateStore | undefined;
     const worker = new WorkerClient<StateCalls>({
       module: "state/state-worker",
       name: "raftally-state",
       subject: "state.db",
-      workerData: { path, clusterId, initial, walBytesMax } satisfies StateWorkerOptions,
+      workerData: { path, clusterId, initial, walBytesMax, cacheBytes } satisfies StateWorkerOptions,
       onFailure: (failure) => {
         if (store !== undefined) void store.#scans.close(failure);
         options.onFailure?.(failure);
@@ -127,7 +129,7 @@ export class StateStore {
     const quick = queries.filter((query) => !isScanQuery(query));
     const others = quick.length === 0 ? undefined : this.#worker.call("query", [quick]);
     // Commit first, because scans read state.db and cannot see rows that are still buffered in memory.
-    const ready = this.#worker.call("commit", []).catch(() => undefined);
+    const ready = this.#worker.call("commitForScan", []).catch(() => undefined);
     const scans = queries.filter(isScanQuery).map((query) => this.#scans.run(query, ready));
     const [answered, ...results] = await Promise.all([others, ...scans]);
     const positions = [answered, ...results.map((one) => ("refused" in one ? undefined : one))];

@@ -27,7 +27,8 @@ function blameUncommitted(error: unknown): unknown {
 serveCalls<StateCalls>(
   (fail) => {
     const onFailure = (error: unknown): void => fail("commit", error);
-    thread = new CommitThread({ ...options, onFailure });
+    const writer = new CommitThread({ ...options, onFailure });
+    thread = writer;
     const state = new StateDatabase(options, thread);
     const commits = new CommitSchedule(state, thread, onFailure);
     schedule = commits;
@@ -35,17 +36,19 @@ serveCalls<StateCalls>(
     return {
       open: () => state.position,
       apply: (packed, wantOutcomes, skip) => {
+        const startMs = performance.now();
         const entries = unpackEntries(packed);
         const applied = state.apply(entries, wantOutcomes, skip);
         const outcomes = withEntries(entries, () => applied.outcomes.map(packOutcomes));
-        commits.applied();
+        commits.applied(performance.now() - startMs);
         return { ...applied, outcomes };
       },
       query: (queries) => state.query(queries),
       totals: () => state.totals(),
       digests: () => state.digests(),
       commit: () => commits.commit(),
-      checkpoint: () => new Promise((resolve) => state.checkpoint(resolve)),
+      commitForScan: () => commits.commitForScan(),
+      checkpoint: () => new Promise((resolve) => writer.send({ kind: "checkpoint" }, resolve)),
       restore: (file, manifest) => ({ ...state.restore(file, manifest), outcomes: [] }),
       close: () => {
         commits.stop();

@@ -5,11 +5,12 @@ import { RedisConnection } from "../../../chaos/redis-connection.ts";
 import { Authenticator, operatorToken } from "../../../src/access/index.ts";
 import { createApi } from "../../../src/api/index.ts";
 import type { Prng } from "../../../src/base/index.ts";
-import { applyPayload, EMPTY_TOTALS, LIMITS } from "../../../src/counter/index.ts";
+import { applyPayload, EMPTY_TOTALS, LIMITS, WorkingSet } from "../../../src/counter/index.ts";
 import { NO_CONFIGURATION } from "../../../src/raft/index.ts";
 import { serveRedis } from "../../../src/resp/index.ts";
+import { RowWriter } from "../../../src/store/state/row-writer.ts";
 import { createState, verifyRows } from "../../../src/store/state/sqlite-schema.ts";
-import { SqliteTable } from "../../../src/store/state/sqlite-table.ts";
+import { StoredState } from "../../../src/store/state/stored-state.ts";
 import { MemoryService } from "../../api/memory-service.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
@@ -108,9 +109,12 @@ function applyToSqlite(entries: readonly Uint8Array[]): number {
   const database = new Sqlite(":memory:");
   try {
     createState(database, "fuzz", NO_CONFIGURATION);
-    const table = new SqliteTable(database, EMPTY_TOTALS);
+    const table = new WorkingSet(new StoredState(database, EMPTY_TOTALS), EMPTY_TOTALS, {
+      bytesMax: 1_048_576,
+      seed: 1,
+    });
     for (const entry of entries) applyPayload(table, decodeValid(entry), LIMITS);
-    table.flush();
+    new RowWriter(database).write(table.beginFlush());
     verifyRows(database, table.totals());
     return table.totals().digest;
   } finally {

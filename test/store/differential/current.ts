@@ -9,6 +9,7 @@ import {
   type ItemOutcome,
   type Limits,
   type Totals,
+  WorkingSet,
 } from "../../../src/counter/index.ts";
 import { index } from "../../../src/raft/index.ts";
 import { type Commit, Committer } from "../../../src/store/state/committer.ts";
@@ -19,7 +20,7 @@ import {
   readMeta,
   type StateMeta,
 } from "../../../src/store/state/sqlite-schema.ts";
-import { SqliteTable } from "../../../src/store/state/sqlite-table.ts";
+import { StoredState } from "../../../src/store/state/stored-state.ts";
 import { CLUSTER, INITIAL } from "../state-log.ts";
 import type { ChangesPage, Queries } from "./queries.ts";
 
@@ -44,7 +45,8 @@ export class Current implements Queries {
   readonly #writer: Database;
   readonly #committer: Committer;
   readonly #opened: StateMeta;
-  readonly #table: SqliteTable;
+  readonly #stored: StoredState;
+  readonly #table: WorkingSet;
   #commit: Commit | undefined;
 
   /** Opens the file, or creates it. */
@@ -56,14 +58,17 @@ export class Current implements Queries {
     this.#committer = new Committer(this.#writer, WAL_BYTES_MAX);
     this.#opened = readMeta(this.#database, CLUSTER);
     this.applied = this.#opened.position.index;
-    this.#table = new SqliteTable(this.#database, this.#opened.totals, {
-      beforeWrite: () => this.#beforeDirectWrite(),
-      ...(cachedRows === undefined ? {} : { cacheBytesMax: 100 * cachedRows }),
+    const { totals } = this.#opened;
+    this.#stored = new StoredState(this.#database, totals);
+    this.#table = new WorkingSet(this.#stored, totals, {
+      bytesMax: 100 * (cachedRows ?? 1_000_000),
+      seed: 1,
     });
   }
 
   apply(entry: Uint8Array): ItemOutcome[] {
     const outcomes = applyPayload(this.#table, decodePayload(entry), this.#limits);
+    this.#stored.endReading();
     this.applied++;
     return outcomes;
   }
@@ -73,10 +78,6 @@ export class Current implements Queries {
     const meta = { clusterId: CLUSTER, position, totals: this.totals() };
     this.#commit = { rows: this.#table.beginFlush(), meta, digests: [] };
     this.phase = "begun";
-    if (!this.#database.inTransaction) return;
-    // Only the connection that has written directly can commit those writes.
-    new Committer(this.#database, WAL_BYTES_MAX).commit(this.#commit);
-    this.phase = "written";
   }
 
   write(): void {
@@ -86,6 +87,7 @@ export class Current implements Queries {
   }
 
   endFlush(): void {
+    this.#stored.committed(defined(this.#commit, "test: a flush has begun").meta.totals);
     this.#table.endFlush();
     this.phase = "idle";
   }
@@ -109,18 +111,11 @@ export class Current implements Queries {
   }
 
   settings(): ReadonlyMap<string, string> {
-    return this.#table.settings();
+    return this.#table.settingRows.all();
   }
 
   changes(after: number, limit: number): ChangesPage {
-    this.#table.publishChanges();
-    return this.#table.changes.after(after, limit, this.totals().revision);
-  }
-
-  #beforeDirectWrite(): void {
-    if (this.phase === "begun") this.write();
-    if (this.phase === "written") this.endFlush();
-    if (!this.#database.inTransaction) this.#database.exec("BEGIN IMMEDIATE");
+    return this.#table.history.after(after, limit, this.totals().revision);
   }
 }
 

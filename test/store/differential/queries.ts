@@ -1,8 +1,8 @@
 /** The reads that both state machines answer, and the dump of a database. */
 
 import type { Database } from "better-sqlite3";
-import type { CounterRow, Totals } from "../../../src/counter/index.ts";
-import type { CounterChange, QueryAnswer } from "../../../src/store/types.ts";
+import type { CounterChange, CounterRow, Totals } from "../../../src/counter/index.ts";
+import type { QueryAnswer } from "../../../src/store/types.ts";
 
 export type ChangesPage = Extract<QueryAnswer, { readonly kind: "changes" }>;
 

@@ -1,0 +1,277 @@
+/**
+ * The counters in memory. A counter in use has one row in a typed array, addressed by its slot number. The row is
+ * changed in place, so that an increment leaves nothing behind for the garbage collector.
+ */
+
+import type { Hash52 } from "../../base/index.ts";
+import { counterHash } from "../digest.ts";
+import type { CounterRow } from "../types.ts";
+import { utf8Bytes } from "../validate.ts";
+import { KeyIndex } from "./key-index.ts";
+import type { CounterChanges, StoredRows } from "./stored-rows.ts";
+
+/* A row is five 64-bit words. The last word is two 32-bit integers, whose offsets count in 32-bit words. */
+const WORDS = 5;
+const VALUE = 0;
+/** The revision of the latest change, including a deletion; 0 if that is not known. */
+const REVISION = 1;
+const EXPIRY = 2;
+const HASH = 3;
+const FLAGS = 8;
+const JOURNAL = 9;
+
+const NO_EXPIRY = -1;
+
+/** The counter exists. A row without this flag records a deletion, or that the disk does not have the counter. */
+const EXISTS = 1;
+/** The row has changed since the last flush began. */
+const DIRTY = 2;
+/** The row is part of the running flush. */
+const FLUSHING = 4;
+/** The row was used since eviction last passed it. */
+const USED = 8;
+/** A row with one of these flags must not be evicted, because the disk may have an older version. */
+const UNFLUSHED = DIRTY | FLUSHING;
+
+/** The memory for one counter, apart from the text of its key: the row, the index entry and the string's overhead. */
+const ROW_BYTES = 96;
+const SLOTS_MIN = 16;
+
+export class CounterRows {
+  readonly #stored: StoredRows;
+  /** Maps a key to its slot plus 1. */
+  readonly #index: KeyIndex;
+  /** The key in each slot; undefined for a free slot. */
+  readonly #keys: (string | undefined)[] = [];
+  readonly #free: number[] = [];
+  #floats = new Float64Array(SLOTS_MIN * WORDS);
+  #bigints = new BigInt64Array(this.#floats.buffer);
+  #ints = new Int32Array(this.#floats.buffer);
+  #dirty: number[] = [];
+  #flushing: readonly number[] = [];
+  /** The slots of the counters that were created recently, and that the disk may not have yet. */
+  readonly #created = new Set<number>();
+  /** The number of counters that are not in memory. While it is 0, a new key needs no read from the disk. */
+  #onlyStored: number;
+  /** The slot at which eviction continues. */
+  #hand = 0;
+  #bytes = 0;
+  #unflushedBytes = 0;
+
+  /** @param counters - the number of stored counters. */
+  constructor(stored: StoredRows, counters: number, seed: number) {
+    this.#stored = stored;
+    this.#onlyStored = counters;
+    this.#index = new KeyIndex(seed);
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get unflushedBytes(): number {
+    return this.#unflushedBytes;
+  }
+
+  get dirtyRows(): number {
+    return this.#dirty.length;
+  }
+
+  /** The slots of the counters that a list of the stored counters may lack. Some may have been deleted again. */
+  get created(): Iterable<number> {
+    return this.#created;
+  }
+
+  /** Returns the slot of a key, or -1 if the counter is not in memory. */
+  find(key: string, hash: number = this.#index.hash(key)): number {
+    const index = this.#index;
+    for (let bucket = index.next(hash, -1); bucket >= 0; bucket = index.next(hash, bucket)) {
+      const slot = index.value(bucket) - 1;
+      if (this.#keys[slot] === key) return slot;
+    }
+    return -1;
+  }
+
+  /** Returns the slot of a counter, which need not exist. The slot is valid until the next {@link evict}. */
+  load(key: string): number {
+    const hash = this.#index.hash(key);
+    const slot = this.find(key, hash);
+    // A new row is not marked as used, so that an import does not evict the counters that are in regular use.
+    if (slot < 0) return this.#add(key, hash);
+    this.#setFlags(slot, this.#flags(slot) | USED);
+    return slot;
+  }
+
+  /** Undefined if the slot is free. */
+  key(slot: number): string | undefined {
+    return this.#keys[slot];
+  }
+
+  exists(slot: number): boolean {
+    return (this.#flags(slot) & EXISTS) !== 0;
+  }
+
+  value(slot: number): bigint {
+    return this.#bigints[slot * WORDS + VALUE] as bigint;
+  }
+
+  /** For a counter that does not exist, this is the revision of its deletion, or 0 if that is not known. */
+  revision(slot: number): number {
+    return this.#floats[slot * WORDS + REVISION] as number;
+  }
+
+  expiry(slot: number): number | undefined {
+    const at = this.#floats[slot * WORDS + EXPIRY] as number;
+    return at === NO_EXPIRY ? undefined : at;
+  }
+
+  hash(slot: number): Hash52 {
+    return this.#floats[slot * WORDS + HASH] as number;
+  }
+
+  /** The position that the row last had in the journal of a log entry (see `WriteSet`). */
+  journalPosition(slot: number): number {
+    return this.#ints[2 * slot * WORDS + JOURNAL] as number;
+  }
+
+  setJournalPosition(slot: number, position: number): void {
+    this.#ints[2 * slot * WORDS + JOURNAL] = position;
+  }
+
+  /** The counter in a slot, with its expiry even if that has passed; undefined if the counter does not exist. */
+  row(slot: number): CounterRow | undefined {
+    if (!this.exists(slot)) return undefined;
+    const row = { key: this.#keys[slot] as string, value: this.value(slot), revision: this.revision(slot) };
+    const expiresAt = this.expiry(slot);
+    return expiresAt === undefined ? row : { ...row, expiresAt };
+  }
+
+  /** Creates or changes a counter, and returns the row's new hash. */
+  put(slot: number, value: bigint, revision: number, expiry: number | undefined): Hash52 {
+    if (!this.exists(slot)) this.#created.add(slot);
+    this.#setFlags(slot, this.#markDirty(slot) | EXISTS);
+    return this.#fill(slot, value, revision, expiry);
+  }
+
+  delete(slot: number, revision: number): void {
+    this.#setFlags(slot, this.#markDirty(slot) & ~EXISTS);
+    this.#clear(slot, revision);
+  }
+
+  beginFlush(): CounterChanges {
+    const slots = this.#dirty;
+    this.#flushing = slots;
+    this.#dirty = [];
+    const keys = slots.map((slot) => this.#keys[slot] as string);
+    const values = new BigInt64Array(slots.length);
+    const revisions = new Float64Array(slots.length);
+    const hashes = new Float64Array(slots.length);
+    for (let at = 0; at < slots.length; at++) {
+      const slot = slots[at] as number;
+      this.#setFlags(slot, (this.#flags(slot) & ~DIRTY) | FLUSHING);
+      if (!this.exists(slot)) continue;
+      values[at] = this.value(slot);
+      revisions[at] = this.revision(slot);
+      hashes[at] = this.hash(slot);
+    }
+    return { keys, values, revisions, hashes };
+  }
+
+  endFlush(): void {
+    for (const slot of this.#flushing) {
+      const flags = this.#flags(slot) & ~FLUSHING;
+      this.#setFlags(slot, flags);
+      if ((flags & DIRTY) === 0) this.#unflushedBytes -= this.#rowBytes(slot);
+    }
+    this.#flushing = [];
+    for (const slot of this.#created) if ((this.#flags(slot) & DIRTY) === 0) this.#created.delete(slot);
+  }
+
+  /** Evicts clean rows with the clock algorithm, until at most `bytes` are in use or no clean row is left. */
+  evict(bytes: number): void {
+    const goal = Math.max(bytes, this.#unflushedBytes);
+    while (this.#bytes > goal) {
+      const slot = this.#hand;
+      this.#hand = (slot + 1) % this.#keys.length;
+      const key = this.#keys[slot];
+      const flags = this.#flags(slot);
+      if (key === undefined || (flags & UNFLUSHED) !== 0) continue;
+      this.#setFlags(slot, flags & ~USED);
+      if ((flags & USED) !== 0) continue;
+      if ((flags & EXISTS) !== 0) this.#onlyStored++;
+      this.#bytes -= this.#rowBytes(slot);
+      this.#index.remove(this.#index.hash(key), slot + 1);
+      this.#keys[slot] = undefined;
+      this.#free.push(slot);
+    }
+  }
+
+  #add(key: string, hash: number): number {
+    const stored = this.#onlyStored === 0 ? undefined : this.#stored.counter(key);
+    const slot = this.#free.pop() ?? this.#keys.length;
+    if (slot * WORDS === this.#floats.length) this.#grow();
+    this.#keys[slot] = copyString(key);
+    this.#index.add(hash, slot + 1);
+    this.#bytes += this.#rowBytes(slot);
+    this.#setFlags(slot, stored === undefined ? 0 : EXISTS);
+    if (stored === undefined) this.#clear(slot, 0);
+    else {
+      this.#onlyStored--;
+      this.#fill(slot, stored.value, stored.revision, stored.expiresAt);
+    }
+    return slot;
+  }
+
+  #fill(slot: number, value: bigint, revision: number, expiry: number | undefined): Hash52 {
+    const hash = counterHash(this.#keys[slot] as string, value, revision);
+    const at = slot * WORDS;
+    this.#bigints[at + VALUE] = value;
+    this.#floats[at + REVISION] = revision;
+    this.#floats[at + EXPIRY] = expiry ?? NO_EXPIRY;
+    this.#floats[at + HASH] = hash;
+    return hash;
+  }
+
+  #clear(slot: number, revision: number): void {
+    const at = slot * WORDS;
+    this.#bigints[at + VALUE] = 0n;
+    this.#floats[at + REVISION] = revision;
+    this.#floats[at + EXPIRY] = NO_EXPIRY;
+  }
+
+  /** Adds the row to the next flush. Returns the row's new flags, for the caller to store. */
+  #markDirty(slot: number): number {
+    const flags = this.#flags(slot);
+    if ((flags & DIRTY) === 0) this.#dirty.push(slot);
+    if ((flags & UNFLUSHED) === 0) this.#unflushedBytes += this.#rowBytes(slot);
+    return flags | DIRTY;
+  }
+
+  #flags(slot: number): number {
+    return this.#ints[2 * slot * WORDS + FLAGS] as number;
+  }
+
+  #setFlags(slot: number, flags: number): void {
+    this.#ints[2 * slot * WORDS + FLAGS] = flags;
+  }
+
+  #rowBytes(slot: number): number {
+    return ROW_BYTES + utf8Bytes(this.#keys[slot] as string);
+  }
+
+  #grow(): void {
+    const ints = new Int32Array(2 * this.#ints.length);
+    ints.set(this.#ints);
+    this.#ints = ints;
+    this.#floats = new Float64Array(ints.buffer);
+    this.#bigints = new BigInt64Array(ints.buffer);
+  }
+}
+
+/**
+ * Returns a copy of a string that shares no memory with another string. V8 may represent a decoded key as a view of a
+ * much longer string, which would stay in memory as long as the key.
+ */
+function copyString(text: string): string {
+  return JSON.parse(JSON.stringify(text)) as string;
+}

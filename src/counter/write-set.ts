@@ -1,0 +1,356 @@
+/** The counters that one log entry uses, and how its commands have changed them so far. */
+
+import { assert, digestAdd, digestRemove } from "../base/index.ts";
+import { expiryRowHash, idRowHash } from "./digest.ts";
+import { idSetName, NOTHING_LEFT } from "./id-sets.ts";
+import type { ExpiryRow, OpenTotals } from "./types.ts";
+import type { CounterRows } from "./working-set/counter-rows.ts";
+import type { WorkingSet } from "./working-set/working-set.ts";
+
+/**
+ * The state of a `once` ID. `isPresent` and `hold` include the commands applied so far. `isStored` and `storedHold` are
+ * what the table contains.
+ */
+interface IdState {
+  readonly isPresent: boolean;
+  /** Set if the add with this ID is temporary (a hold): its amount is subtracted again when the hold expires. */
+  readonly hold: ExpiryRow | undefined;
+  readonly isStored: boolean;
+  readonly storedHold: ExpiryRow | undefined;
+}
+
+/** A counter as changed by the commands of the current log entry so far. Only {@link WriteSet} changes it. */
+export interface OpenCounter {
+  readonly key: string;
+  /** The counter's row in the working set. Until the entry is finished, the row has the state from before the entry. */
+  readonly slot: number;
+  /** Whether the counter existed before this log entry. */
+  readonly existed: boolean;
+  exists: boolean;
+  /** 0 if the counter does not exist. */
+  value: bigint;
+  /** The revision of the latest change, deletions included; 0 if there was none. */
+  revision: number;
+  /** Whether the counter was deleted during this log entry. If so, its `once` IDs in the table no longer count. */
+  cleared: boolean;
+  /** The `once` IDs that this log entry has changed. Reset when the counter is deleted. */
+  ids: Map<string, IdState> | undefined;
+  /** Whether the counter was removed because it expired. */
+  expired: boolean;
+  /** When the counter expires, ms since 1970; undefined if it has no expiry. */
+  expiry: number | undefined;
+  /** The name of the counter's ID set in the table, cached after the first lookup. */
+  set: string | undefined;
+}
+
+type Undo =
+  | { readonly kind: "row"; readonly counter: OpenCounter; readonly before: OpenCounter }
+  | {
+      readonly kind: "id";
+      readonly counter: OpenCounter;
+      readonly name: string;
+      readonly before: IdState | undefined;
+    };
+
+/**
+ * A log entry looks each counter up once per command, and updates the counter's row once, however many commands change
+ * it. The changes of a batch can be undone.
+ */
+export class WriteSet {
+  readonly #table: WorkingSet;
+  readonly #rows: CounterRows;
+  readonly #totals: OpenTotals;
+  /**
+   * The counters in the order of their first use. That order decides whose IDs are removed first, so it is part of the
+   * replicated behaviour. Each row knows its position here.
+   */
+  readonly #journal: OpenCounter[] = [];
+  /** The undo log of the batch that is being applied; undefined outside a batch. */
+  #undoLog: Undo[] | undefined;
+  /** How many more deduplication (`once`) IDs of deleted counters this log entry may remove. */
+  #idsRemovable: number;
+  #haveExpiriesChanged = false;
+
+  /**
+   * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
+   * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
+   */
+  constructor(table: WorkingSet, totals: OpenTotals, idsRemovable: number) {
+    this.#table = table;
+    this.#rows = table.counterRows;
+    this.#totals = totals;
+    this.#idsRemovable = idsRemovable;
+  }
+
+  /**
+   * Loads a counter, which need not exist. If the counter has expired, this removes it and advances the revision.
+   * Undoing a refused batch must not undo that removal, so load all counters of a batch before the batch begins.
+   */
+  at(key: string): OpenCounter {
+    const rows = this.#rows;
+    const slot = rows.load(key);
+    const position = rows.journalPosition(slot);
+    const known = position < this.#journal.length ? this.#journal[position] : undefined;
+    if (known?.slot === slot) return known;
+    const exists = rows.exists(slot);
+    const expiry = rows.expiry(slot);
+    const counter: OpenCounter = {
+      key: rows.key(slot) as string,
+      slot,
+      existed: exists,
+      exists,
+      value: rows.value(slot),
+      revision: exists ? rows.revision(slot) : 0,
+      cleared: false,
+      ids: undefined,
+      expired: false,
+      expiry,
+      set: undefined,
+    };
+    rows.setJournalPosition(slot, this.#journal.length);
+    this.#journal.push(counter);
+    if (expiry !== undefined && expiry <= this.#totals.time) {
+      assert(this.#undoLog === undefined, "counter: expired counters are removed before a batch begins");
+      this.#totals.revision++;
+      this.expire(counter, this.#totals.revision);
+    }
+    return counter;
+  }
+
+  /** Removes a counter that has expired. */
+  expire(counter: OpenCounter, revision: number): void {
+    this.remove(counter, revision);
+    counter.expired = true;
+  }
+
+  /** Sets the value and revision of a counter, and creates the counter if it does not exist. */
+  write(counter: OpenCounter, value: bigint, revision: number): void {
+    assert(revision > 0, "counter: a change has a revision");
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.exists = true;
+    counter.value = value;
+    counter.revision = revision;
+  }
+
+  /** Removes the counter and all its `once` IDs. */
+  remove(counter: OpenCounter, revision: number): void {
+    assert(counter.exists, "counter: only an existing counter is removed");
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.exists = false;
+    counter.value = 0n;
+    counter.revision = revision;
+    counter.expiry = undefined;
+    counter.expired = false;
+    counter.cleared = true;
+    // Drop the map of IDs instead of emptying it, because undoing a refused batch restores the same map object.
+    counter.ids = undefined;
+  }
+
+  /** Sets or removes the counter's expiry. The caller must also call `write`, so that the change gets a revision. */
+  setExpiry(counter: OpenCounter, expiry: number | undefined): void {
+    assert(counter.exists, "counter: only an existing counter gets an expiry");
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.expiry = expiry;
+  }
+
+  id(counter: OpenCounter, name: string): IdState {
+    const known = counter.ids?.get(name);
+    if (known !== undefined) return known;
+    const { idRows, expiryRows } = this.#table;
+    const isStored = !counter.cleared && counter.existed && idRows.has(this.#setOf(counter), name);
+    const storedHold =
+      isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
+    return { isPresent: isStored, hold: storedHold, isStored, storedHold };
+  }
+
+  /**
+   * Records or removes a deduplication (`once`) ID. The caller must also call `write` for the counter, unless the only
+   * change is the expiry of a hold (a temporary add).
+   */
+  putId(counter: OpenCounter, name: string, { isPresent, hold }: Pick<IdState, "isPresent" | "hold">): void {
+    assert(counter.exists, "counter: an ID belongs to a counter that exists");
+    const before = counter.ids?.get(name);
+    const { isStored, storedHold } = this.id(counter, name);
+    this.#undoLog?.push({ kind: "id", counter, name, before });
+    if (counter.ids === undefined) counter.ids = new Map();
+    counter.ids.set(name, { isPresent, hold, isStored, storedHold });
+  }
+
+  /** Runs `act`, and undoes all its changes if it returns false. */
+  atomically(act: () => boolean): boolean {
+    assert(this.#undoLog === undefined, "counter: batches do not nest");
+    const undoLog: Undo[] = [];
+    this.#undoLog = undoLog;
+    const kept = act();
+    this.#undoLog = undefined;
+    if (!kept) for (let at = undoLog.length - 1; at >= 0; at--) undo(undoLog[at] as Undo);
+    return kept;
+  }
+
+  /**
+   * Removes some of the `once` IDs that were left in the table when a counter was deleted.
+   * @param row - the expiry row that tracks this cleanup (see `Generation` in types.ts).
+   */
+  removeEarlierIds(row: ExpiryRow): void {
+    const { key } = row;
+    const limit = this.#removable();
+    let left = limit;
+    for (const set of this.#table.idRows.setsBefore(key, idSetName(key, row)))
+      left -= this.#removeIds(set, left);
+    if (left === 0) {
+      if (row.at !== this.#dueNow) this.#replaceExpiry(row, { ...row, at: this.#dueNow });
+      return;
+    }
+    const counter = this.at(key);
+    // All IDs from before the counter's deletion are gone. If the counter exists again, keep `row`, because it names
+    // the counter's current ID set. Otherwise delete `row`, so that future IDs are stored under the plain key again.
+    counter.set = undefined;
+    this.#replaceExpiry(row, counter.existed ? { ...row, at: NOTHING_LEFT } : undefined);
+  }
+
+  /**
+   * Takes an expiry row that the table has for a held ID, and returns that ID's hold after this entry's commands so far.
+   * Returns undefined if the ID is not held any more, for example because its counter was deleted.
+   */
+  heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
+    const { id = "" } = hold ?? {};
+    if (key === this.#setOf(counter)) return this.id(counter, id).hold;
+    // The hold (a temporary add) dates from before the counter was deleted, so there is nothing to undo. Delete its
+    // expiry row, if the cleanup of old IDs has not already done so.
+    this.#replaceExpiry(this.#table.expiryRows.hold(key, id), undefined);
+    return undefined;
+  }
+
+  /** Puts all changes into the working set and the watch history, and updates the digest and the numbers of rows. */
+  finish(): void {
+    const changed: OpenCounter[] = [];
+    let isSorted = true;
+    let latest = 0;
+    for (const counter of this.#journal) {
+      if (counter.cleared && counter.existed) this.#clear(counter);
+      if (counter.ids !== undefined)
+        for (const [name, state] of counter.ids) this.#storeId(this.#setOf(counter), name, state);
+      if (!this.#storeRow(counter)) continue;
+      changed.push(counter);
+      isSorted &&= counter.revision > latest;
+      latest = counter.revision;
+    }
+    if (!isSorted) changed.sort((a, b) => a.revision - b.revision);
+    for (const { slot, expired } of changed) this.#table.history.record(slot, expired);
+    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#table.expiryRows.firstTime() ?? 0;
+  }
+
+  /**
+   * Removes the `once` IDs of a deleted counter. If there are too many for this log entry, later entries remove the
+   * rest, and new IDs go into a new set (see `Generation` in types.ts).
+   */
+  #clear(counter: OpenCounter): void {
+    const { key } = counter;
+    const generation = this.#generationOf(key);
+    const set = idSetName(key, generation);
+    const limit = this.#removable();
+    counter.set = undefined;
+    if (this.#removeIds(set, limit) === limit) {
+      const since = this.#totals.revision;
+      this.#replaceExpiry(generation, { key, at: this.#dueNow, generation: { since } });
+    } else if (generation?.at === NOTHING_LEFT) this.#replaceExpiry(generation, undefined);
+  }
+
+  /**
+   * The expiry time for a row that is due now. It is at least 1, because `Totals.nextEnd` uses 0 to mean that nothing
+   * expires.
+   */
+  get #dueNow(): number {
+    return Math.max(1, this.#totals.time);
+  }
+
+  /**
+   * How many IDs of a deleted counter may be removed now. The result is at least 1 even if the log entry's budget is
+   * used up, because the caller learns whether IDs are left only by trying to remove one.
+   */
+  #removable(): number {
+    return Math.max(1, this.#idsRemovable);
+  }
+
+  /** Removes at most `limit` IDs from a set, lowest first, along with their holds. Returns the number removed. */
+  #removeIds(set: string, limit: number): number {
+    const totals = this.#totals;
+    const removed = this.#table.idRows.deleteLowest(set, limit, (id) => {
+      totals.digest = digestRemove(totals.digest, idRowHash(set, id));
+      const hold = totals.ends === 0 ? undefined : this.#table.expiryRows.hold(set, id);
+      if (hold !== undefined) this.#replaceExpiry(hold, undefined);
+    });
+    this.#idsRemovable -= removed;
+    return removed;
+  }
+
+  #generationOf(key: string): ExpiryRow | undefined {
+    return this.#totals.ends === 0 ? undefined : this.#table.expiryRows.generation(key);
+  }
+
+  /** The name of the counter's ID set in the table. */
+  #setOf(counter: OpenCounter): string {
+    counter.set ??= idSetName(counter.key, this.#generationOf(counter.key));
+    return counter.set;
+  }
+
+  #storeId(set: string, name: string, { isPresent, hold, isStored, storedHold }: IdState): void {
+    const totals = this.#totals;
+    if (isPresent && !isStored) {
+      this.#table.idRows.add(set, name);
+      totals.digest = digestAdd(totals.digest, idRowHash(set, name));
+    } else if (!isPresent && isStored) {
+      this.#table.idRows.delete(set, name);
+      totals.digest = digestRemove(totals.digest, idRowHash(set, name));
+    }
+    if (hold !== storedHold)
+      this.#replaceExpiry(storedHold, hold === undefined ? undefined : { ...hold, key: set });
+  }
+
+  /** Inserts, replaces or deletes a row in the table of expiries, and updates the totals. */
+  #replaceExpiry(before: ExpiryRow | undefined, after: ExpiryRow | undefined): void {
+    const totals = this.#totals;
+    this.#haveExpiriesChanged = true;
+    if (before !== undefined) {
+      if (after === undefined) this.#table.expiryRows.delete(before);
+      totals.digest = digestRemove(totals.digest, expiryRowHash(before));
+      totals.ends--;
+    }
+    if (after === undefined) return;
+    this.#table.expiryRows.put(after);
+    totals.digest = digestAdd(totals.digest, expiryRowHash(after));
+    totals.ends++;
+  }
+
+  /** Updates a counter's row and its expiry. Returns whether the counter has changed. */
+  #storeRow({ key, slot, existed, exists, value, revision, expiry, cleared }: OpenCounter): boolean {
+    const rows = this.#rows;
+    const totals = this.#totals;
+    // Every change takes a new revision, so an equal revision means that the counter did not change.
+    if (revision === (existed ? rows.revision(slot) : 0)) return false;
+    const before = rows.expiry(slot);
+    if (expiry !== before) this.#replaceExpiry(expiryRow(key, before), expiryRow(key, expiry));
+    if (existed) {
+      totals.digest = digestRemove(totals.digest, rows.hash(slot));
+      totals.counters--;
+    }
+    // Delete the row even if the counter was created again. Lists skip a stored row that has expired, and find the new
+    // counter only among those that were created.
+    if (cleared) rows.delete(slot, revision);
+    if (exists) {
+      totals.digest = digestAdd(totals.digest, rows.put(slot, value, revision, expiry));
+      totals.counters++;
+    }
+    return true;
+  }
+}
+
+function undo(step: Undo): void {
+  if (step.kind === "row") Object.assign(step.counter, step.before);
+  else if (step.before === undefined) step.counter.ids?.delete(step.name);
+  else step.counter.ids?.set(step.name, step.before);
+}
+
+function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {
+  return at === undefined ? undefined : { key, at };
+}
