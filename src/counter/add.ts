@@ -8,6 +8,7 @@ import type { CommandRefusal, Transaction } from "./transaction.ts";
 import type { Add, Change, Changed, Period } from "./types.ts";
 import { INT64_MAX, INT64_MIN, isInt64, utf8Bytes } from "./validate.ts";
 import { wireInt64 } from "./wire.ts";
+import type { OpenCounter } from "./write-set.ts";
 
 type OptionName = Exclude<keyof Add, "kind" | "key" | "by">;
 type Parts = (number | string)[];
