@@ -195,8 +195,10 @@ export class WriteSet {
     const { key } = row;
     const limit = this.#removable();
     let left = limit;
-    for (const set of this.#table.idRows.setsBefore(key, idSetName(key, row)))
+    for (const set of this.#table.idRows.setsBefore(key, idSetName(key, row))) {
       left -= this.#removeIds(set, left);
+      if (left === 0) break;
+    }
     if (left === 0) {
       if (row.at !== this.#dueNow) this.#replaceExpiry(row, { ...row, at: this.#dueNow });
       return;

@@ -3,13 +3,18 @@
 import { describe, expect, it } from "vitest";
 import { applyPayload, type Limits, type Operation, outcomeOf } from "../../src/counter/index.ts";
 import { add, item, remove, ticketOf, WIDE } from "./commands.ts";
+import { MemoryDisk } from "./memory-disk.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const LIMITS: Limits = { ...WIDE, idsRemoved: 10 };
 
 class Counters {
-  readonly table = new MemoryTable();
+  readonly table: MemoryTable;
   time = 1_000;
+
+  constructor(disk?: MemoryDisk) {
+    this.table = new MemoryTable(disk);
+  }
 
   apply(...operations: Operation[]) {
     this.time += 1;
@@ -73,6 +78,34 @@ describe("a deleted counter with very many members", () => {
     counters.apply(remove("a"));
     for (let entry = 0; entry < 10; entry++) counters.apply();
     expect(counters.table.totals()).toMatchObject({ counters: 0, ends: 0, digest: 0 });
+  });
+
+  it("counts an ID once if one entry adds it, deletes the counter and adds it again", () => {
+    const counters = withMembers(600);
+    const [, , again] = counters.apply(add("a", 1n, { once: "x" }), remove("a"), add("a", 1n, { once: "x" }));
+    expect(again).toMatchObject({ results: [{ value: 1n, changed: true }] });
+    expect(counters.count("x")).toBe(false);
+    for (let entry = 0; entry < 70; entry++) counters.apply();
+    expect(counters.count("x")).toBe(false);
+  });
+
+  it("reads only the sets of IDs that an entry cleans up, however often the counter was deleted", () => {
+    let setsRead = 0;
+    class CountingDisk extends MemoryDisk {
+      override *idSets(from: string, to: string): Generator<string> {
+        for (const set of super.idSets(from, to)) {
+          setsRead++;
+          yield set;
+        }
+      }
+    }
+    const counters = new Counters(new CountingDisk());
+    // Each entry leaves more IDs behind than the next may remove, so the sets pile up.
+    const adds = Array.from({ length: 30 }, (_, at) => add("a", 1n, { once: `m${at}` }));
+    for (let entry = 0; entry < 40; entry++) counters.apply(remove("a"), ...adds);
+    setsRead = 0;
+    counters.apply();
+    expect([1, 2]).toContain(setsRead);
   });
 
   it("takes the holds of its members along, and no later ones", () => {

@@ -150,10 +150,10 @@ export class MemoryDisk implements StoredRows {
     return later.sort(compareKeys).slice(0, limit);
   }
 
-  idSets(from: string, to: string): readonly string[] {
-    return [...this.#ids.read.keys()].filter(
-      (set) => compareKeys(from, set) <= 0 && compareKeys(set, to) < 0,
-    );
+  idSets(from: string, to: string): Iterable<string> {
+    return [...this.#ids.read.keys()]
+      .filter((set) => compareKeys(from, set) <= 0 && compareKeys(set, to) < 0)
+      .sort(compareKeys);
   }
 
   outcome(serial: number): RememberedOutcome {

@@ -75,11 +75,19 @@ export class IdRows {
     this.#change(set, id, false);
   }
 
-  /** The names of a counter's sets that sort before the set `before`, in order. Some of the sets may be empty. */
-  setsBefore(key: string, before: string): readonly string[] {
+  /**
+   * The names of a counter's sets that sort before the set `before`, in order. Some of the sets may be empty. The stored
+   * names are read on demand, because a counter that is deleted often during a long cleanup can have thousands of sets.
+   */
+  *setsBefore(key: string, before: string): Generator<string> {
     const numbered = [this.#dirty, this.#flushing].flatMap(({ numberedSets }) => numberedSets.get(key) ?? []);
-    const sets = new Set([key, ...numbered, ...this.#stored.idSets(key, before)]);
-    return [...sets].filter((set) => compareKeys(set, before) < 0).sort(compareKeys);
+    const changed = [...new Set(numbered)].filter((set) => compareKeys(set, before) < 0).sort(compareKeys);
+    let set = key;
+    for (const next of [...changed, before]) {
+      yield set;
+      yield* this.#stored.idSets(`${set}\0`, next);
+      set = next;
+    }
   }
 
   /** Deletes up to `limit` IDs of a set, lowest first, and calls `onDelete` for each. Returns how many it deleted. */

@@ -28,8 +28,8 @@ export interface StoredRows {
   hasId(set: string, id: string): boolean;
   /** Up to `limit` of the IDs in a set that sort after `after`, in order. */
   ids(set: string, after: string, limit: number): readonly string[];
-  /** The names of the non-empty ID sets in the range [`from`, `to`). */
-  idSets(from: string, to: string): readonly string[];
+  /** The names of the non-empty ID sets in the range [`from`, `to`), in order. They are read on demand. */
+  idSets(from: string, to: string): Iterable<string>;
   /** The outcome must exist. */
   outcome(serial: number): RememberedOutcome;
   /** Sorted by serial. */

@@ -133,11 +133,12 @@ export class StoredState implements StoredRows {
       .map((columns) => this.#rows.id(columns).id);
   }
 
-  idSets(from: string, to: string): readonly string[] {
-    const columns = this.#query(FIRST_ID).get(from, to);
-    if (columns === undefined) return [];
-    const { set } = this.#rows.id(columns);
-    return [set, ...this.idSets(`${set}\0`, to)];
+  *idSets(from: string, to: string): Generator<string> {
+    for (let columns = this.#query(FIRST_ID).get(from, to); columns !== undefined; ) {
+      const { set } = this.#rows.id(columns);
+      yield set;
+      columns = this.#query(FIRST_ID).get(`${set}\0`, to);
+    }
   }
 
   outcome(serial: number): RememberedOutcome {
