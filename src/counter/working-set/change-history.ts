@@ -104,8 +104,11 @@ export class ChangeHistory {
 
   /** The current revision of the counter at this position of the history, or 0 if it is not in memory. */
   #latestRevision(at: number): number {
-    const key = this.#keys[at] as string;
     const before = this.#slots[at] as number;
+    const revision = this.#revisions[at] as number;
+    // No two counters share a revision, so this saves comparing the key in the most common case.
+    if (this.#rows.revision(before) === revision) return revision;
+    const key = this.#keys[at] as string;
     const slot = this.#rows.key(before) === key ? before : this.#rows.find(key);
     return slot < 0 ? 0 : this.#rows.revision(slot);
   }

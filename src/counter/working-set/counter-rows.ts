@@ -115,7 +115,7 @@ export class CounterRows {
     return this.#bigints[slot * WORDS + VALUE] as bigint;
   }
 
-  /** For a counter that does not exist, this is the revision of its deletion, or 0 if that is not known. */
+  /** For a deleted counter, this is the revision of its deletion. It is 0 if that is not known, or if the slot is free. */
   revision(slot: number): number {
     return this.#floats[slot * WORDS + REVISION] as number;
   }
@@ -202,6 +202,7 @@ export class CounterRows {
       this.#bytes -= this.#rowBytes(slot);
       this.#index.remove(this.#index.hash(key), slot + 1);
       this.#keys[slot] = undefined;
+      this.#clear(slot, 0);
       this.#free.push(slot);
     }
   }
