@@ -3,9 +3,8 @@ import { describe, expect, it } from "vitest";
 import { compileGlob } from "../../src/base/index.ts";
 import type { CounterRow } from "../../src/counter/index.ts";
 import type { QueryAnswer } from "../../src/store/index.ts";
-import { ChangeHistory } from "../../src/store/state/change-history.ts";
 import { runScan } from "../../src/store/state/scan.ts";
-import type { CounterChange, ScanQuery } from "../../src/store/types.ts";
+import type { ScanQuery } from "../../src/store/types.ts";
 import { cases } from "../support/cases.ts";
 import { memorySource } from "./memory-source.ts";
 
@@ -221,72 +220,5 @@ describe("a selection", () => {
       ),
       { numRuns: cases(500) },
     );
-  });
-});
-
-describe("the history of changes", () => {
-  const anySteps = fc.array(
-    fc.uniqueArray(fc.tuple(fc.constantFrom("a", "b", "c", "d", "e", "f"), fc.boolean()), {
-      selector: ([key]) => key,
-      maxLength: 5,
-    }),
-    { maxLength: 40 },
-  );
-
-  it("tells of every counter changed since then its latest change, or that it does not reach back", () => {
-    fc.assert(
-      fc.property(
-        anySteps,
-        fc.integer({ min: 1, max: 4 }),
-        fc.integer({ min: 1, max: 3 }),
-        (steps, max, limit) => {
-          const history = new ChangeHistory(7, max);
-          const all: CounterChange[] = [];
-          let revision = 7;
-          for (const step of steps) {
-            const changes = step.map(([key, deleted]) => ({ key, value: 1n, revision: ++revision, deleted }));
-            // Noted in any order.
-            for (const change of changes.toReversed()) history.note(change);
-            history.commit();
-            all.push(...changes);
-          }
-          const latest = all.filter(
-            ({ key, revision: at }) => !all.some((c) => c.key === key && c.revision > at),
-          );
-          for (let after = 0; after <= revision + 1; after++) {
-            const told: CounterChange[] = [];
-            let from = after;
-            let answer = history.after(from, limit, revision);
-            if (after < answer.since) {
-              expect(answer).toMatchObject({ changes: [], revision });
-              // It is forgotten only because there is more than it may keep.
-              expect(after < 7 || latest.filter((c) => c.revision > after).length > max).toBe(true);
-              continue;
-            }
-            for (;;) {
-              expect(answer.changes.length).toBeLessThanOrEqual(limit);
-              told.push(...answer.changes);
-              from = answer.upTo;
-              if (answer.changes.length < limit) break;
-              answer = history.after(from, limit, revision);
-            }
-            expect(from).toBe(revision);
-            expect(told).toEqual(latest.filter((c) => c.revision > after));
-          }
-        },
-      ),
-      { numRuns: cases(500) },
-    );
-  });
-
-  it("keeps only the latest change of a hot counter among many other counters", () => {
-    const history = new ChangeHistory(0);
-    const last = cases(300_000);
-    for (let revision = 1; revision <= last; revision++) {
-      const key = revision % 2 === 0 ? "hot" : `k${revision}`;
-      history.note({ key, value: 1n, revision, deleted: false });
-      history.commit();
-    }
-    expect(history.after(last - 10, 100, last).changes).toHaveLength(6);
   });
 });

@@ -82,32 +82,33 @@ describe("what was applied", () => {
     const log = new LogMaker(23);
     database.apply([log.adds("k", 0, 1_000), log.adds("k", 0, 1_000)], false);
     database.apply([log.adds("k", 1_000, 47)], false);
-    expect(database.unwritten).toBe(1_047);
+    expect(database.dirtyRows).toBe(1_047);
     expect(committed()).toBe(0);
     database.commit();
-    expect(database.unwritten).toBe(0);
+    expect(database.dirtyRows).toBe(0);
     expect(committed()).toBe(3);
     // And the counter of all of them.
     database.apply([log.members("m", 0, 46)], false);
-    expect(database.unwritten).toBe(47);
+    expect(database.dirtyRows).toBe(47);
     database.commit();
-    expect(database.unwritten).toBe(0);
+    expect(database.dirtyRows).toBe(0);
     database.close();
   });
 
-  it("is committed at once when 2,048 rows wait that SQL looks up", async () => {
-    const state = await open();
+  it("is committed before the next entry when its `once` IDs fill the memory", () => {
+    const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
+    const database = new StateDatabase({ ...options, cacheBytes: 100_000 });
     const log = new LogMaker(23);
-    // The second answer is given after the first apply's commit, long before its time would have come.
-    await Promise.all([state.apply([log.members("m", 0, 2_048)], false), state.totals()]);
-    expect(committed()).toBe(1);
+    database.apply([log.members("m", 0, 10), log.members("m", 10, 2_048), log.members("m", 2_058, 1)], false);
+    expect(committed()).toBe(2);
+    database.close();
   });
 
   it("is committed beside the applies when it is much, and whole with what follows", async () => {
     const state = await open();
     const log = new LogMaker(29);
     for (let round = 0; round < 12; round++) {
-      // Full batches; then few rows, and some that SQL looks up, while the thread is at work.
+      // Full batches; then a few rows and some IDs, while the thread is at work.
       const entries = [
         ...Array.from({ length: 33 }, (_, at) => log.adds("k", 1_000 * at, 1_000)),
         ...log.many(20),
@@ -177,25 +178,23 @@ class LateThread extends CommitThread {
   }
 }
 
-describe("what SQL looks up", () => {
-  it("waits for what was handed over before", () => {
+describe("a running commit", () => {
+  it("delays neither applies nor lists, and ends before the next commit begins", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const thread = new LateThread({ ...options, onFailure: () => undefined });
     const state = new StateDatabase(options, thread);
     const log = new LogMaker(30);
     state.apply([log.adds("k", 0, 10)], false);
-    state.handOver();
-    // Counters do not wait, and are read as they are.
+    state.beginCommit();
     state.apply([log.adds("k", 5, 10)], false);
     const { answers } = state.query([{ kind: "list", prefix: "k", after: undefined, limit: 20 }]);
     const values = [1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 1, 1, 1, 1, 1].map(BigInt);
     expect(answers[0]).toMatchObject({ rows: values.map((value) => ({ value })), more: false });
     expect([committed(), thread.isBusy]).toEqual([0, true]);
     state.apply([log.members("m", 0, 1)], false);
-    expect([committed(), thread.isBusy]).toEqual([1, false]);
+    expect([committed(), thread.isBusy]).toEqual([0, true]);
     state.commit();
-    thread.waitUntilIdle();
-    expect(committed()).toBe(3);
+    expect([committed(), thread.isBusy]).toEqual([3, false]);
     state.close();
   });
 });

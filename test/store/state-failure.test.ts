@@ -90,7 +90,7 @@ it("ends after a commit of the other thread has failed for which somebody waited
 it("gives up on the other thread after a minute: nobody hears of its death while this one waits", () => {
   const thread = new CommitThread({ path, walBytesMax: 1_000_000, pollMs: 0.01, onFailure: () => undefined });
   // It takes longer than 60 looks to start.
-  thread.send({ kind: "checkpoint", isDeferred: false });
+  thread.send({ kind: "checkpoint" });
   expect(() => thread.waitUntilIdle()).toThrow("does not answer");
   thread.stop();
 });

@@ -105,8 +105,8 @@ function live(seed: number): number {
         expect(applied.outcomes).toEqual(expected);
         expect(applied.totals).toEqual(table.totals());
       } else if (dice < 0.6) {
-        if (!state.hasOpenWrite && !thread.isBusy) {
-          state.handOver();
+        if (!thread.isBusy) {
+          state.beginCommit();
           handedOver++;
         }
       } else if (dice < 0.7) thread.write();

@@ -18,6 +18,8 @@ beforeEach(() => {
     clusterId: CLUSTER,
     initial: INITIAL,
     walBytesMax: 16_777_216,
+    // A quarter of this caches about 3,000 sessions.
+    cacheBytes: 8_000_000,
   });
 });
 
@@ -38,52 +40,65 @@ function add(session: number, seq: number, changes: number = 1): Item {
   };
 }
 
-/** Applies each entry by itself, as a node does that keeps up, and expects what a table in memory gives. */
-function expectAsInMemory(entries: readonly Entry[]): void {
+/** Applies the entries one by one, and expects the same results as from a table in memory. */
+function expectAsInMemory(entries: readonly Entry[], commitEvery: number): void {
   const { table, outcomes } = replay(entries);
-  const own = entries.flatMap((entry) => state.apply([entry], true).outcomes);
+  const own = entries.flatMap((entry) => {
+    const applied = state.apply([entry], true);
+    if (entry.index % commitEvery === 0) state.commit();
+    return applied.outcomes;
+  });
   expect(own).toStrictEqual(outcomes);
   expect(state.totals()).toEqual(table.totals());
 }
 
-describe("client sessions", () => {
+describe.each([1, 2, 100])("client sessions, with a commit every %i entries,", (commitEvery) => {
   it("answer as they would from the disk, more of them than are kept in memory, retries too", () => {
     const log = new LogMaker(1);
     const ids = Array.from({ length: SESSIONS }, (_, at) => at + 1);
     const first = ids.map((id) => add(id, 1));
-    expectAsInMemory([
-      log.commands(ids.map(() => OPEN)),
-      log.commands(first),
-      // Those that were used first are not in memory any more, and those that were used last are.
-      log.commands(first),
-      log.commands(ids.map((id) => add(id, id % 3 === 0 ? 1 : 2))),
-      log.commands([...ids].reverse().map((id) => add(id, 2))),
-    ]);
+    expectAsInMemory(
+      [
+        log.commands(ids.map(() => OPEN)),
+        log.commands(first),
+        // Those that were used first are not in memory any more, and those that were used last are.
+        log.commands(first),
+        log.commands(ids.map((id) => add(id, id % 3 === 0 ? 1 : 2))),
+        log.commands([...ids].reverse().map((id) => add(id, 2))),
+      ],
+      commitEvery,
+    );
   });
 
   it("answer as they would from the disk once their outcomes have grown large, and once they are small again", () => {
     const log = new LogMaker(1);
-    expectAsInMemory([
-      log.commands([OPEN, OPEN]),
-      log.commands([add(1, 1), add(2, 1, 900)]),
-      log.commands([add(1, 1), add(2, 1, 900)]),
-      log.commands([add(1, 2, 900), add(2, 2)]),
-      log.commands([add(1, 2, 900), add(2, 2)]),
-      log.commands([add(1, 1), add(2, 1, 900)]),
-      log.commands([add(1, 3), add(2, 3)]),
-      log.commands([add(1, 3), add(2, 3)]),
-    ]);
+    expectAsInMemory(
+      [
+        log.commands([OPEN, OPEN]),
+        log.commands([add(1, 1), add(2, 1, 900)]),
+        log.commands([add(1, 1), add(2, 1, 900)]),
+        log.commands([add(1, 2, 900), add(2, 2)]),
+        log.commands([add(1, 2, 900), add(2, 2)]),
+        log.commands([add(1, 1), add(2, 1, 900)]),
+        log.commands([add(1, 3), add(2, 3)]),
+        log.commands([add(1, 3), add(2, 3)]),
+      ],
+      commitEvery,
+    );
   });
 
   it("are gone at the end of their window, whether or not they are in memory", () => {
     const log = new LogMaker(1);
-    expectAsInMemory([
-      log.commands([OPEN, OPEN]),
-      log.commands([add(1, 1), add(2, 1, 900)]),
-      log.commands([add(1, 2)], 86_400_000),
-      log.commands([add(1, 2), add(2, 1, 900), OPEN]),
-      log.commands([add(3, 1)]),
-    ]);
+    expectAsInMemory(
+      [
+        log.commands([OPEN, OPEN]),
+        log.commands([add(1, 1), add(2, 1, 900)]),
+        log.commands([add(1, 2)], 86_400_000),
+        log.commands([add(1, 2), add(2, 1, 900), OPEN]),
+        log.commands([add(3, 1)]),
+      ],
+      commitEvery,
+    );
     expect(state.totals().sessions).toBe(1);
   });
 });

@@ -72,7 +72,7 @@ describe("a commit", () => {
     expect(transactions() - before).toBe(1);
     const first = read();
     expect(first.index).toBe(1);
-    // Of several applies too, one of which asks for rows in the order that only SQLite knows.
+    // One commit covers several applies, even with a list between them.
     const { digests } = state.apply(log.many(1_100), true);
     expect(state.query([{ kind: "list", prefix: "", after: undefined, limit: 5 }]).index).toBe(1_101);
     state.apply(log.many(20), false);
@@ -84,7 +84,6 @@ describe("a commit", () => {
     expect(digests.map(({ index }) => index)).toEqual([1_024]);
     expect(state.totals()).toEqual(replay(new LogMaker(7).many(1_121)).table.totals());
     state.commit();
-    state.checkpoint();
     expect(transactions() - before).toBe(2);
     state.close();
   });
@@ -95,7 +94,6 @@ describe("a commit", () => {
     state.apply(log.many(50), false);
     state.commit();
     const before = read();
-    // Members go to SQLite at once, and a list makes the other rows follow them.
     state.apply(log.many(200), false);
     state.query([{ kind: "list", prefix: "", after: undefined, limit: 5 }]);
     expect(() => state.apply([log.next(), { ...log.next(), chain: 7 }], false)).toThrow(/chain of hashes/);

@@ -2,11 +2,11 @@
 
 import Sqlite, { type Database } from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { Item } from "../../src/counter/index.ts";
+import { type Item, type Totals, WorkingSet } from "../../src/counter/index.ts";
 import { counterRows, outcomeRows } from "../../src/store/state/sqlite-rows.ts";
 import { readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { SqliteTable } from "../../src/store/state/sqlite-table.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
+import { StoredState } from "../../src/store/state/stored-state.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 /** More than three pages of each. */
@@ -21,6 +21,13 @@ function reopen(): Database {
   database?.close();
   database = new Sqlite(`${directory}/state.db`);
   return database;
+}
+
+function openWorkingSet(totals: Totals): WorkingSet {
+  const stored = new StoredState(database, totals);
+  const table = new WorkingSet(stored, totals, { bytesMax: 1_000_000, seed: 1 });
+  stored.endReading();
+  return table;
 }
 
 beforeEach(() => {
@@ -95,13 +102,11 @@ describe("a whole table", () => {
     ["is one too many", "UPDATE meta SET totals = replace(totals, ':650,\"outcome', ':649,\"outcome')"],
   ])("is not believed by whoever only looks at the outcomes, if one %s", (_name, sql) => {
     const { totals } = readMeta(database);
-    expect(() => new SqliteTable(database, totals)).not.toThrow();
+    expect(() => openWorkingSet(totals)).not.toThrow();
     database.exec(sql);
     const { rememberedKeys } = JSON.parse(
       database.prepare<[], string>("SELECT totals FROM meta").pluck().get() ?? "",
     ) as typeof totals;
-    expect(() => new SqliteTable(database, { ...totals, rememberedKeys })).toThrow(
-      /other outcomes than it counts/,
-    );
+    expect(() => openWorkingSet({ ...totals, rememberedKeys })).toThrow(/other outcomes than it counts/);
   });
 });
