@@ -8,17 +8,19 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:h|hrs?|hours?)$/i, 3_600_000],
   [/^(?:d|days?)$/i, 86_400_000],
 ];
-const PART = /([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([a-z]+) ?/gi;
+const PART = /([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([a-z]+) ?/iy;
 /** Longer texts are rejected without being parsed. */
 const DURATION_CHARACTERS_MAX = 64;
 
 /** Returns the duration in ms, or NaN if the text is not a duration. Several parts add up, as in Go: 1m30s. */
 export function durationMs(text: string): number {
-  if (text === "" || text.length > DURATION_CHARACTERS_MAX || text.replace(PART, "") !== "")
-    return Number.NaN;
-  const parts = [...text.matchAll(PART)].map(([, count, unit = ""]) => {
-    const [, unitMs] = UNITS.find(([pattern]) => pattern.test(unit)) ?? [];
-    return Number(count) * (unitMs ?? Number.NaN);
-  });
-  return Math.round(parts.reduce((sum, part) => sum + part));
+  if (text === "" || text.length > DURATION_CHARACTERS_MAX) return Number.NaN;
+  let sum = 0;
+  for (PART.lastIndex = 0; PART.lastIndex < text.length; ) {
+    const part = PART.exec(text);
+    if (part === null) return Number.NaN;
+    const [, count, unit = ""] = part;
+    sum += Number(count) * (UNITS.find(([pattern]) => pattern.test(unit))?.[1] ?? Number.NaN);
+  }
+  return Math.round(sum);
 }
