@@ -16,6 +16,7 @@ import { ProblemError, problemResponse } from "./problem.ts";
 import { RateLimiter } from "./rate-limit.ts";
 import { type AnsweredRequest, logRequests } from "./request-log.ts";
 import { mount, type RouteDeclaration, type RouteServices } from "./route.ts";
+import { PathRouter } from "./router.ts";
 import { ROUTES } from "./routes/all.ts";
 import { READ_ROUTES } from "./routes/reads.ts";
 import { pathOf } from "./target.ts";
@@ -87,6 +88,7 @@ export interface ApiOptions {
  */
 export function createApi(service: NodeService, options: ApiOptions): Api {
   const api: Api = new Hono<ApiEnv>({
+    router: new PathRouter(),
     getPath: (request, from) => pathOf(targetOf(request, from?.env)),
   });
   const forwards = options.writes === "forward";
