@@ -14,7 +14,6 @@ import {
   type RequestListener,
   type ServerResponse,
   STATUS_CODES,
-  validateHeaderValue,
 } from "node:http";
 import type { Socket } from "node:net";
 
@@ -41,6 +40,8 @@ const REQUEST_LINE = /^(GET|POST|PUT|DELETE) (\/v1\/counters\/[\w.~:@%+,;=!*()/?
  * of the pattern could match the same spaces, and a long run of spaces would cause slow backtracking.
  */
 const HEADER = /([A-Za-z][A-Za-z0-9-]*):[\t ]*((?:[!-~][\t -~]*)?)\r\n/y;
+/** Matches a character that Node's server refuses in the value of a response header. */
+const INVALID_IN_HEADER = /[^\t -~\x80-\xff]/;
 const KEEP_ALIVE = /^keep-alive$/i;
 const LENGTH = /^\d{1,4}$/;
 /**
@@ -376,16 +377,21 @@ class LaneResponse {
     let hasLength = this.#status === 204 || this.#status === 304;
     for (const name in this.#headers) {
       const value = this.#headers[name];
-      for (const one of Array.isArray(value) ? value : [String(value)]) {
-        validateHeaderValue(name, one);
-        head += `${name}: ${one}\r\n`;
-      }
+      if (Array.isArray(value)) for (const one of value) head += formatHeader(name, one);
+      else head += formatHeader(name, value);
       if (name.length === 14 && name.toLowerCase() === "content-length") hasLength = true;
     }
     if (!hasLength) head += `Content-Length: ${bytes}\r\n`;
     const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(this.#idleMs / 1_000)}\r\n`;
     return `${head}Date: ${dateNow()}\r\n${this.shouldKeepAlive ? keepAlive : "Connection: close\r\n"}\r\n`;
   }
+}
+
+/** @throws {TypeError} if the value has a character that a header cannot hold, such as a line break. */
+function formatHeader(name: string, value: string | number | undefined): string {
+  if (typeof value === "string" && INVALID_IN_HEADER.test(value))
+    throw new TypeError(`Invalid character in header ${name}`);
+  return `${name}: ${value}\r\n`;
 }
 
 let dateSecond = 0;

@@ -63,11 +63,10 @@ export const SCHEME = "raftally-scheme";
 export function redirectWithinScheme(forward: ToLeader): ToLeader {
   return async (request) => {
     const { call, ask, answer } = request;
-    const scheme = call.header(SCHEME);
-    if (scheme === undefined) return redirectToLeader(request);
     const result = await ask();
     if (!isRedirect(result)) return answer(result);
-    const staysWithin = result.url.startsWith(`${scheme}:`);
+    const scheme = call.header(SCHEME);
+    const staysWithin = scheme === undefined || result.url.startsWith(`${scheme}:`);
     return staysWithin || call.header(FORWARDED_BY.toLowerCase()) !== undefined
       ? redirectResponse(call, result)
       : forward(request);
