@@ -26,9 +26,14 @@ export interface ThreadCost {
 
 /** The part of `StateDatabase` that all measured commits have in common. */
 interface State {
-  apply(entries: readonly Entry[], wantOutcomes: boolean): { readonly outcomes: unknown };
+  apply(entries: readonly Entry[], wantOutcomes: boolean): { readonly outcomes: readonly unknown[] };
   commit(): void;
   close(): void;
+}
+
+interface OutcomeCodec {
+  readonly packOutcomes: (outcomes: unknown) => unknown;
+  readonly unpackOutcomes: (...args: readonly unknown[]) => unknown;
 }
 
 const { source, path } = workerData as ThreadOptions;
@@ -47,7 +52,10 @@ function cpuUs(work: () => void): number {
 const { StateDatabase } = await load<{ StateDatabase: new (options: object) => State }>(
   "store/state/state-database.ts",
 );
-const { packOutcomes } = await load<{ packOutcomes: (outcomes: unknown) => unknown }>("counter/index.ts");
+const { packOutcomes, unpackOutcomes } = await load<OutcomeCodec>("counter/index.ts");
+// Older commits pack the outcomes of several entries together. Their `unpackOutcomes` has only one parameter.
+const pack: (outcomes: readonly unknown[]) => unknown =
+  unpackOutcomes.length === 1 ? packOutcomes : (outcomes) => outcomes.map(packOutcomes);
 
 const member = {
   id: "n1",
@@ -65,7 +73,7 @@ parentPort?.on("message", (request: ThreadRequest) => {
     return;
   }
   const applyUs = cpuUs(() => {
-    for (const entry of request) packOutcomes(state.apply([entry], true).outcomes);
+    for (const entry of request) pack(state.apply([entry], true).outcomes);
   });
   parentPort?.postMessage({ applyUs, flushUs: cpuUs(() => state.commit()) } satisfies ThreadCost);
 });

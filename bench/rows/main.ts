@@ -10,7 +10,7 @@ import { RandomKeys } from "./random-keys.ts";
 const NODES = 3;
 /** A node flushes to SQLite at least this often, so a workload of this length includes a flush. */
 const FLUSH_SECONDS = 10;
-/** With a warm-up of a second or two, the nodes are killed shortly before a flush, when there is most to replay. */
+/** The load before a restart ends before {@link FLUSH_SECONDS} have passed, so that there is much to replay. */
 const RESTART_SECONDS = 7;
 
 /**
