@@ -278,8 +278,7 @@ export function writeItem(out: WireWriter, item: Item): void {
   else writeCommand(out, item.command);
 }
 
-/** Like {@link writeItem}, for a run: `count` adds of `by` to one counter. */
-export function writeRun(out: WireWriter, key: string, by: bigint, count: number): void {
+function writeRun(out: WireWriter, key: string, by: bigint, count: number): void {
   out.array(4);
   out.number(RUN);
   out.string(key);
@@ -287,8 +286,7 @@ export function writeRun(out: WireWriter, key: string, by: bigint, count: number
   out.number(count);
 }
 
-/** Like {@link writeItem}, for a command. */
-export function writeCommand(out: WireWriter, { operation, idempotency }: Command): void {
+function writeCommand(out: WireWriter, { operation, idempotency }: Command): void {
   out.array(idempotency === undefined ? 2 : 3);
   out.number(COMMAND);
   writeOperation(out, operation);

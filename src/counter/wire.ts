@@ -26,11 +26,7 @@ const packr: Packr = new Packr({ useRecords: false, structuredClone: false });
 
 const BYTE_ORDER_MARK = 0xfeff;
 
-export function pack(value: Wire): Uint8Array {
-  return new Uint8Array(packWithMsgpackr(value));
-}
-
-/** Like {@link pack}, but returns a view of msgpackr's shared buffer, which the caller must copy. */
+/** Returns a view of msgpackr's shared buffer, which the caller must copy. */
 export function packWithMsgpackr(value: Wire): Uint8Array {
   return packr.pack(value) as Uint8Array;
 }
