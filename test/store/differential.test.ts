@@ -3,6 +3,13 @@
  * whatever is cached, being flushed or replayed.
  */
 
+import { describe, it } from "vitest";
 import { differentialTests } from "./differential/suite.ts";
 
-differentialTests(0, 14);
+describe("the state machine, through evictions, flushes and crashes", () => {
+  const { tiny, small, production } = differentialTests(0, 14);
+
+  it("agrees with the release under tiny limits", tiny);
+  it("agrees with the release under small limits", small);
+  it("agrees with the release under the production limits", production);
+});

@@ -8,7 +8,7 @@ import { encodePayload, type ItemOutcome, type Limits, type Totals } from "../..
 import { openToRead, readMeta, verifyRows } from "../../../src/store/state/sqlite-schema.ts";
 import { CLUSTER, makeDirectory, removeDirectory } from "../state-log.ts";
 import type { Coverage } from "./coverage.ts";
-import { Current, type CurrentOptions } from "./current.ts";
+import { COLLIDING_KEYS, Current, type CurrentOptions } from "./current.ts";
 import { EntryMaker, STEMS } from "./entries.ts";
 import { type Dump, dump, type Queries, watch } from "./queries.ts";
 import { Released, type ReleasedProgram } from "./released.ts";
@@ -78,7 +78,8 @@ class Comparison {
     const random = new Prng(seed + 2 ** 32);
     this.#trial = trial;
     this.#random = random;
-    this.#options = { path, limits, cachedRows: random.pick([1, 4, 30, undefined]) };
+    const [cachedRows, historyRows] = [random.pick([1, 4, 30, 1_000_000]), random.pick([3, 20, 65_536])];
+    this.#options = { path, limits, cachedRows, historyRows };
     const rate = (): number => random.pick([0.1, 0.3, 0.7]);
     this.#pace = { idle: random.pick([0.03, rate(), rate()]), begun: rate(), written: rate() };
     this.#crashRate = random.pick([0, 0.01, 0.02]);
@@ -109,6 +110,7 @@ class Comparison {
     while (this.#ours.phase !== "idle") this.#advanceFlush(false);
     do this.#advanceFlush(true);
     while (this.#ours.phase !== "idle");
+    expect(this.#ours.isDrained(), "memory is released after the last flush").toBe(true);
     this.#compareQueries();
   }
 
@@ -188,8 +190,10 @@ class Comparison {
     const random = this.#random;
     const compare = (what: string, query: (machine: Queries) => unknown): void =>
       expectEqual(query(this.#ours), query(this.#theirs), what);
-    const key = (): string =>
-      `${random.pick(STEMS)}${random.pick(["", "", random.between(1, 4), random.between(1, 250)])}`;
+    const key = (): string => {
+      if (random.chance(0.1)) return random.pick(COLLIDING_KEYS);
+      return `${random.pick(STEMS)}${random.pick(["", "", random.between(1, 4), random.between(1, 250)])}`;
+    };
     for (const one of Array.from({ length: random.between(0, 6) }, key))
       compare(`get ${one}`, (machine) => machine.get(one));
     const prefix = random.chance(0.5) ? "" : random.pick(STEMS);
@@ -200,7 +204,14 @@ class Comparison {
     );
     compare("settings", (machine) => [...machine.settings()]);
     const { revision } = this.#theirs.totals();
-    const from = Math.max(this.#historyFrom, this.#watched - random.pick([0, 0, 5, 200]));
+    const { since } = this.#ours.changes(revision, 1);
+    if (since !== this.#historyFrom) {
+      const kept = watch(this.#theirs, since, 1_000).length;
+      expect(kept, "counters in a shortened history").toBeGreaterThanOrEqual(this.#options.historyRows);
+      this.#trial.coverage.note("watch history shortened");
+      this.#historyFrom = since;
+    }
+    const from = Math.max(since, this.#watched - random.pick([0, 0, 5, 200]));
     compare(`changes after ${from}`, (machine) => watch(machine, from, limit));
     this.#watched = revision;
   }

@@ -50,6 +50,7 @@ export const CASES = [
   "crash after the commit",
   "entry replayed",
   "rows compared",
+  "watch history shortened",
 ] as const;
 
 /** The cases that would take a million keys or 100,000 sessions with the production limits. */
@@ -61,7 +62,10 @@ export const CAPACITY_CASES = [
   "refusal run again",
 ] as const;
 
-export type Case = (typeof CASES)[number] | (typeof CAPACITY_CASES)[number];
+/** The cases whose entries are so large that few logs have them. */
+export const LARGE_CASES = ["over a thousand IDs removed at once"] as const;
+
+export type Case = (typeof CASES | typeof CAPACITY_CASES | typeof LARGE_CASES)[number];
 
 const NEVER_DUE = Number.MAX_SAFE_INTEGER;
 
@@ -99,6 +103,7 @@ export class Coverage {
     table.deleteMembers = (from, to, limit) => {
       const deleted = original.deleteMembers.call(table, from, to, limit);
       this.note("hold removed with its counter", deleted.holds > 0);
+      this.note("over a thousand IDs removed at once", deleted.members > 1_000);
       return deleted;
     };
     table.deleteOutcome = (row) => {

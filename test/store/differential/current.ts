@@ -11,6 +11,8 @@ import {
   type Totals,
   WorkingSet,
 } from "../../../src/counter/index.ts";
+import { ChangeHistory } from "../../../src/counter/working-set/change-history.ts";
+import { KeyIndex } from "../../../src/counter/working-set/key-index.ts";
 import { index } from "../../../src/raft/index.ts";
 import { type Commit, Committer } from "../../../src/store/state/committer.ts";
 import {
@@ -25,12 +27,29 @@ import { CLUSTER, INITIAL } from "../state-log.ts";
 import type { ChangesPage, Queries } from "./queries.ts";
 
 const WAL_BYTES_MAX = 1_000_000;
+const HASH_SEED = 1;
+
+/** Two keys that have the same hash in the working set's indexes. */
+export const COLLIDING_KEYS: readonly string[] = findCollision();
+
+function findCollision(): readonly string[] {
+  const keys = new KeyIndex(HASH_SEED);
+  const seen = new Map<number, string>();
+  for (let number = 0; ; number++) {
+    const key = `a${(number * 0x9e3779b1).toString(36)}`;
+    const other = seen.get(keys.hash(key));
+    if (other !== undefined) return [other, key];
+    seen.set(keys.hash(key), key);
+  }
+}
 
 export interface CurrentOptions {
   readonly path: string;
   readonly limits: Limits;
-  /** Roughly how many counters fit into memory; undefined for the production default. */
-  readonly cachedRows: number | undefined;
+  /** Roughly how many counters fit into memory. */
+  readonly cachedRows: number;
+  /** For how many counters the watch history keeps the latest change. */
+  readonly historyRows: number;
 }
 
 export class Current implements Queries {
@@ -39,6 +58,7 @@ export class Current implements Queries {
   /** `begun`: the rows are on their way to SQLite. `written`: they are committed, but the table does not know yet. */
   phase: "idle" | "begun" | "written" = "idle";
   readonly #limits: Limits;
+  readonly #bytesMax: number;
   /** The connection of the apply thread. */
   readonly #database: Database;
   /** The connection of the commit thread. */
@@ -50,7 +70,7 @@ export class Current implements Queries {
   #commit: Commit | undefined;
 
   /** Opens the file, or creates it. */
-  constructor({ path, limits, cachedRows }: CurrentOptions) {
+  constructor({ path, limits, cachedRows, historyRows }: CurrentOptions) {
     this.#limits = limits;
     this.#database = openWithoutSync(path);
     if (isBlank(this.#database)) createState(this.#database, CLUSTER, INITIAL);
@@ -60,15 +80,15 @@ export class Current implements Queries {
     this.applied = this.#opened.position.index;
     const { totals } = this.#opened;
     this.#stored = new StoredState(this.#database, totals);
-    this.#table = new WorkingSet(this.#stored, totals, {
-      bytesMax: 100 * (cachedRows ?? 1_000_000),
-      seed: 1,
-    });
+    this.#bytesMax = 100 * cachedRows;
+    this.#table = new (class extends WorkingSet {
+      override readonly history = new ChangeHistory(this.counterRows, totals.revision, historyRows);
+    })(this.#stored, totals, { bytesMax: this.#bytesMax, seed: HASH_SEED });
+    this.#stored.endReading();
   }
 
   apply(entry: Uint8Array): ItemOutcome[] {
-    const outcomes = applyPayload(this.#table, decodePayload(entry), this.#limits);
-    this.#stored.endReading();
+    const outcomes = this.#read(applyPayload(this.#table, decodePayload(entry), this.#limits));
     this.applied++;
     return outcomes;
   }
@@ -103,19 +123,32 @@ export class Current implements Queries {
   }
 
   get(key: string): CounterRow | undefined {
-    return this.#table.read(key);
+    return this.#read(this.#table.read(key));
   }
 
   list(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
-    return this.#table.list(prefix, after, limit);
+    return this.#read(this.#table.list(prefix, after, limit));
   }
 
   settings(): ReadonlyMap<string, string> {
-    return this.#table.settingRows.all();
+    return this.#read(this.#table.settingRows.all());
   }
 
   changes(after: number, limit: number): ChangesPage {
     return this.#table.history.after(after, limit, this.totals().revision);
+  }
+
+  /** Whether no row counts as unflushed, and the others can be evicted until they fit in memory. */
+  isDrained(): boolean {
+    const table = this.#table;
+    table.evict();
+    return table.dirtyRows === 0 && !table.needsFlush && table.bytes <= this.#bytesMax;
+  }
+
+  /** Ends the read transaction of an apply or query, so that the next one sees what has been committed since. */
+  #read<T>(result: T): T {
+    this.#stored.endReading();
+    return result;
   }
 }
 

@@ -22,6 +22,7 @@ import {
 } from "../../../src/counter/index.ts";
 import { add, batch, item, keyed, OPEN, place, remove, saidOnce, setting } from "../../counter/commands.ts";
 import { FIRST_RELEASE } from "../../support/released.ts";
+import { COLLIDING_KEYS } from "./current.ts";
 import type { Queries } from "./queries.ts";
 
 /** U+FF5E sorts before U+1F600 in UTF-8, and after it in UTF-16. Some stems are prefixes of others. */
@@ -59,7 +60,7 @@ export class EntryMaker {
   readonly #state: Queries;
   readonly #keys: number;
   readonly #ids: number;
-  /** The number of entries in payload format 1 that the log still begins with. */
+  /** The number of entries in payload format 1 that come next. */
   #oldEntries: number;
   #time: number;
   #tokens = 0;
@@ -71,6 +72,9 @@ export class EntryMaker {
   readonly #planned: (readonly Item[])[] = [];
   /** The highest request number of each session. */
   readonly #seqs = new Map<number, number>();
+  /** The cases that are too large to draw at random in every entry, by the number of the entry that has them. */
+  readonly #large = new Map<number, () => readonly Item[]>();
+  #entries = 0;
   readonly #changes: Weighted<Change>;
   readonly #groups: Weighted<readonly Item[]>;
 
@@ -83,6 +87,8 @@ export class EntryMaker {
     this.#ids = random.pick([4, 16, 100]);
     this.#oldEntries = random.pick([0, 0, 10, 40]);
     this.#time = random.pick([0, 1_800_000_000_000]);
+    this.#large.set(random.between(50, 120), () => this.#manyExpiries());
+    if (random.chance(0.35)) this.#large.set(random.between(1, 120), () => this.#deleteInFirstFormat());
     this.#changes = this.#skewed<Change>([
       [4, () => this.#plainAdd()],
       [4, () => this.#addWithOptions()],
@@ -103,8 +109,9 @@ export class EntryMaker {
       [1, () => this.#rateLimited()],
       [1, () => this.#addDeleteAdd(this.#hotKey())],
       [0.7, () => [item(remove(this.#hotKey()))]],
+      [0.5, () => this.#holdAtLimit()],
       [0.5, () => this.#manyIds()],
-      [0.15, () => this.#manyExpiries()],
+      [limits.expiredRemoved > 100 ? 0 : 0.15, () => this.#manyExpiries()],
       [0.1, () => this.#some(40, () => this.#send(this.#plainAdd(), keyed(nameOf(this.#tokens++))))],
     ]);
   }
@@ -119,6 +126,7 @@ export class EntryMaker {
     if (!isOld) this.#time += TICK_MS * (random.chance(0.03) ? 50 : random.pick([0, 0, 1, 1, 2]));
     const items = [...((random.chance(0.8) ? this.#planned.shift() : undefined) ?? [])];
     if (random.chance(0.9)) items.push(...this.#some(8, () => this.#choose(this.#groups)).flat());
+    items.push(...(this.#large.get(this.#entries++)?.() ?? []));
     if (isOld) return { elapsed, items: items.filter(fitsFirstFormat) };
     // The clock of a new leader may be behind.
     const time = random.chance(0.03) ? Math.max(0, this.#time - 5 * TICK_MS) : this.#time;
@@ -127,6 +135,7 @@ export class EntryMaker {
 
   #key(): string {
     if (this.#random.chance(0.3)) return this.#hotKey();
+    if (this.#random.chance(0.06)) return this.#random.pick(COLLIDING_KEYS);
     if (this.#random.chance(0.01)) return "\uFF5E".repeat(160);
     return nameOf(this.#random.between(0, this.#keys - 1));
   }
@@ -265,6 +274,7 @@ export class EntryMaker {
 
   /** Mostly a new key. A recent key comes with another operation than before, which is a reuse. */
   #idempotencyKey(): IdempotencyToken {
+    if (this.#random.chance(0.06)) return keyed(this.#random.pick(COLLIDING_KEYS));
     const isNew = this.#random.chance(0.85);
     return keyed(nameOf(isNew ? this.#tokens++ : Math.max(0, this.#tokens - this.#random.between(1, 20))));
   }
@@ -319,17 +329,34 @@ export class EntryMaker {
     });
     // Delete the counter soon, before another command does so in a less interesting way.
     if (random.chance(0.5)) this.#planned.push(this.#addDeleteAdd(key));
-    // A second burst and deletion then meet the cleanup of the first.
-    if (random.chance(0.25))
-      this.#planned.push([item(remove(key)), ...inBatches(changes)], [item(remove(key))]);
+    // New IDs and a second deletion then meet the cleanup of the first.
+    const again = inBatches(changes.slice(-random.pick([1, 3, 30])));
+    if (random.chance(0.5)) this.#planned.push([item(remove(key)), ...again], [item(remove(key))]);
     return inBatches(changes);
+  }
+
+  /** Gives a counter more IDs than are deleted in one page. An entry in payload format 1 then deletes them all. */
+  #deleteInFirstFormat(): readonly Item[] {
+    const key = this.#hotKey();
+    this.#oldEntries = Math.max(this.#oldEntries, 2);
+    this.#planned.unshift([item(remove(key))]);
+    return inBatches(Array.from({ length: 1_100 }, (_, at) => add(key, 0n, { once: nameOf(at) })));
+  }
+
+  /** Makes a hold whose release would leave the 64-bit range. */
+  #holdAtLimit(): readonly Item[] {
+    const key = this.#key();
+    const [by, value] = this.#random.pick([
+      [1n, INT64_MIN],
+      [-1n, INT64_MAX],
+    ] as const);
+    return [item({ ...this.#hold(key, this.#id()), by }), item({ kind: "set", key, value })];
   }
 
   /** Gives more counters the same expiry than one entry may remove. */
   #manyExpiries(): readonly Item[] {
     const random = this.#random;
     const { expiredRemoved } = this.#limits;
-    if (expiredRemoved > 100 && random.chance(0.5)) return [];
     const expiry = { afterMs: TICK_MS * random.between(1, 6), renews: true } as const;
     const length = expiredRemoved + random.between(20, 120);
     return inBatches(Array.from({ length }, (_, at) => add(nameOf(at), 1n, { expiry })));

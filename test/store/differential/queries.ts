@@ -4,7 +4,7 @@ import type { Database } from "better-sqlite3";
 import type { CounterChange, CounterRow, Totals } from "../../../src/counter/index.ts";
 import type { QueryAnswer } from "../../../src/store/types.ts";
 
-export type ChangesPage = Extract<QueryAnswer, { readonly kind: "changes" }>;
+export type ChangesPage = Omit<Extract<QueryAnswer, { readonly kind: "changes" }>, "kind">;
 
 export interface Queries {
   totals(): Totals;

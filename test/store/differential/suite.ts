@@ -1,11 +1,11 @@
-/** The differential tests, for a range of seeds. */
+/** The bodies of the differential tests, for a range of seeds. */
 
-import { afterAll, expect, it } from "vitest";
+import { afterAll, expect, type TestContext } from "vitest";
 import { LIMITS, type Limits } from "../../../src/counter/index.ts";
 import { requires } from "../../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../../support/released.ts";
 import { compareWithRelease } from "./comparison.ts";
-import { CAPACITY_CASES, CASES, Coverage } from "./coverage.ts";
+import { CAPACITY_CASES, CASES, type Case, Coverage, LARGE_CASES } from "./coverage.ts";
 import { loadRelease } from "./released.ts";
 
 const TINY: Limits = {
@@ -32,26 +32,34 @@ const ENTRIES = 150;
 const REACHED_MIN = 3;
 
 /** @param seeds - how many seeds to try with each set of small limits. Production limits need larger entries, and get half. */
-export function differentialTests(firstSeed: number, seeds: number): void {
+export function differentialTests(
+  firstSeed: number,
+  seeds: number,
+): Record<"tiny" | "small" | "production", (context: TestContext) => Promise<void>> {
   let checkout: ReturnType<typeof checkOutRelease> | undefined;
   afterAll(() => checkout?.remove());
 
-  it.for([
-    { name: "tiny", limits: TINY, count: seeds, cases: [...CASES, ...CAPACITY_CASES] },
-    { name: "small", limits: SMALL, count: seeds, cases: [...CASES, ...CAPACITY_CASES] },
-    { name: "production", limits: LIMITS, count: seeds / 2, cases: CASES },
-  ])(
-    "agrees with the release through evictions, flushes and crashes, with $name limits",
-    async ({ limits, count, cases }, context) => {
-      requires(context, "history");
-      checkout ??= checkOutRelease(SECOND_RELEASE.commit);
-      const program = await loadRelease(checkout.folder);
-      const coverage = new Coverage();
-      // Each set of limits has its own seeds, and so its own mixes of commands.
-      const from = firstSeed + 1_000 * limits.idsRemoved;
-      for (let seed = from; seed < from + count; seed++)
-        compareWithRelease({ program, seed, limits, entries: ENTRIES, coverage });
-      expect(cases.filter((name) => (coverage.counts.get(name) ?? 0) < REACHED_MIN)).toEqual([]);
-    },
-  );
+  async function compare(
+    context: TestContext,
+    limits: Limits,
+    count: number,
+    cases: readonly Case[],
+  ): Promise<void> {
+    requires(context, "history");
+    checkout ??= checkOutRelease(SECOND_RELEASE.commit);
+    const program = await loadRelease(checkout.folder);
+    const coverage = new Coverage();
+    // Each set of limits has its own seeds, and so its own mixes of commands.
+    const from = firstSeed + 1_000 * limits.idsRemoved;
+    for (let seed = from; seed < from + count; seed++)
+      compareWithRelease({ program, seed, limits, entries: ENTRIES, coverage });
+    expect(cases.filter((name) => (coverage.counts.get(name) ?? 0) < REACHED_MIN)).toEqual([]);
+    expect(LARGE_CASES.filter((name) => !coverage.counts.has(name))).toEqual([]);
+  }
+
+  return {
+    tiny: (context) => compare(context, TINY, seeds, [...CASES, ...CAPACITY_CASES]),
+    small: (context) => compare(context, SMALL, seeds, [...CASES, ...CAPACITY_CASES]),
+    production: (context) => compare(context, LIMITS, seeds / 2, CASES),
+  };
 }
