@@ -9,6 +9,7 @@ import { linearizable } from "./checkers/linearizable.ts";
 import { refusalsAreHonest } from "./checkers/refusals-are-honest.ts";
 import { requestsEndOnce } from "./checkers/requests-end-once.ts";
 import { snapshotsAreWorthIt } from "./checkers/snapshots-are-worth-it.ts";
+import { staleReadsGoForward } from "./checkers/stale-reads-go-forward.ts";
 import { stalledLeaderYields } from "./checkers/stalled-leader-yields.ts";
 import { transfersEnd } from "./checkers/transfers-end.ts";
 import {
@@ -32,6 +33,15 @@ import type { SimNode } from "./sim-node.ts";
 import { World } from "./world.ts";
 
 const READ = { kind: "read", id: 1, consistency: "linearizable" } as const;
+
+function sumAttempt(): Attempt {
+  return { ...attempt("read"), event: { ...READ, query: { kind: "sum", prefix: "", depth: 0, limit: 1 } } };
+}
+
+function sumAnswer(sum: bigint, counters: number, index: number): Answer {
+  const answer = { kind: "sum", total: { prefix: "", sum, counters }, groups: [], more: false } as const;
+  return { kind: "read", id: 1, reads: 1, result: { kind: "answer", answer, index, term: 1, ageMs: 0 } };
+}
 
 describe("the checkers of what clients are told", () => {
   it("I13 sees a read of the past, and a write that took effect before it was asked for", () => {
@@ -68,6 +78,26 @@ describe("the checkers of what clients are told", () => {
     };
     answered(fake(1), asked, told("1"));
     expect(() => answered(fake(1), asked, told("2"))).toThrow("answers are true");
+  });
+
+  it("sees a sum that misses a change or a counter", () => {
+    const { reference } = history(payload([command(PLAIN)]), payload([command(PLAIN)]));
+    const answered = hook(answersAreTrue(reference), "answered");
+    answered(fake(1), sumAttempt(), sumAnswer(2n, 1, 2));
+    expect(() => answered(fake(1), sumAttempt(), sumAnswer(1n, 1, 2))).toThrow("answers are true");
+    expect(() => answered(fake(1), sumAttempt(), sumAnswer(2n, 0, 2))).toThrow("answers are true");
+  });
+
+  it("lets later reads overtake a sum, but sees a sum that is older than a read before its request", () => {
+    const checker = staleReadsGoForward();
+    const [asked, answered] = [hook(checker, "asked"), hook(checker, "answered")];
+    const [node, early, late] = [fake(1), sumAttempt(), sumAttempt()];
+    asked(node, early);
+    answered(node, attempt("read"), readAnswer(2n, 2));
+    asked(node, late);
+    answered(node, early, sumAnswer(1n, 1, 1));
+    expect(() => answered(node, late, sumAnswer(1n, 1, 1))).toThrow("I13");
+    expect(() => answered(node, attempt("read"), readAnswer(1n, 1))).toThrow("I13");
   });
 
   it("sees a refused write that happened, and an acknowledged one that is lost", () => {

@@ -9,8 +9,8 @@ import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Links } from "./links.ts";
 import type { Profile } from "./profile.ts";
-import type { StateAt } from "./sim-disk.ts";
 import type { SimNode } from "./sim-node.ts";
+import type { StateFile } from "./state-file.ts";
 
 export interface CourierOptions {
   readonly queue: EventQueue;
@@ -34,11 +34,11 @@ export class Courier {
     this.#calm = true;
   }
 
-  send(from: SimNode, to: NodeId, snapshot: StateAt): void {
+  send(from: SimNode, to: NodeId, snapshot: StateFile): void {
     this.#options.links.send(from, to, (receiver) => this.#fetch(from, receiver, snapshot));
   }
 
-  #fetch(from: SimNode, to: SimNode, snapshot: StateAt): void {
+  #fetch(from: SimNode, to: SimNode, snapshot: StateFile): void {
     const { queue, prng, profile, coverage } = this.#options;
     const { boot } = to;
     // Some take so long that a newer one overtakes them.

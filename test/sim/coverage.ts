@@ -9,8 +9,9 @@ import type { Watcher } from "./checkers/reference.ts";
 import type { Attempt } from "./hooks.ts";
 import type { Observer } from "./observer.ts";
 import type { SimNode } from "./sim-node.ts";
+import { STATE_EVENTS } from "./sim-state.ts";
 import type { Standing } from "./standing.ts";
-import { SqliteState } from "./state-table.ts";
+import { SqliteRows } from "./state-file.ts";
 
 /** Each of these must happen in a large number of seeds. */
 const COUNTED = [
@@ -99,12 +100,14 @@ const COUNTED = [
   "runs cut short by overflow",
   "log time passed",
   "entries applied in SQLite",
+  ...STATE_EVENTS,
   "linearizable reads",
   "linearizable reads at a follower",
   "reads that reached a deposed leader",
   "reads timed out",
   "stale reads",
   "lists",
+  "sums",
   "settings read",
   "settings changed",
   "changes asked for",
@@ -180,7 +183,7 @@ export function counting(coverage: Coverage, standing: Standing): Partial<Observ
       if (entries.length === 0) coverage.count("loads of entries that were no longer retained");
     },
     applied({ disk }) {
-      if (disk.state.table instanceof SqliteState) coverage.count("entries applied in SQLite");
+      if (disk.state.rows instanceof SqliteRows) coverage.count("entries applied in SQLite");
     },
     received({ disk }, { term }) {
       if (term < disk.latest.hardState.term) coverage.count("messages of an earlier term");
@@ -235,6 +238,7 @@ function countTrace(coverage: Coverage, { disk }: SimNode, event: NodeTrace): vo
 function countRead(coverage: Coverage, { event }: Attempt, atFollower: boolean): void {
   if (event.kind !== "read") return;
   if (event.query.kind === "list") coverage.count("lists");
+  if (event.query.kind === "sum") coverage.count("sums");
   if (event.query.kind === "settings") coverage.count("settings read");
   if (event.consistency === "stale") return coverage.count("stale reads");
   coverage.count("linearizable reads");

@@ -20,7 +20,7 @@ describe("a seed", () => {
   it.each([
     { kind: "as it is drawn", from: 1, count: 4, profile: {} },
     { kind: "with the real codec", from: 50, count: 2, profile: { codec: true } },
-    { kind: "with the real state machine", from: 100, count: 1, profile: { sqlite: true } },
+    { kind: "with SQLite", from: 100, count: 1, profile: { sqlite: true } },
     { kind: "with both", from: 150, count: 1, profile: { codec: true, sqlite: true } },
   ])("I21 does the same again, down to every message: $kind", { timeout: MINUTES }, (part) => {
     const { profile } = part;

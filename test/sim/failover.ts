@@ -11,6 +11,7 @@ import type { WriteResult } from "../../src/service/index.ts";
 import { initialMeta } from "../raft/initial-meta.ts";
 import { EventQueue } from "./event-queue.ts";
 import { all } from "./observer.ts";
+import { INSTANT_WRITE_BACK } from "./profile.ts";
 import type { Perils } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
@@ -92,6 +93,7 @@ class Failover {
           diskMs: 0.5,
           segmentBytes: 1_000_000,
           sqlite: false,
+          state: { ...INSTANT_WRITE_BACK, prng: new Prng(death.seed), count: () => undefined },
           clockRate: 1,
           perils: this.#perils(),
           core: death.cores?.[id],

@@ -38,6 +38,12 @@ export interface Profile {
   readonly codec: boolean;
   /** Whether the states are in SQLite, which is slower. */
   readonly sqlite: boolean;
+  /** The memory of each node's working set, bytes. */
+  readonly cacheBytes: number;
+  /** The maximum delay between an apply and its write-back, unless memory is short or a scan or snapshot waits, ms. */
+  readonly writeBackDelayMs: number;
+  /** The usual maximum time that a write-back takes to reach the disk, and again to end, ms. */
+  readonly writeBackMs: number;
   /** The size of a log segment, bytes. */
   readonly segmentBytes: number;
   /** Minimum duration of a flush, and the maximum extra, ms. */
@@ -114,6 +120,11 @@ const TICKS_MS = { usual: 10, calm: [10, 20, 20, 40] } as const;
 /** When removed nodes are switched off, ms. */
 const RETIRE_CALM_MS = [5_000, 20_000, 60_000] as const;
 
+/** All rows fit in memory, and changes are written back as soon as they are applied. */
+export const INSTANT_WRITE_BACK = { cacheBytes: 134_217_728, writeBackDelayMs: 0, writeBackMs: 0 } as const;
+/** A counter takes about 100 bytes, and a run has about ten. */
+const CACHES_BYTES = [200, 400, 800, 2_000, 10_000, INSTANT_WRITE_BACK.cacheBytes] as const;
+
 const CHANCE_OF_SQLITE = 0.03;
 const CHANCE_OF_SLOW_DISKS = 0.1;
 const SYNCS_MS = [10, 50, 100, 200, 400, 1_000] as const;
@@ -142,6 +153,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     dieInstalling: swarm.has("install") ? 0.2 : 0,
     drift: swarm.has("drift"),
     sqlite: length === "short" && nodes <= 5 && prng.chance(CHANCE_OF_SQLITE),
+    ...INSTANT_WRITE_BACK,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -180,6 +192,18 @@ export function onDrawnDisks(prng: Prng, profile: Profile): Profile {
       readMs: node.readMs + 4 * syncMs,
       entryBytesMax: Math.max(node.entryBytesMax, 500),
     },
+  };
+}
+
+/** Draws the size of the working set and the timing of its write-backs. */
+export function withDrawnCache(prng: Prng, profile: Profile): Profile {
+  const cacheBytes = prng.pick(CACHES_BYTES);
+  return {
+    ...profile,
+    cacheBytes,
+    writeBackDelayMs: prng.pick([5, 50, 500]),
+    // With a tiny cache nearly every entry waits for a write-back, so slow write-backs would make all requests time out.
+    writeBackMs: prng.pick(cacheBytes < 2_000 ? [0.2, 1] : [1, 5]),
   };
 }
 

@@ -4,7 +4,8 @@ import { type Entry, index, type LogWrite } from "../../src/raft/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import { entry, hard, INITIAL, payload } from "./fakes.ts";
 import { LogBytes } from "./log-bytes.ts";
-import { CLUSTER_ID, SimDisk } from "./sim-disk.ts";
+import { SimDisk } from "./sim-disk.ts";
+import { CLUSTER_ID, copyStateFile } from "./state-file.ts";
 
 const OWNER = { clusterId: CLUSTER_ID, incarnation: "0".repeat(32) };
 const SEEDS = Array.from({ length: 200 }, (_, seed) => seed);
@@ -101,10 +102,7 @@ describe("a simulated disk", () => {
   it("refuses a damaged manifest and a damaged log", () => {
     for (const seed of SEEDS) {
       const disk = diskWith(5);
-      disk.addSnapshot(
-        { position: { ...INITIAL, index: index(0) }, table: disk.state.table.clone() },
-        "taken",
-      );
+      disk.addSnapshot(copyStateFile(disk.state), "taken");
       disk.crash(new Prng(seed));
       const where = disk.rot(new Prng(seed));
       if (!where.startsWith("byte")) continue;

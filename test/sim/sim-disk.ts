@@ -7,6 +7,7 @@
  */
 
 import { assert, defined, type Prng } from "../../src/base/index.ts";
+import type { Flush } from "../../src/counter/index.ts";
 import type { Entry, Index, LogRetention, LogWrite, SnapshotMeta } from "../../src/raft/index.ts";
 import {
   planRepair,
@@ -20,18 +21,11 @@ import type { LocalSnapshot } from "../../src/store/types.ts";
 import { checkFound, checkFoundAgain } from "./checkers/recovery-gives-what-was-synced.ts";
 import type { LogBytes, LogFound, Remains } from "./log-bytes.ts";
 import { LogImage } from "./log-image.ts";
-import { MemoryState, type StateTable } from "./state-table.ts";
+import { CLUSTER_ID, copyStateFile, createStateFile, type StateFile, type StateMeta } from "./state-file.ts";
 import { Violation } from "./violation.ts";
 
-export const CLUSTER_ID = "simulated";
-
-export interface StateAt {
-  readonly position: SnapshotMeta;
-  readonly table: StateTable;
-}
-
 interface SnapshotFile {
-  readonly snapshot: StateAt;
+  readonly snapshot: StateFile;
   readonly origin: LocalSnapshot["origin"];
   /** Whether the file is damaged. */
   isRotten: boolean;
@@ -75,27 +69,27 @@ export class SimDisk {
   /** Complete snapshots, oldest first. */
   #snapshots: SnapshotFile[] = [];
   readonly #held: Set<Index> = new Set();
-  /** The current state, and earlier ones that a power failure may return to, because state.db is not flushed. */
-  state: StateAt;
-  #earlier: StateAt[];
+  /** The state as last written back, and earlier ones that a power failure may return to, because state.db is not synced. */
+  state: StateFile;
+  #earlier: StateFile[];
 
   /**
    * @param bytes left out by tests of checkers, whose logs could not really be written.
-   * @param table the table of the initial state.
+   * @param sqlite whether the rows of the state are in SQLite.
    */
-  constructor(initial: SnapshotMeta, bytes?: LogBytes, table: StateTable = new MemoryState()) {
+  constructor(initial: SnapshotMeta, bytes?: LogBytes, sqlite: boolean = false) {
     this.#bytes = bytes;
     this.synced = new LogImage(initial);
     this.latest = new LogImage(initial);
-    this.state = { position: initial, table };
+    this.state = createStateFile(initial, sqlite);
     this.#earlier = [];
   }
 
-  get snapshot(): StateAt | undefined {
+  get snapshot(): StateFile | undefined {
     return this.#snapshots.at(-1)?.snapshot;
   }
 
-  snapshotAt(at: Index): StateAt | undefined {
+  snapshotAt(at: Index): StateFile | undefined {
     return this.#snapshots.find(({ snapshot }) => snapshot.position.index === at)?.snapshot;
   }
 
@@ -114,7 +108,7 @@ export class SimDisk {
   }
 
   /** Adds a durable snapshot. The last three are kept. Damaged ones are replaced. */
-  addSnapshot(snapshot: StateAt, origin: LocalSnapshot["origin"]): void {
+  addSnapshot(snapshot: StateFile, origin: LocalSnapshot["origin"]): void {
     const { index: at } = snapshot.position;
     const whole = this.#snapshots.filter((one) => !isDamaged(one) || one.snapshot.position.index > at);
     if (whole.some((one) => one.snapshot.position.index === at)) return;
@@ -129,7 +123,7 @@ export class SimDisk {
   }
 
   /** Whether the snapshot or its manifest is damaged. A reader notices. */
-  isDamaged(snapshot: StateAt): boolean {
+  isDamaged(snapshot: StateFile): boolean {
     return this.#snapshots.some((one) => one.snapshot === snapshot && isDamaged(one));
   }
 
@@ -227,9 +221,16 @@ export class SimDisk {
     this.#bytes?.close();
   }
 
+  /** Atomically writes changed rows to the state, together with the applied index. */
+  writeState(flush: Flush, { position, totals }: StateMeta): void {
+    const { rows } = this.state;
+    rows.write(flush, { position, totals });
+    this.state = { position, totals, rows };
+  }
+
   /** Keeps the current state as one that a power failure may fall back to. */
   keepState(): void {
-    this.#earlier.push({ position: this.state.position, table: this.state.table.clone() });
+    this.#earlier.push(copyStateFile(this.state));
     if (this.#earlier.length > 3) this.#earlier.shift();
   }
 
@@ -307,7 +308,7 @@ export class SimDisk {
     }
     if (repair.takeSnapshot) {
       if (dies()) return undefined;
-      this.addSnapshot({ position: this.state.position, table: this.state.table.clone() }, "taken");
+      this.addSnapshot(copyStateFile(this.state), "taken");
       did.push("took a snapshot");
     }
     if (dies()) return undefined;
@@ -334,13 +335,13 @@ export class SimDisk {
   }
 
   #local({ snapshot, origin, manifest }: SnapshotFile): LocalSnapshot {
-    const { position, table } = snapshot;
+    const { position, totals } = snapshot;
     const name = `snapshots/${position.index}.json`;
     if (manifest !== undefined) {
       const read = decodeManifest(name, manifest);
       throw new Violation("bit rot is found", `a damaged manifest was read as ${JSON.stringify(read)}`);
     }
-    const { digest } = table.totals();
+    const { digest } = totals;
     const sha256 = digest.toString(16).padStart(64, "0");
     return {
       manifest: { format: 1, clusterId: CLUSTER_ID, meta: position, bytes: 4_096, sha256, digest },
@@ -357,12 +358,12 @@ export class SimDisk {
     const { snapshot, isRotten } = defined(file, "disk: a snapshot that is restored is here");
     if (isRotten)
       throw new CorruptionError({ file: `snapshots/${at}.db`, found: "its checksum does not match" });
-    this.#replaceState({ position: snapshot.position, table: snapshot.table.clone() });
+    this.#replaceState(copyStateFile(snapshot));
     this.#earlier = [];
   }
 
-  #replaceState(state: StateAt): void {
-    this.state.table.close();
+  #replaceState(state: StateFile): void {
+    this.state.rows.close();
     this.state = state;
   }
 }

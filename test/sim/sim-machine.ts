@@ -1,24 +1,19 @@
 /**
- * Simulates the worker thread with the state machine. Applies, restores and queries run in order. Snapshots are copied
- * concurrently.
+ * Simulates the worker thread with the state machine. Applies, restores and queries run in order. Scans and
+ * snapshots wait for a write-back, and then read the disk concurrently.
  */
 
-import type { Prng } from "../../src/base/index.ts";
-import {
-  applyPayload,
-  decodePayload,
-  type ItemOutcome,
-  type Limits,
-  type PackedOutcomes,
-  packOutcomes,
-  type WorkingSet,
-} from "../../src/counter/index.ts";
+import { defined, type Prng } from "../../src/base/index.ts";
+import { type Limits, type PackedOutcomes, packOutcomes } from "../../src/counter/index.ts";
 import type { NodeEvent } from "../../src/node/index.ts";
 import type { Entry, SnapshotMeta } from "../../src/raft/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
-import type { PackedApplied, Query, StateDigest } from "../../src/store/index.ts";
+import type { PackedApplied, Query, QueryAnswer, StateDigest } from "../../src/store/index.ts";
+import { isScanQuery, runScan } from "../../src/store/state/scan.ts";
 import type { EventQueue } from "./event-queue.ts";
-import type { SimDisk, StateAt } from "./sim-disk.ts";
+import type { SimDisk } from "./sim-disk.ts";
+import { SimState, type StateSettings } from "./sim-state.ts";
+import { copyStateFile } from "./state-file.ts";
 
 /** Digests are compared more often than in the product (every 1,024 entries), so that short runs test this too. */
 const DIGEST_EVERY = 16;
@@ -26,6 +21,7 @@ const DIGEST_EVERY = 16;
 export interface SimMachineOptions {
   readonly disk: SimDisk;
   readonly limits: Limits;
+  readonly state: StateSettings;
   readonly queue: EventQueue;
   readonly prng: Prng;
   readonly diskMs: number;
@@ -41,8 +37,15 @@ export interface SimMachineOptions {
   readonly applied: (entry: Entry, digest: number) => void;
 }
 
+/** A request to the worker. It returns false if it has to wait for memory, and is then called again to continue. */
+type Job = () => boolean;
+
 export class SimMachine {
   readonly #options: SimMachineOptions;
+  /** Undefined while the process is down. */
+  #opened: SimState | undefined;
+  /** The requests that are due, oldest first. The first is running or waits for memory, and blocks the others. */
+  #jobs: Job[] = [];
   #freeAt = 0;
   #saidAt = 0;
 
@@ -50,90 +53,127 @@ export class SimMachine {
     this.#options = options;
   }
 
-  /** Resets the worker after a restart of the process. */
-  restart(): void {
+  /** Starts the worker with an empty working set. The disk must have been recovered. */
+  start(): void {
     this.#freeAt = this.#options.queue.now;
     this.#saidAt = this.#options.queue.now;
+    this.#open();
+  }
+
+  /** Writes all changes to the disk, at a graceful stop. */
+  close(): void {
+    this.#state.close();
+  }
+
+  /** Drops the working set and all requests. Only what has reached the disk survives. */
+  crash(): void {
+    this.#opened?.crash();
+    this.#opened = undefined;
+    this.#jobs = [];
   }
 
   apply(entries: readonly Entry[], wantOutcomes: boolean): void {
-    this.#inTurn(() => this.#apply(entries, wantOutcomes));
+    const { disk, prng, applied } = this.#options;
+    const outcomes: PackedOutcomes[] = [];
+    const digests: StateDigest[] = [];
+    let done = 0;
+    this.#inTurn(() => {
+      const state = this.#state;
+      for (; done < entries.length; done++) {
+        if (!state.hasRoom(() => this.#work())) return false;
+        const entry = entries[done] as Entry;
+        const returned = state.apply(entry);
+        const { digest } = state.totals();
+        applied(entry, digest);
+        if (wantOutcomes && returned !== undefined) outcomes.push(packOutcomes(returned));
+        if (entry.index % DIGEST_EVERY === 0) digests.push({ index: entry.index, digest });
+      }
+      if (prng.chance(0.1)) disk.keepState();
+      state.schedule();
+      this.#done({ index: state.position.index, outcomes, digests, totals: state.totals() });
+      return true;
+    });
   }
 
   restore(meta: SnapshotMeta): void {
     // A restore copies and opens a file, so it takes longer than an apply, and later requests wait.
     this.#freeAt = Math.max(this.#freeAt, this.#options.queue.now) + this.#options.restoreMs();
     this.#inTurn(() => {
-      const { disk, damaged } = this.#options;
-      try {
-        disk.restore(meta.index);
-      } catch (error) {
-        if (error instanceof CorruptionError) return damaged(error);
-        throw error;
-      }
-      disk.release(meta.index);
-      const { position, table } = disk.state;
-      this.#done({ index: position.index, outcomes: [], digests: [], totals: table.totals() });
+      this.#restore(meta);
+      return true;
     });
   }
 
   query(ticket: number, queries: readonly Query[]): void {
     this.#inTurn(() => {
-      const { position, table } = this.#options.disk.state;
-      const answers = queries.map((query) => table.answer(query));
-      const { index, term } = position;
-      this.#say({ kind: "queried", ticket, answers: { answers, index, term } });
+      const state = this.#state;
+      const [first] = queries;
+      // The reducer gives each scan its own ticket.
+      if (first !== undefined && isScanQuery(first)) {
+        state.whenFlushed(() => {
+          const { position, totals, rows } = this.#options.disk.state;
+          this.#answer(ticket, [runScan(first, rows.visible(totals), () => false)], position);
+        });
+      } else {
+        const answers = queries.map((query) => state.answer(query));
+        this.#answer(ticket, answers, state.position);
+      }
+      return true;
     });
   }
 
-  /** Copies the current state, which may be ahead of what the process knows. */
+  /** Copies the state file after a write-back. The copy may be ahead of what the process knows. */
   takeSnapshot(): void {
     const { disk, prng, diskMs, later, step, mayWrite } = this.#options;
-    later(prng.real() * diskMs, () => {
-      const { position, table } = disk.state;
-      const copy: StateAt = { position, table: table.clone() };
+    const copyFile = (): void => {
+      const copy = copyStateFile(disk.state);
       later(prng.real() * diskMs * 3, () => {
         if (!mayWrite()) return;
         disk.addSnapshot(copy, "taken");
         // A size would only delay the next snapshot, and the tests need many.
         step({ kind: "snapshotTaken", snapshot: copy.position, bytes: 0 });
       });
-    });
+    };
+    later(prng.real() * diskMs, () => this.#state.whenFlushed(copyFile));
   }
 
-  #inTurn(happen: () => void): void {
+  get #state(): SimState {
+    return defined(this.#opened, "sim: only a living process has a working set");
+  }
+
+  #open(): void {
+    const { state, disk, limits, later } = this.#options;
+    this.#opened = new SimState({ ...state, disk, limits, later });
+  }
+
+  #restore({ index }: SnapshotMeta): void {
+    const { disk, damaged } = this.#options;
+    this.#state.close();
+    try {
+      disk.restore(index);
+    } catch (error) {
+      if (error instanceof CorruptionError) return damaged(error);
+      throw error;
+    }
+    disk.release(index);
+    this.#open();
+    this.#done({ index, outcomes: [], digests: [], totals: disk.state.totals });
+  }
+
+  #inTurn(job: Job): void {
     const { queue, prng, diskMs, later } = this.#options;
     this.#freeAt = Math.max(this.#freeAt, queue.now) + prng.real() * diskMs * 0.3;
-    later(this.#freeAt - queue.now, happen);
-  }
-
-  #apply(entries: readonly Entry[], wantOutcomes: boolean): void {
-    const { disk, prng } = this.#options;
-    const { table } = disk.state;
-    if (prng.chance(0.1)) disk.keepState();
-    const outcomes: PackedOutcomes[] = [];
-    const digests: StateDigest[] = [];
-    let { position } = disk.state;
-    table.transact((rows) => {
-      for (const entry of entries) {
-        const returned = this.#applyEntry(rows, entry);
-        if (wantOutcomes && returned !== undefined) outcomes.push(packOutcomes(returned));
-        position = positionAfter(position, entry);
-        if (entry.index % DIGEST_EVERY !== 0) continue;
-        digests.push({ index: entry.index, digest: rows.totals().digest });
-      }
-      return position;
+    later(this.#freeAt - queue.now, () => {
+      if (this.#jobs.push(job) === 1) this.#work();
     });
-    disk.state = { position, table };
-    this.#done({ index: position.index, outcomes, digests, totals: table.totals() });
   }
 
-  #applyEntry(rows: WorkingSet, entry: Entry): ItemOutcome[] | undefined {
-    const { limits, applied } = this.#options;
-    const isCommand = entry.kind === "command";
-    const outcomes = isCommand ? applyPayload(rows, decodePayload(entry.data), limits) : undefined;
-    applied(entry, rows.totals().digest);
-    return outcomes;
+  #work(): void {
+    while (this.#jobs[0]?.() === true) this.#jobs.shift();
+  }
+
+  #answer(ticket: number, answers: readonly QueryAnswer[], { index, term }: SnapshotMeta): void {
+    this.#say({ kind: "queried", ticket, answers: { answers, index, term } });
   }
 
   #done(applied: PackedApplied): void {
@@ -146,11 +186,4 @@ export class SimMachine {
     this.#saidAt = Math.max(this.#saidAt, queue.now + prng.real() * 2);
     later(this.#saidAt - queue.now, () => step(event));
   }
-}
-
-function positionAfter(before: SnapshotMeta, entry: Entry): SnapshotMeta {
-  const { index, term, chain } = entry;
-  const { configuration, configurationIndex } = before;
-  if (entry.kind !== "configuration") return { index, term, chain, configuration, configurationIndex };
-  return { index, term, chain, configuration: entry.configuration, configurationIndex: index };
 }

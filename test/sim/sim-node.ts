@@ -29,10 +29,11 @@ import type { Fault } from "./faults.ts";
 import type { Answer, Attempt, Hooks } from "./hooks.ts";
 import { LogBytes } from "./log-bytes.ts";
 import { SimClock } from "./sim-clock.ts";
-import { CLUSTER_ID, type Crash, type Recovered, SimDisk, type StateAt } from "./sim-disk.ts";
+import { type Crash, type Recovered, SimDisk } from "./sim-disk.ts";
 import { SimMachine } from "./sim-machine.ts";
+import type { StateSettings } from "./sim-state.ts";
 import { SimWriter, type Trouble } from "./sim-writer.ts";
-import { MemoryState, SqliteState } from "./state-table.ts";
+import { CLUSTER_ID, type StateFile } from "./state-file.ts";
 import { actBy, START_MS } from "./wall-clock.ts";
 
 const TICK: NodeEvent = { kind: "tick" };
@@ -68,6 +69,7 @@ interface SimNodeOptions {
   readonly segmentBytes: number;
   /** Whether the state is in SQLite. */
   readonly sqlite: boolean;
+  readonly state: StateSettings;
   /** The speed of its clock; 1 is exact. */
   readonly clockRate: number;
   readonly perils: Perils;
@@ -77,7 +79,7 @@ interface SimNodeOptions {
   /** Tells all others what its wall clock shows, ms since 1970. */
   readonly sendClock: (from: SimNode, clockMs: number) => void;
   readonly sendDigest: (from: SimNode, digest: StateDigest) => void;
-  readonly sendSnapshot: (from: SimNode, to: NodeId, snapshot: StateAt) => void;
+  readonly sendSnapshot: (from: SimNode, to: NodeId, snapshot: StateFile) => void;
 }
 
 type Ask = (id: number) => Attempt["event"];
@@ -131,8 +133,7 @@ export class SimNode {
     this.#options = options;
     const { incarnation, initial: base, queue, prng, diskMs, syncMs, segmentBytes } = options;
     const owner = { clusterId: CLUSTER_ID, incarnation };
-    const table = options.sqlite ? SqliteState.create(CLUSTER_ID, base) : new MemoryState();
-    this.disk = new SimDisk(base, new LogBytes({ owner, base, segmentBytes }), table);
+    this.disk = new SimDisk(base, new LogBytes({ owner, base, segmentBytes }), options.sqlite);
     this.clock = new SimClock(queue, options.clockRate);
     const shared = { disk: this.disk, queue, prng, diskMs };
     const later = (delayMs: number, happen: () => void): void => this.#later(delayMs, happen);
@@ -149,6 +150,7 @@ export class SimNode {
       ...shared,
       later,
       limits: options.limits,
+      state: options.state,
       restoreMs: options.perils.restoreMs,
       mayWrite: () => this.#mayWrite(),
       damaged: (reason) => {
@@ -188,7 +190,6 @@ export class SimNode {
   start(): void {
     this.boot++;
     const { prng, observer, perils } = this.#options;
-    this.#machine.restart();
     this.#drainScheduled = false;
     this.#drainDue = this.#drainsOf(this.boot);
     this.#pausedMs = 0;
@@ -207,6 +208,7 @@ export class SimNode {
       this.disk.crash(fault.prng);
       return perils.onDeathInRecovery(this, fault);
     }
+    this.#machine.start();
     const { hardState, base, snapshot, entries, applied } = recovered;
     const { core = NodeReducer } = this.#options;
     this.reducer = new core({
@@ -241,6 +243,7 @@ export class SimNode {
     this.#bundles.clear();
     this.#gathered = [];
     this.#combiner = new Combiner();
+    this.#machine.crash();
     return this.disk.crash(prng);
   }
 
@@ -271,6 +274,7 @@ export class SimNode {
       const drained = reducer.isDrained && this.#waiting.size === 0;
       if (!drained && this.#options.queue.now < until) return this.#later(5, look);
       this.#respond(reducer.abandon());
+      this.#machine.close();
       // Closing the log flushes it.
       this.disk.close();
       this.#options.observer.synced(this);
@@ -322,7 +326,7 @@ export class SimNode {
     this.#when(this.boot, () => this.#step(event));
   }
 
-  receiveSnapshot(snapshot: StateAt): void {
+  receiveSnapshot(snapshot: StateFile): void {
     this.#when(this.boot, () => {
       const { boot } = this;
       this.disk.addSnapshot(snapshot, "received");

@@ -143,7 +143,9 @@ export class Workload {
       after,
       limit: prng.between(1, 4),
     } as const;
-    return ++this.#lists % 4 === 0 ? { kind: "settings" } : list;
+    const turn = ++this.#lists % 4;
+    if (turn === 2) return { kind: "sum", prefix: list.prefix, depth: 0, limit: 1 };
+    return turn === 0 ? { kind: "settings" } : list;
   }
 
   /** Mostly an unused key. Sometimes one that was used for another operation. */

@@ -19,7 +19,7 @@ import { Nemesis, Survivors } from "./nemesis.ts";
 import { Network } from "./network.ts";
 import { all, type Observer } from "./observer.ts";
 import { Operator } from "./operator.ts";
-import { drawProfile, onDrawnDisks, type Profile, type RunLength } from "./profile.ts";
+import { drawProfile, onDrawnDisks, type Profile, type RunLength, withDrawnCache } from "./profile.ts";
 import { Roster } from "./roster.ts";
 import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
@@ -94,7 +94,7 @@ export class World {
     this.#seed = seed;
     this.#queue = new EventQueue(options.untilMs);
     const stream = (name: string): Prng => this.#stream(name);
-    const drawn = drawProfile(stream("profile"), options.length);
+    const drawn = withDrawnCache(stream("cache"), drawProfile(stream("profile"), options.length));
     const whole = { ...onDrawnDisks(stream("disks"), drawn), ...options.profile };
     // A case of the corpus lacks the settings that came later.
     this.profile = { ...whole, node: { ...drawn.node, ...whole.node } };
@@ -205,6 +205,13 @@ export class World {
       diskMs: profile.diskMs,
       segmentBytes: profile.segmentBytes,
       sqlite: profile.sqlite,
+      state: {
+        cacheBytes: profile.cacheBytes,
+        writeBackDelayMs: profile.writeBackDelayMs,
+        writeBackMs: profile.writeBackMs,
+        prng: stream(`state ${id} ${incarnation}`),
+        count: (event) => this.#coverage.count(event),
+      },
       clockRate: profile.drift
         ? CLOCK_RATES.low + stream(`clock ${id} ${incarnation}`).real() * (CLOCK_RATES.high - CLOCK_RATES.low)
         : 1,

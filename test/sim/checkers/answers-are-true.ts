@@ -41,6 +41,13 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
         fail(`${who} read other settings at ${index} than there were`);
       return;
     }
+    if (query.kind === "sum") {
+      const rows = reference.rowsAt(index).filter(({ key }) => key.startsWith(query.prefix));
+      const sum = rows.reduce((total, { value }) => total + value, 0n);
+      if (answer.kind !== "sum" || answer.total.sum !== sum || answer.total.counters !== rows.length)
+        fail(`${who} summed other counters at ${index} than there were`);
+      return;
+    }
     if (query.kind !== "list") fail(`${who} asked what is not checked: ${query.kind}`);
     const rows = reference
       .rowsAt(index)

@@ -71,6 +71,7 @@ export class Reference {
 
   /** All counters after `index`, sorted by key. Keys are ASCII. */
   rowsAt(index: number): readonly CounterRow[] {
+    this.digestAt(index);
     const rows = [...this.#rows.keys()].sort().map((key) => this.rowAt(key, index));
     return rows.filter((row) => row !== undefined);
   }

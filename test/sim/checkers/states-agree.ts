@@ -14,13 +14,14 @@ export function statesAgree(reference: Reference): Partial<Observer> {
       );
     },
     started({ id, disk }) {
-      const { position, table } = disk.state;
-      if (reference.digestAt(position.index) === table.totals().digest) return;
+      const { position, totals, rows } = disk.state;
+      rows.check(totals);
+      if (reference.digestAt(position.index) === totals.digest) return;
       throw new Violation("I9 states agree", `${id} started with another state at index ${position.index}`);
     },
     ended(nodes) {
       // The digests were computed incrementally, so compare them with the rows.
-      for (const { disk } of nodes) disk.state.table.check();
+      for (const { disk } of nodes) disk.state.rows.check(disk.state.totals);
     },
     drained(node, { trace }) {
       for (const event of trace) {

@@ -5,7 +5,7 @@
 
 import { LIMITS } from "../../../src/counter/index.ts";
 import { NODE_SETTINGS, RAFT_SETTINGS } from "../../../src/node/index.ts";
-import type { Profile } from "../profile.ts";
+import { INSTANT_WRITE_BACK, type Profile } from "../profile.ts";
 
 /** The values that turn a feature off. `size` marks a size rather than a fault; other faults depend on it. */
 type Off = Partial<Profile> | "size";
@@ -43,6 +43,9 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   troubleEveryMs: { troubleEveryMs: 0 },
   rotEveryMs: { rotEveryMs: 0 },
   sqlite: { sqlite: false },
+  cacheBytes: { cacheBytes: INSTANT_WRITE_BACK.cacheBytes },
+  writeBackDelayMs: { writeBackDelayMs: 0 },
+  writeBackMs: { writeBackMs: 0 },
   segmentBytes: { segmentBytes: 1_000_000 },
   pauseEveryMs: { pauseEveryMs: 0 },
   transferEveryMs: { transferEveryMs: 0 },
