@@ -56,6 +56,36 @@ describe("a scan of state.db", () => {
     }
   });
 
+  it("reads a page of keys or a list of keys from memory, without a commit", async () => {
+    const log = new LogMaker(1);
+    const state = await open();
+    await state.apply([log.commands(["a1", "a2", "b2", "c2"].map((key) => run(key)))], false);
+    await state.commit();
+    await state.apply([log.commands([run("a2", 4n), run("a32")])], false);
+    // While this lock is held, no commit can finish.
+    const other = new Sqlite(join(directory, "state.db"));
+    other.exec("BEGIN IMMEDIATE");
+    const found = await state.query([
+      {
+        kind: "scan",
+        prefix: "",
+        match: "*2",
+        order: "key",
+        after: undefined,
+        limit: 3,
+        limitsExamined: true,
+      },
+      { kind: "select", keys: ["c2", "none", "a32"], globs: [], limit: 10 },
+    ]);
+    other.close();
+    const added = { key: "a32", value: 1n, revision: 6 };
+    expect(found).toMatchObject({ index: 2, term: 1 });
+    expect(found.answers).toEqual([
+      { kind: "scan", rows: [{ key: "a2", value: 5n, revision: 5 }, added], more: true, last: "a32" },
+      { kind: "select", rows: [added, { key: "c2", value: 1n, revision: 4 }], more: false },
+    ]);
+  });
+
   it("is answered among other queries, in order, at an index that all of them had reached", async () => {
     const log = new LogMaker(2);
     const state = await open();

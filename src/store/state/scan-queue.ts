@@ -6,6 +6,7 @@
 import type { QueryAnswer, QueryAnswers, ScanQuery } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
+import type { ScanRows } from "./state-protocol.ts";
 
 /** The default time limit for one scan. */
 const SCAN_MS = 2_000;
@@ -33,8 +34,8 @@ type ScanResult = QueryAnswers | { readonly refused: Extract<QueryAnswer, { kind
 
 interface WaitingScan {
   readonly query: ScanQuery;
-  /** Resolves when all earlier applies are committed to state.db. Never rejects. */
-  readonly ready: Promise<unknown>;
+  /** Resolves to the scan's rows, or to undefined once all earlier applies are committed to state.db. Never rejects. */
+  readonly ready: Promise<ScanRows | undefined>;
   readonly sinceMs: number;
   readonly resolve: (result: ScanResult) => void;
   readonly reject: (error: Error) => void;
@@ -55,15 +56,18 @@ export class ScanQueue {
     this.#options = options;
   }
 
-  /** Queues a scan, which runs after `ready` has resolved. `ready` must never reject. */
-  run(query: ScanQuery, ready: Promise<unknown>): Promise<ScanResult> {
+  /**
+   * Queues a scan.
+   * @param prepare - called at once, unless the scan is refused. See `WaitingScan.ready` for its result.
+   */
+  run(query: ScanQuery, prepare: () => WaitingScan["ready"]): Promise<ScanResult> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#queue.length >= WAITING_MAX)
       return Promise.resolve(
         refused("Too many questions that look at every counter are waiting in this node."),
       );
     return new Promise((resolve, reject) => {
-      this.#queue.push({ query, ready, sinceMs: performance.now(), resolve, reject });
+      this.#queue.push({ query, ready: prepare(), sinceMs: performance.now(), resolve, reject });
       this.#work();
     });
   }
@@ -112,7 +116,7 @@ export class ScanQueue {
   }
 
   async #runScan({ query, ready, sinceMs }: WaitingScan): Promise<ScanResult> {
-    await ready;
+    const rows = await ready;
     if (this.#failure !== undefined) throw this.#failure;
     const nowMs = performance.now();
     if (nowMs - sinceMs > WAIT_MS_MAX)
@@ -123,7 +127,7 @@ export class ScanQueue {
     }
     const limitMs = this.#options.scanMs ?? SCAN_MS;
     this.#worker ??= this.#start();
-    return this.#worker.call("scan", [query, limitMs]);
+    return this.#worker.call("scan", [query, limitMs, rows]);
   }
 
   #start(): WorkerClient<ScanCalls> {

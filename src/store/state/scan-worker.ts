@@ -8,9 +8,10 @@ import type { Database } from "better-sqlite3";
 import { stateFailure } from "../errors.ts";
 import type { QueryAnswers, ScanQuery } from "../types.ts";
 import { serveCalls } from "../worker.ts";
-import { type RowSource, runScan } from "./scan.ts";
+import { boundedSource, type RowSource, runScan } from "./scan.ts";
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
+import type { ScanRows } from "./state-protocol.ts";
 import { VisibleCounters } from "./visible-counters.ts";
 
 export interface ScanWorkerOptions {
@@ -22,7 +23,8 @@ export interface ScanWorkerOptions {
 }
 
 export interface ScanCalls {
-  readonly scan: (query: ScanQuery, limitMs: number) => QueryAnswers;
+  /** @param given - the rows to scan instead of state.db. */
+  readonly scan: (query: ScanQuery, limitMs: number, given: ScanRows | undefined) => QueryAnswers;
   /** Closes state.db, so that a snapshot can replace the file. */
   readonly release: () => void;
   readonly close: () => void;
@@ -45,11 +47,15 @@ function open(): Opened {
   return { database, counters: new VisibleCounters(database, new RowReader(database.name)) };
 }
 
-function scan(query: ScanQuery, limitMs: number): QueryAnswers {
-  opened ??= open();
-  const { database, counters } = opened;
+function scan(query: ScanQuery, limitMs: number, given: ScanRows | undefined): QueryAnswers {
   const deadlineMs = performance.now() + limitMs;
   const isTimedOut = (): boolean => performance.now() >= deadlineMs || Atomics.load(stop, 0) !== 0;
+  if (given !== undefined) {
+    const { rows, index, term } = given;
+    return { answers: [runScan(query, boundedSource(rows), isTimedOut)], index, term };
+  }
+  opened ??= open();
+  const { database, counters } = opened;
   // Use one transaction, so that the position and the rows come from the same state.
   return database
     .transaction((): QueryAnswers => {

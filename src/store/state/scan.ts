@@ -5,7 +5,7 @@
  */
 
 import { assert, assertNever, compileGlob, type Glob } from "../../base/index.ts";
-import { type CounterRow, compareKeys } from "../../counter/index.ts";
+import { type CounterRow, compareKeys, type WorkingSet } from "../../counter/index.ts";
 import type { GroupSum, Query, QueryAnswer, ScanQuery } from "../types.ts";
 
 /** Where a scan finds its rows. */
@@ -28,6 +28,25 @@ class ScanTimeout extends Error {}
 
 export function isScanQuery(query: Query): query is ScanQuery {
   return query.kind === "scan" || query.kind === "sum" || query.kind === "select";
+}
+
+/**
+ * Returns the counters that a scan reads, if they are few and known in advance. Such a scan runs on these rows, and
+ * need not wait for a commit to state.db.
+ */
+export function boundedRows(query: ScanQuery, source: BoundedSource): readonly CounterRow[] | undefined {
+  if (query.kind === "select" && query.globs.length === 0)
+    return query.keys.flatMap((key) => source.read(key) ?? []);
+  if (query.kind !== "scan" || query.limitsExamined !== true) return undefined;
+  return source.list(query.prefix, query.after?.key, query.limit + 1);
+}
+
+type BoundedSource = Pick<WorkingSet, "read" | "list">;
+
+/** The source for a scan of the rows that {@link boundedRows} has returned. */
+export function boundedSource(rows: readonly CounterRow[]): RowSource {
+  const byKey = new Map(rows.map((row) => [row.key, row]));
+  return { row: (key) => byKey.get(key), rows: () => rows };
 }
 
 /**

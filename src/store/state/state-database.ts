@@ -22,9 +22,18 @@ import { CorruptionError, stateDamage } from "../errors.ts";
 import { samePosition } from "../json.ts";
 import { readWhole } from "../snapshots/snapshot-content.ts";
 import { SNAPSHOT_ADVICE } from "../snapshots/snapshot-manifest.ts";
-import type { Applied, Query, QueryAnswer, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
+import type {
+  Applied,
+  Query,
+  QueryAnswer,
+  QueryAnswers,
+  ScanQuery,
+  SnapshotManifest,
+  StateDigest,
+} from "../types.ts";
 import type { CommitThread } from "./commit-thread.ts";
 import { type Commit, Committer } from "./committer.ts";
+import { boundedRows } from "./scan.ts";
 import {
   createState,
   DIGEST_INTERVAL,
@@ -35,7 +44,7 @@ import {
   readMeta,
   verifyRows,
 } from "./sqlite-schema.ts";
-import type { StateWorkerOptions } from "./state-protocol.ts";
+import type { ScanRows, StateWorkerOptions } from "./state-protocol.ts";
 import { StoredState } from "./stored-state.ts";
 
 /**
@@ -208,6 +217,13 @@ export class StateDatabase {
     const answers = queries.map((query) => this.#runQuery(query));
     this.#opened.stored.endReading();
     return { answers, index: this.#position.index, term: this.#position.term };
+  }
+
+  /** Returns all rows that a scan reads, or undefined if it may read too many and must run on state.db. */
+  scanRows(query: ScanQuery): ScanRows | undefined {
+    const rows = boundedRows(query, this.#opened.table);
+    this.#opened.stored.endReading();
+    return rows && { rows, index: this.#position.index, term: this.#position.term };
   }
 
   #runQuery(query: Query): QueryAnswer {

@@ -1,8 +1,15 @@
 /** The calls to the state worker, and the format in which entries are sent to it. */
 
-import type { Totals } from "../../counter/index.ts";
+import type { CounterRow, Totals } from "../../counter/index.ts";
 import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
-import type { PackedApplied, Query, QueryAnswers, SnapshotManifest, StateDigest } from "../types.ts";
+import type {
+  PackedApplied,
+  Query,
+  QueryAnswers,
+  ScanQuery,
+  SnapshotManifest,
+  StateDigest,
+} from "../types.ts";
 
 export interface StateWorkerOptions {
   /** The path of state.db. */
@@ -32,6 +39,11 @@ interface PackedEntries {
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
+/** All rows that a scan reads, and the entry that was applied last when they were read. */
+export interface ScanRows extends Pick<QueryAnswers, "index" | "term"> {
+  readonly rows: readonly CounterRow[];
+}
+
 export interface StateCalls {
   /** Opens state.db, and returns the position of the last applied entry. This must be the first call. */
   readonly open: () => SnapshotMeta;
@@ -41,8 +53,11 @@ export interface StateCalls {
   readonly digests: () => readonly StateDigest[];
   /** Resolves when all earlier applies are committed to state.db. */
   readonly commit: () => Promise<void>;
-  /** Like `commit`, but may wait longer, so that scans cause at most two commits a second. */
-  readonly commitForScan: () => Promise<void>;
+  /**
+   * Returns the rows of a scan that reads only a few. For any other scan, resolves when all earlier applies are committed.
+   * That may take longer than `commit`, because scans cause at most two commits a second.
+   */
+  readonly prepareScan: (query: ScanQuery) => ScanRows | Promise<undefined>;
   /** Checkpoints SQLite's WAL if it has grown too large. */
   readonly checkpoint: () => Promise<void>;
   readonly restore: (file: string, manifest: SnapshotManifest) => PackedApplied;

@@ -128,9 +128,11 @@ export class StateStore {
   async #queryWithScans(queries: readonly Query[]): Promise<QueryAnswers> {
     const quick = queries.filter((query) => !isScanQuery(query));
     const others = quick.length === 0 ? undefined : this.#worker.call("query", [quick]);
-    // Commit first, because scans read state.db and cannot see rows that are still buffered in memory.
-    const ready = this.#worker.call("commitForScan", []).catch(() => undefined);
-    const scans = queries.filter(isScanQuery).map((query) => this.#scans.run(query, ready));
+    const scans = queries
+      .filter(isScanQuery)
+      .map((query) =>
+        this.#scans.run(query, () => this.#worker.call("prepareScan", [query]).catch(() => undefined)),
+      );
     const [answered, ...results] = await Promise.all([others, ...scans]);
     const positions = [answered, ...results.map((one) => ("refused" in one ? undefined : one))];
     const lowest = positions.reduce((low, one) => {

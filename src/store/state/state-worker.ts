@@ -47,7 +47,7 @@ serveCalls<StateCalls>(
       totals: () => state.totals(),
       digests: () => state.digests(),
       commit: () => commits.commit(),
-      commitForScan: () => commits.commitForScan(),
+      prepareScan: (query) => state.scanRows(query) ?? commits.commitForScan().then(() => undefined),
       checkpoint: () => new Promise((resolve) => writer.send({ kind: "checkpoint" }, resolve)),
       restore: (file, manifest) => ({ ...state.restore(file, manifest), outcomes: [] }),
       close: () => {
