@@ -14,7 +14,8 @@ export type CommitRequest =
 
 /** The commit thread's reply to a request. Replies arrive in request order. */
 export interface CommitReply {
-  readonly error?: { readonly message: string; readonly code: unknown };
+  /** The fields that distinguish a storage error from an error that a log entry caused (see `blameEntry`). */
+  readonly error?: Pick<NodeJS.ErrnoException, "name" | "message" | "code" | "syscall">;
 }
 
 export interface CommitWorkerOptions {
@@ -136,7 +137,7 @@ export class CommitThread {
   #onReply({ error }: CommitReply): void {
     this.#received++;
     const done = this.#waiting.shift();
-    if (error !== undefined) throw Object.assign(new Error(error.message), { code: error.code });
+    if (error !== undefined) throw Object.assign(new Error(error.message), error);
     done?.();
     if (this.isBusy) return;
     for (const resolve of this.#idle.splice(0)) resolve();

@@ -45,8 +45,8 @@ function replyTo(request: CommitRequest): CommitReply {
     handle(request);
     return {};
   } catch (error) {
-    const { message, code } = error as Error & { readonly code?: unknown };
-    return { error: { message, code } };
+    const { name, message, code, syscall } = error as NodeJS.ErrnoException;
+    return { error: { name, message, code, ...(syscall === undefined ? {} : { syscall }) } };
   }
 }
 
