@@ -11,7 +11,7 @@ export const QUICK: readonly string[] = [
   "test/chaos/checkers/{anomalies,verdicts,witness}.test.ts",
   "test/cli/{discovery,help,member,membership,operations}.test.ts",
   "test/dashboard/{*model,lanes,scene,verdict*}.test.ts",
-  "test/store/{change-history,outcome-index,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-preallocation,wal-shape}.test.ts",
+  "test/store/{commit-schedule,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-preallocation,wal-shape}.test.ts",
 ];
 
 /** Files that match {@link QUICK} but use processes, threads or disks. */

@@ -80,10 +80,20 @@ export class CommitSchedule {
     return this.#wait(true);
   }
 
-  /** Prevents any further commit from starting, because the state may contain part of a failed apply. */
+  /**
+   * Prevents any further commit from starting, because the state is closed or may contain part of a failed apply. Only
+   * the waiters whose entries are already committed are resolved.
+   */
   stop(): void {
     this.#isStopped = true;
     clearTimeout(this.#timer);
+    this.#resolveWaiters();
+  }
+
+  #resolveWaiters(): void {
+    const { committed } = this.#state;
+    for (const { index, resolve } of this.#waiters) if (index <= committed) resolve();
+    this.#waiters = this.#waiters.filter(({ index }) => index > committed);
   }
 
   #wait(isScan: boolean): Promise<void> {
@@ -108,11 +118,9 @@ export class CommitSchedule {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     if (this.#isStopped || this.#isAwaitingThread) return;
-    const { position, committed } = this.#state;
-    for (const { index, resolve } of this.#waiters) if (index <= committed) resolve();
-    this.#waiters = this.#waiters.filter(({ index }) => index > committed);
+    this.#resolveWaiters();
     if (this.#thread.isBusy) return this.#awaitThread();
-    if (committed === position.index) return this.#restart();
+    if (this.#state.committed === this.#state.position.index) return this.#restart();
     const nowMs = performance.now();
     const dueMs = this.#dueMs(nowMs);
     const scanMs = this.#waiters.length > 0 ? (this.#scanCommitsMs[0] as number) + 1_000 : dueMs;

@@ -51,8 +51,8 @@ serveCalls<StateCalls>(
       checkpoint: () => new Promise((resolve) => writer.send({ kind: "checkpoint" }, resolve)),
       restore: (file, manifest) => ({ ...state.restore(file, manifest), outcomes: [] }),
       close: () => {
-        commits.stop();
         state.close();
+        commits.stop();
         thread?.stop();
       },
     };

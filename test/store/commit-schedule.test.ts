@@ -1,0 +1,243 @@
+/** When commits begin, in virtual time. */
+
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { Prng } from "../../src/base/index.ts";
+import { type Index, index, type SnapshotMeta } from "../../src/raft/index.ts";
+import { CommitSchedule } from "../../src/store/state/commit-schedule.ts";
+import { LogMaker } from "./state-log.ts";
+
+/** Fakes both the state and the commit thread. */
+class Fake {
+  readonly schedule: CommitSchedule = new CommitSchedule(this, this, (error) => this.failures.push(error));
+  readonly failures: unknown[] = [];
+  /** When each commit began, in ms since the start of the test. */
+  readonly beganMs: number[] = [];
+  position: SnapshotMeta = new LogMaker(1).position;
+  committed: Index = index(0);
+  dirtyRows = 0;
+  needsCommit = false;
+  /** How long a commit takes. */
+  commitMs = 50;
+  /** How often the apply thread was blocked. */
+  blocks = 0;
+  readonly #startMs = performance.now();
+  #running: { readonly index: Index; readonly timer: NodeJS.Timeout } | undefined;
+  readonly #idle: (() => void)[] = [];
+
+  /** Applies an entry that changes `rows` more rows and takes `ms`. */
+  apply(rows: number = 1, ms: number = 0): void {
+    this.position = { ...this.position, index: index(this.position.index + 1) };
+    this.dirtyRows += rows;
+    this.schedule.applied(ms);
+  }
+
+  beginCommit(): void {
+    expect(this.isBusy).toBe(false);
+    this.beganMs.push(performance.now() - this.#startMs);
+    this.dirtyRows = 0;
+    this.needsCommit = false;
+    this.#running = { index: this.position.index, timer: setTimeout(() => this.#finish(), this.commitMs) };
+  }
+
+  get isBusy(): boolean {
+    return this.#running !== undefined;
+  }
+
+  idle(): Promise<void> {
+    return new Promise((resolve) => (this.isBusy ? this.#idle.push(resolve) : resolve()));
+  }
+
+  waitUntilIdle(): void {
+    if (this.isBusy) this.blocks++;
+    this.#finish();
+  }
+
+  /** Commits without the schedule, as the state does when its memory is full. */
+  commitNow(): void {
+    this.#finish();
+    this.dirtyRows = 0;
+    this.committed = this.position.index;
+  }
+
+  #finish(): void {
+    clearTimeout(this.#running?.timer);
+    this.committed = this.#running?.index ?? this.committed;
+    this.#running = undefined;
+    for (const resolve of this.#idle.splice(0)) resolve();
+  }
+}
+
+let fake: Fake;
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+  fake = new Fake();
+});
+
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+async function advance(ms: number): Promise<void> {
+  await vi.advanceTimersByTimeAsync(ms);
+}
+
+describe("a commit that nobody waits for", () => {
+  it("begins 500 ms after the first apply if few rows have changed, and not again while nothing is applied", async () => {
+    await advance(100);
+    fake.apply(2_000);
+    await advance(400);
+    fake.apply(47);
+    await advance(60_000);
+    expect([fake.beganMs, fake.committed, vi.getTimerCount()]).toEqual([[600], 2, 0]);
+  });
+
+  it("begins 10 s after the first apply if many rows have changed", async () => {
+    for (let step = 0; step < 200; step++) {
+      fake.apply(500);
+      await advance(100);
+    }
+    await advance(60_000);
+    expect([fake.beganMs, fake.committed]).toEqual([[10_000, 20_000], 200]);
+  });
+
+  it("follows a running commit if entries were applied in the meantime", async () => {
+    fake.commitMs = 2_000;
+    fake.apply();
+    await advance(600);
+    fake.apply();
+    await advance(60_000);
+    expect([fake.beganMs, fake.committed]).toEqual([[500, 2_500], 2]);
+  });
+
+  it.each([
+    ["the applies took a second", 1, 500],
+    ["the changed rows would take a second to read again", 126_000, 0],
+  ])("begins right after the response if %s", async (_name, rows, ms) => {
+    fake.apply(rows, ms);
+    await advance(10);
+    fake.apply(rows, ms);
+    expect(fake.beganMs).toEqual([]);
+    await advance(0);
+    expect(fake.beganMs).toEqual([10]);
+    // The estimate starts again with each commit.
+    fake.apply(rows, ms);
+    await advance(400);
+    expect(fake.beganMs).toEqual([10]);
+  });
+
+  it("begins right after the response if the changed rows take much memory", async () => {
+    fake.needsCommit = true;
+    fake.apply();
+    await advance(0);
+    expect(fake.beganMs).toEqual([0]);
+  });
+
+  it("blocks applies only if it is so slow that a replay would take 3 s", async () => {
+    fake.commitMs = 60_000;
+    fake.apply(1, 1_000);
+    await advance(0);
+    fake.apply(1, 2_900);
+    await advance(0);
+    expect([fake.blocks, fake.committed]).toEqual([0, 0]);
+    fake.apply(1, 100);
+    expect([fake.blocks, fake.committed]).toEqual([1, 1]);
+    await advance(0);
+    expect(fake.beganMs).toEqual([0, 0]);
+  });
+
+  it("is reported if it cannot begin", async () => {
+    const error = new Error("no commit");
+    fake.beginCommit = (): void => {
+      throw error;
+    };
+    fake.apply();
+    await advance(60_000);
+    expect(fake.failures).toEqual([error]);
+  });
+});
+
+describe("a commit that somebody waits for", () => {
+  it("is not needed if everything is committed", async () => {
+    await Promise.all([fake.schedule.commit(), fake.schedule.commitForScan()]);
+    expect(fake.beganMs).toEqual([]);
+  });
+
+  it("is shared by all scans that wait for the same entries", async () => {
+    fake.apply(5_000);
+    const scans = Array.from({ length: 10 }, () => fake.schedule.commitForScan());
+    await advance(50);
+    await Promise.all(scans);
+    await advance(60_000);
+    expect(fake.beganMs).toEqual([0]);
+  });
+
+  it("begins at most twice in any second for scans, which never block applies", async () => {
+    let longestMs = 0;
+    for (let step = 0; step < 500; step++) {
+      fake.apply(2_048);
+      const startMs = performance.now();
+      void fake.schedule.commitForScan().then(() => {
+        longestMs = Math.max(longestMs, performance.now() - startMs);
+      });
+      await advance(10);
+    }
+    await advance(60_000);
+    expect(fake.beganMs).toEqual([0, 50, 1_000, 1_050, 2_000, 2_050, 3_000, 3_050, 4_000, 4_050, 5_000]);
+    expect(longestMs).toBeLessThanOrEqual(1_000);
+    expect(fake.blocks).toBe(0);
+  });
+
+  it("begins at once for a snapshot, even while scans have to wait", async () => {
+    for (const wait of ["commitForScan", "commitForScan", "commitForScan", "commit"] as const) {
+      fake.apply();
+      void fake.schedule[wait]();
+      await advance(100);
+    }
+    expect([fake.beganMs, fake.committed]).toEqual([[0, 100, 300], 4]);
+  });
+
+  it("resolves every waiter, and none before its entries are committed", async () => {
+    const random = new Prng(1);
+    const results: boolean[] = [];
+    let waiters = 0;
+    for (let step = 0; step < 2_000; step++) {
+      fake.commitMs = random.pick([1, 50, 3_000]);
+      if (random.chance(0.6)) fake.apply(random.pick([0, 1, 3_000, 300_000]), random.pick([0, 1, 1, 800]));
+      if (random.chance(0.05)) fake.commitNow();
+      if (random.chance(0.3)) {
+        const wanted = fake.position.index;
+        const waited = random.chance(0.7) ? fake.schedule.commitForScan() : fake.schedule.commit();
+        void waited.then(() => results.push(fake.committed >= wanted));
+        waiters++;
+      }
+      await advance(random.pick([0, 0, 5, 300]));
+      if (step % 10 !== 9) continue;
+      // No later apply may be needed to resolve a waiter.
+      await advance(7_000);
+      expect(results).toHaveLength(waiters);
+    }
+    expect(results).not.toContain(false);
+    expect(fake.failures).toEqual([]);
+  });
+});
+
+describe("a stopped schedule", () => {
+  it("begins no commit that was due later", async () => {
+    fake.apply();
+    fake.schedule.stop();
+    expect(vi.getTimerCount()).toBe(0);
+    await advance(60_000);
+    expect(fake.beganMs).toEqual([]);
+  });
+
+  it("begins no commit after the running one, even for a waiter", async () => {
+    for (let count = 0; count < 2; count++) {
+      fake.apply();
+      void fake.schedule.commit();
+    }
+    fake.schedule.stop();
+    await advance(60_000);
+    expect([fake.beganMs, fake.committed]).toEqual([[0], 1]);
+  });
+});
