@@ -142,9 +142,14 @@ export class WorkingSet {
    */
   list(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
     const rows = this.counterRows;
-    const found = new Map(this.#listCreated(prefix, after, limit).map((row) => [row.key, row]));
+    const created = this.#listCreated(prefix, after, limit);
+    const found = new Map(created.map((row) => [row.key, row]));
+    // If the new counters alone fill the page, stop at the last of them. Otherwise every page would read the same stored
+    // rows whose deletion is unflushed.
+    const highest = created[limit - 1]?.key;
     let wanted = limit;
     for (const stored of this.#stored.counters(prefix, after)) {
+      if (highest !== undefined && compareKeys(stored.key, highest) > 0) break;
       const slot = rows.find(stored.key);
       const row = slot < 0 ? stored : rows.row(slot);
       if (!this.#isVisible(row)) continue;
@@ -169,7 +174,7 @@ export class WorkingSet {
       found = lowest(found, limit);
       highest = found.at(-1)?.key;
     }
-    return found;
+    return lowest(found, limit);
   }
 
   #isVisible(row: CounterRow | undefined): row is CounterRow {

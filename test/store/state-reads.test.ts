@@ -1,0 +1,164 @@
+/** How much the working set reads from SQLite. */
+
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { applyPayload, type Change, type Command, LIMITS, type StoredRows } from "../../src/counter/index.ts";
+import { StoredState } from "../../src/store/state/stored-state.ts";
+import { requires } from "../support/capability.ts";
+import { SteppedFlush } from "./stepped-flush.ts";
+
+let state: SteppedFlush;
+
+beforeEach(() => {
+  state = new SteppedFlush(Number.POSITIVE_INFINITY);
+});
+
+afterEach(() => {
+  state.database.close();
+});
+
+function apply(commands: readonly Command[], format: 1 | 2 = 2): void {
+  const items = commands.map((command) => ({ kind: "command", command }) as const);
+  applyPayload(state.table, { ...(format === 1 ? {} : { format, time: 1_000 }), elapsed: 1, items }, LIMITS);
+}
+
+/** Applies a change for each number from 0 to `count` - 1. */
+function applyEach(count: number, change: (at: number) => Change): void {
+  for (let from = 0; from < count; from += 1_000)
+    apply(Array.from({ length: 1_000 }, (_, at) => ({ operation: change(from + at) })));
+}
+
+function padded(number: number): string {
+  return String(number).padStart(7, "0");
+}
+
+describe("the queries of the working set", () => {
+  /** A call of each method. The type makes sure that none is missing. */
+  const calls: Record<keyof StoredRows, (stored: StoredRows) => unknown> = {
+    counter: (stored) => stored.counter("k"),
+    counters: (stored) => [...stored.counters("k", undefined), ...stored.counters("", "a")],
+    expiry: (stored) => stored.expiry("k", ""),
+    expiries: (stored) => stored.expiries(undefined),
+    hasGenerations: (stored) => stored.hasGenerations(),
+    hasIds: (stored) => stored.hasIds(),
+    hasId: (stored) => stored.hasId("k", "id"),
+    ids: (stored) => stored.ids("k", "", 1),
+    idSets: (stored) => stored.idSets("k", "l"),
+    outcome: (stored) => stored.outcome(1),
+    outcomes: (stored) => stored.outcomes(0),
+    allOutcomes: (stored) => [...stored.allOutcomes()],
+    session: (stored) => stored.session(1),
+    sessions: (stored) => stored.sessions(undefined),
+    settings: (stored) => stored.settings(),
+  };
+
+  it("search an index and sort nothing", () => {
+    const { database } = state;
+    const add = { kind: "add", key: "k", by: 1n } as const;
+    apply([{ operation: add, idempotency: { kind: "key", key: "key" } }]);
+    apply([{ operation: { kind: "setting", name: "a", value: "b" } }]);
+    state.flush();
+    const plain = state.table.totals();
+    apply([{ operation: { ...add, expiry: { afterMs: 1_000 } } }]);
+    state.flush();
+    const prepare = vi.spyOn(database, "prepare");
+    // Counters are read with different queries once there are expiries.
+    for (const totals of [plain, state.table.totals()]) {
+      const stored = new StoredState(database, totals);
+      for (const call of Object.values(calls)) call(stored);
+      stored.endReading();
+    }
+    const queries = new Set(prepare.mock.calls.map(([sql]) => sql).filter((sql) => sql.startsWith("SELECT")));
+    expect(queries.size).toBeGreaterThanOrEqual(Object.keys(calls).length);
+    const plan = (sql: string): readonly string[] =>
+      database
+        .prepare<unknown[], { readonly detail: string }>(`EXPLAIN QUERY PLAN ${sql}`)
+        .all(...Array.from(sql.matchAll(/\?/g), () => 1))
+        .map(({ detail }) => detail);
+    expect([...queries].flatMap(plan).join("\n")).not.toMatch(/TEMP B-TREE|AUTOMATIC/);
+    const slow = [...queries].filter((sql) => plan(sql).some((step) => !step.startsWith("SEARCH")));
+    // The first query stops at its first row. The other two begin to read a whole table.
+    expect(slow).toEqual([
+      "SELECT 1 FROM members LIMIT 1",
+      expect.stringMatching(/FROM outcomes +ORDER BY serial LIMIT/),
+      expect.stringMatching(/FROM settings ORDER BY name LIMIT/),
+    ]);
+  });
+});
+
+describe("deleting a counter whose IDs are partly unflushed", () => {
+  /** Returns the number of queries plus the number of rows that the deletion has read. */
+  function countReads(count: number, format: 1 | 2): number {
+    const { stored, database, table } = state;
+    // The stored, flushing and dirty IDs alternate.
+    for (const [part, next] of [() => state.flush(), () => state.begin(), () => undefined].entries()) {
+      const once = (at: number): string => `${padded(part === 0 ? at : 8 * at)}-${part}`;
+      applyEach((part === 0 ? 0.8 : 0.1) * count, (at) => ({
+        kind: "add",
+        key: "k",
+        by: 1n,
+        once: once(at),
+      }));
+      next();
+    }
+    let reads = 0;
+    const ids = stored.ids.bind(stored);
+    stored.ids = (...args): readonly string[] => {
+      const page = ids(...args);
+      reads += 1 + page.length;
+      return page;
+    };
+    apply([{ operation: { kind: "delete", key: "k" } }], format);
+    // Later entries remove the IDs that the deletion has left.
+    for (let entry = 1; entry < count / 100 && table.totals().ends > 0; entry++) {
+      apply([]);
+      if (entry === count / 1_000) state.write();
+      if (entry === count / 500) state.begin();
+    }
+    state.flush();
+    expect(database.prepare("SELECT count(*) FROM members").pluck().get()).toBe(0);
+    expect(table.totals().digest).toBe(0);
+    return reads;
+  }
+
+  it.each([1, 2] as const)("reads each of 20,000 IDs about once, in payload format %i", (format) => {
+    expect(countReads(20_000, format)).toBeLessThan(22_000);
+  });
+
+  it("reads each of a million IDs about once", (context) => {
+    requires(context, "patience");
+    expect(countReads(1_000_000, 2)).toBeLessThan(1_100_000);
+  });
+});
+
+describe("paging through a list with 100,000 unflushed new counters", () => {
+  const PAGE_ROWS = 1_000;
+
+  it.each([
+    ["between the stored counters", (at: number) => `s${padded(at % 20_000)}-${at}`, 0],
+    ["before the stored counters", (at: number) => `a${padded(at)}`, 0],
+    ["before stored counters whose deletion is unflushed", (at: number) => `a${padded(at)}`, 19_000],
+  ])("reads at most two pages from the disk for each page, if they sort %s", (_name, newKey, deleted) => {
+    const { stored, table } = state;
+    applyEach(20_000, (at) => ({ kind: "add", key: `s${padded(at)}`, by: 1n }));
+    state.flush();
+    applyEach(deleted, (at) => ({ kind: "delete", key: `s${padded(at)}` }));
+    applyEach(100_000, (at) => ({ kind: "add", key: newKey(at), by: 1n }));
+    let reads = 0;
+    const counters = stored.counters.bind(stored);
+    stored.counters = function* counted(...args) {
+      for (const row of counters(...args)) {
+        reads++;
+        yield row;
+      }
+    };
+    const keys: string[] = [];
+    for (let isFull = true; isFull; ) {
+      const page = table.list("", keys.at(-1), PAGE_ROWS);
+      keys.push(...page.map(({ key }) => key));
+      isFull = page.length === PAGE_ROWS;
+    }
+    expect(keys).toHaveLength(120_000 - deleted);
+    expect(keys.findIndex((key, at) => key <= (keys[at - 1] ?? ""))).toBe(-1);
+    expect(reads).toBeLessThanOrEqual(2 * keys.length);
+  });
+});
