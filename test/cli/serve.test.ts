@@ -55,6 +55,24 @@ describe("raftally serve", () => {
     await stop(second);
   });
 
+  it("gives the state machine the memory that --cache-mb or RAFTALLY_CACHE_MB sets", async () => {
+    const probe = `
+      import { writeSync } from "node:fs";
+      import { workerData } from "node:worker_threads";
+      if (workerData?.initial) writeSync(1, "cache " + workerData.cacheBytes / 2 ** 20 + " MiB\\n");`;
+    const node = ["--import", `data:text/javascript,${encodeURIComponent(probe)}`];
+    for (const [more, env, expected] of [
+      [[], {}, 128],
+      [[], { RAFTALLY_CACHE_MB: "24" }, 24],
+      [["--cache-mb", "48"], { RAFTALLY_CACHE_MB: "24" }, 48],
+    ] as const) {
+      const running = start([...founding(), ...more], { node, env });
+      await running.until(/"msg":"ready"/);
+      await stop(running);
+      expect(running.text()).toContain(`cache ${expected} MiB`);
+    }
+  });
+
   it("lives but is not ready while it waits for the other members, and can be stopped then", async () => {
     const members = [
       `n1=127.0.0.1:${port + 100}@${url()}`,
