@@ -13,8 +13,7 @@ import { STATE_EVENTS } from "./sim-state.ts";
 import type { Standing } from "./standing.ts";
 import { SqliteRows } from "./state-file.ts";
 
-/** Each of these must happen in a large number of seeds. */
-const COUNTED = [
+const CLUSTER_EVENTS = [
   "elections",
   "crashes",
   "crashes with unsynced writes",
@@ -100,7 +99,6 @@ const COUNTED = [
   "runs cut short by overflow",
   "log time passed",
   "entries applied in SQLite",
-  ...STATE_EVENTS,
   "linearizable reads",
   "linearizable reads at a follower",
   "reads that reached a deposed leader",
@@ -141,7 +139,10 @@ const COUNTED = [
   "wiped disks refused",
 ] as const;
 
-export type Counted = (typeof COUNTED)[number];
+export type Counted = (typeof CLUSTER_EVENTS | typeof STATE_EVENTS)[number];
+
+/** Each of these must happen in a large number of seeds. */
+const COUNTED: readonly Counted[] = [...CLUSTER_EVENTS, ...STATE_EVENTS];
 
 export class Coverage {
   readonly counts: Record<Counted, number>;
