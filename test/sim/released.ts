@@ -2,15 +2,19 @@
 
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { defined } from "../../src/base/index.ts";
 import {
   type Bundle,
   type Command,
   decodePayload,
+  type Item,
   joinBundles,
   packOutcomes,
+  unpackOutcomes,
 } from "../../src/counter/index.ts";
 import type { Effects, NodeEvent, NodeReducer, Response } from "../../src/node/index.ts";
 import type { BundleResult, WriteResult } from "../../src/service/index.ts";
+import { decodeValid } from "../counter/commands.ts";
 import { checkOutRelease } from "../support/released.ts";
 
 /**
@@ -27,10 +31,25 @@ export async function releasedReducer(): Promise<typeof NodeReducer> {
   }
 }
 
-/** The release takes commands and no bundles. For runs with one client, whose bundles have one command each. */
+/**
+ * The release takes commands instead of bundles, and unpacked outcomes. This adapter is for runs with one client, whose
+ * bundles have one command each.
+ */
 function bundled(released: typeof NodeReducer): typeof NodeReducer {
   return class extends released {
+    /** The items of each entry whose outcomes have been requested and have not arrived yet, oldest first. */
+    readonly #awaited: (readonly Item[])[] = [];
+
     override step(event: NodeEvent, nowMs: number): void {
+      if (event.kind === "applied") {
+        const outcomes = event.applied.outcomes.map((packed) =>
+          unpackOutcomes(packed, defined(this.#awaited.shift(), "test: outcomes were requested")),
+        );
+        return super.step(
+          { ...event, applied: { ...event.applied, outcomes } } as unknown as NodeEvent,
+          nowMs,
+        );
+      }
       if (event.kind !== "write") return super.step(event, nowMs);
       const { id, bundle } = event;
       super.step({ kind: "write", id, command: onlyCommand(bundle) } as unknown as NodeEvent, nowMs);
@@ -38,6 +57,8 @@ function bundled(released: typeof NodeReducer): typeof NodeReducer {
 
     override drain(nowMs: number): Effects {
       const effects = super.drain(nowMs);
+      for (const entry of effects.apply?.wantOutcomes ? effects.apply.entries : [])
+        if (entry.kind === "command") this.#awaited.push(decodeValid(entry.data).items);
       return { ...effects, loadEntries: [], responses: effects.responses.map(bundledResponse) };
     }
 
