@@ -2,9 +2,10 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { applyPayload, compareKeys } from "../../src/counter/index.ts";
+import { defined } from "../../src/base/index.ts";
+import { applyPayload, compareKeys, type Item } from "../../src/counter/index.ts";
 import { verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { anyHistory, SMALL } from "../counter/commands.ts";
+import { add, anyHistory, item, keyed, SMALL } from "../counter/commands.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { cases } from "../support/cases.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
@@ -35,6 +36,35 @@ describe("the working set over SQLite", () => {
       }),
       { numRuns: cases(300) },
     );
+  });
+
+  it("lists a counter that is created again while its expired row is still stored", () => {
+    const late = new SteppedFlush(10_000);
+    const limits = { ...SMALL, expiredRemoved: 0 };
+    const apply = (time: number, ...items: Item[]): unknown =>
+      applyPayload(late.table, { format: 2, elapsed: 0, time, items }, limits);
+    apply(1, item(add("a", 1n, { expiry: { at: 5 } })));
+    // An entry without items has no budget to remove the expired counter.
+    apply(10);
+    late.flush();
+    expect(late.table.totals().counters).toBe(1);
+    apply(11, item(add("a", 7n)));
+    expect(late.table.list("", undefined, 10)).toMatchObject([{ key: "a", value: 7n }]);
+  });
+
+  it("skips an outcome that was read ahead, once its deletion has been flushed", () => {
+    const late = new SteppedFlush(10_000);
+    const items = ["k1", "k2", "k3"].map((key) => item(add("a"), keyed(key)));
+    applyPayload(late.table, { elapsed: 0, items }, { ...SMALL, capacity: 10 });
+    late.flush();
+    const outcomes = late.table.outcomeRows;
+    const remove = (key: string): void =>
+      outcomes.delete(defined(outcomes.get(key), "test: the key is remembered"));
+    expect(outcomes.oldest()?.key).toBe("k1");
+    remove("k2");
+    late.flush();
+    remove("k1");
+    expect(outcomes.oldest()?.key).toBe("k3");
   });
 });
 

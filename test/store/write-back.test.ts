@@ -7,12 +7,20 @@ import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-s
 import { StateStore } from "../../src/store/state/state-store.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
+const SUM = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
+
 let directory = "";
 let state: StateStore;
+let log: LogMaker;
 
 beforeEach(async () => {
   directory = makeDirectory();
   state = await StateStore.open({ path: join(directory, "state.db"), clusterId: CLUSTER, initial: INITIAL });
+  log = new LogMaker(1);
+  // Start the commit and scan threads. While they start, a scheduled commit could hide that a reader did not wait.
+  await state.apply([log.commands([])], false);
+  await state.commit();
+  await state.query([SUM]);
 });
 
 afterEach(async () => {
@@ -22,10 +30,9 @@ afterEach(async () => {
 
 /**
  * Begins a commit of 3,000 counters, and then changes 500 of them and creates 500 more. The calls are not awaited, so
- * the apply thread gets them, and the caller's next call, before the commit thread has even started.
+ * the apply thread gets them, and the caller's next call, while the commit is running.
  */
 function changeDuringCommit(): Promise<unknown> {
-  const log = new LogMaker(1);
   const [first, second] = [log.adds("k", 0, 3_000), log.adds("k", 2_500, 1_000)];
   return Promise.all([state.apply([first], false), state.commit(), state.apply([second], false)]);
 }
@@ -47,15 +54,15 @@ const ALL = { counters: 3_500, sum: 4_000 };
 describe("rows that change while a commit is running", () => {
   it("are included in a sum", async () => {
     const changed = changeDuringCommit();
-    const { answers, index } = await state.query([{ kind: "sum", prefix: "", depth: 0, limit: 1 }]);
+    const { answers, index } = await state.query([SUM]);
     expect(answers).toMatchObject([{ total: { counters: ALL.counters, sum: BigInt(ALL.sum) } }]);
-    expect(index).toBe(2);
+    expect(index).toBe(3);
     await changed;
   });
 
   it("are included in the shared file", async () => {
     const changed = changeDuringCommit();
-    expect(await state.shareFile(async (path) => contents(path))).toEqual({ index: 2, rows: ALL });
+    expect(await state.shareFile(async (path) => contents(path))).toEqual({ index: 3, rows: ALL });
     await changed;
   });
 
@@ -67,7 +74,7 @@ describe("rows that change while a commit is running", () => {
     try {
       const changed = changeDuringCommit();
       const { meta } = await snapshots.take(state);
-      expect(contents(snapshots.hold(meta) ?? "")).toEqual({ index: 2, rows: ALL });
+      expect(contents(snapshots.hold(meta) ?? "")).toEqual({ index: 3, rows: ALL });
       snapshots.release(meta);
       await changed;
     } finally {
