@@ -210,16 +210,24 @@ function arityError(name: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${name}' command`, true);
 }
 
+/** The commands by their names in upper and in lower case, so that the usual spellings need no conversion. */
+const BY_SPELLING: ReadonlyMap<string, CommandRow> = new Map(
+  [...BY_NAME].flatMap(([name, command]) => [
+    [name, command],
+    [name.toUpperCase(), command],
+  ]),
+);
+
 /**
  * Looks up the command of a request.
  * @throws {CommandError} if the command is unknown or has the wrong number of arguments.
  */
 export function findCommand(request: readonly string[]): CommandRow {
-  const [name = "", ...args] = request;
-  const found = BY_NAME.get(name) ?? BY_NAME.get(name.toLowerCase());
+  const name = request[0] ?? "";
+  const found = BY_SPELLING.get(name) ?? BY_NAME.get(name.toLowerCase());
   if (found === undefined) {
     let list = "";
-    for (const argument of args)
+    for (const argument of request.slice(1))
       if (list.length < SHOWN_MAX) list += `'${shown(argument).slice(0, SHOWN_MAX - list.length)}' `;
     throw new CommandError(`ERR unknown command '${shown(name)}', with args beginning with: ${list}`, true);
   }

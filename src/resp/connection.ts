@@ -347,7 +347,9 @@ export class Connection {
    */
   #takeBatch(): readonly Batchable[] {
     const group: Batchable[] = [];
-    let [size, bytes, replyBytes] = [0, 0, 0];
+    let size = 0;
+    let bytes = 0;
+    let replyBytes = 0;
     for (const plan of this.#plans) {
       if (!isBatchable(plan) || replyBytes >= QUEUED_REPLY_BYTES_MAX) break;
       replyBytes += replyBytesOf(plan);
@@ -381,7 +383,8 @@ export class Connection {
   async #runBatch(group: readonly Batchable[]): Promise<string> {
     const counting = group.filter((plan) => typeof plan === "object");
     const replies = counting.length === 0 ? [] : await this.#parts.runner.run(counting);
-    let [text, at] = ["", 0];
+    let text = "";
+    let at = 0;
     for (const plan of group) text += typeof plan === "string" ? plan : (replies[at++] ?? "");
     return text;
   }

@@ -50,10 +50,12 @@ export function makeAdd(key: string, by: bigint): Add {
 }
 
 function addCommand(argument: string | undefined, by: bigint): OperationPlan {
-  return count([makeAdd(parseKey(argument), by)], ([outcome]) => {
-    const result = firstResult(outcome);
-    return result === undefined ? refusalReply(outcome) : integer(result.value);
-  });
+  return count([makeAdd(parseKey(argument), by)], addReply);
+}
+
+function addReply(outcomes: readonly Outcome[]): string {
+  const result = firstResult(outcomes[0]);
+  return result === undefined ? refusalReply(outcomes[0]) : integer(result.value);
 }
 
 export function incr({ args }: CommandInput): OperationPlan {

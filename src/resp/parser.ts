@@ -23,6 +23,7 @@ export class ProtocolError extends Error {
   override readonly name: string = "ProtocolError";
 }
 
+const CR = 13;
 const DOLLAR = 36;
 const STAR = 42;
 const MINUS = 45;
@@ -70,10 +71,11 @@ export class RequestParser {
 
   /** Skips up to `max` requests that have the same bytes as the latest one, and returns their number. */
   repeats(max: number): number {
-    if (this.#start === undefined) return 0;
+    if (this.#start === undefined || this.bufferedBytes === 0) return 0;
     const request = this.#text.slice(this.#start, this.#at);
     let count = 0;
-    for (; count < max && this.#text.startsWith(request, this.#at); count++) this.#at += request.length;
+    for (; count < max && this.#text.slice(this.#at, this.#at + request.length) === request; count++)
+      this.#at += request.length;
     return count;
   }
 
@@ -133,7 +135,7 @@ export class RequestParser {
     if ((end === -1 ? this.#text.length : end) - start > LINE_BYTES_MAX) throw new ProtocolError(tooLong);
     if (end === -1) return undefined;
     this.#at = end + 1;
-    return end > start && this.#text[end - 1] === "\r" ? end - 1 : end;
+    return end > start && this.#text.charCodeAt(end - 1) === CR ? end - 1 : end;
   }
 }
 

@@ -25,7 +25,9 @@ export function error(text: string): string {
 }
 
 export function integer(value: bigint | number): string {
-  return `:${value}\r\n`;
+  // A number is converted to its digits faster than a bigint.
+  const small = Number(value);
+  return `:${Number.isSafeInteger(small) ? small : value}\r\n`;
 }
 
 /** Encodes `count` integer replies, starting at `first` and increasing by `by`. */
