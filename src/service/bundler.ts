@@ -18,10 +18,10 @@ import { BatchingDelay } from "./batching-delay.ts";
 import type { BundleResult, NodeRefusal, WriteResult, WritesResult } from "./types.ts";
 
 /**
- * The maximum number of commands in a bundle (batch of writes). The limit keeps each bundle short, so that the main
- * thread can do other work between two bundles.
+ * The maximum number of commands in a bundle (batch of writes). A full bundle is sent without a batching delay and
+ * usually becomes a log entry of its own, so a low limit would split pipelined commands into many small entries.
  */
-const COMMANDS_MAX = 256;
+const COMMANDS_MAX = 2_048;
 /** A bundle (batch of writes) is full as soon as it reaches this many bytes. */
 const BYTES_MAX = 262_144;
 

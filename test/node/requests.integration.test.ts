@@ -173,7 +173,8 @@ describe("more than a node takes", { timeout: PATIENT_MS }, () => {
     const leader = await cluster.leader();
     const followers = await cluster.followers();
     for (const { id } of followers) await cluster.crash(id);
-    const flood = Array.from({ length: PENDING_BYTES_MAX / 200 + 300 }, () => leader.increment("flood"));
+    // The limit is checked for each bundle, so the flood needs more than one. The first 2,048 writes exceed the limit.
+    const flood = Array.from({ length: 2_048 + 300 }, () => leader.increment("flood"));
     // Those that fit have to wait.
     expect(await Promise.race(flood)).toMatchObject({ code: "OVERLOADED" });
     const refused = await increment(leader, "flood");

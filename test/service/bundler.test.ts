@@ -65,14 +65,14 @@ describe("the writes of one turn", () => {
     expect(await valuesOf([bundler.write(add("a"))])).toEqual([[11n, 2]]);
   });
 
-  it("share as many bundles as they need, at most 256 to each", async () => {
+  it("share as many bundles as they need, at most 2,048 to each", async () => {
     const machine = new Machine();
     const bundler = new Bundler(machine.take);
-    const results = await valuesOf(Array.from({ length: 1_000 }, () => bundler.write(add("a"))));
+    const results = await valuesOf(Array.from({ length: 5_000 }, () => bundler.write(add("a"))));
     expect(results).toEqual(
-      Array.from({ length: 1_000 }, (_, at) => [BigInt(at + 1), 1 + Math.floor(at / 256)]),
+      Array.from({ length: 5_000 }, (_, at) => [BigInt(at + 1), 1 + Math.floor(at / 2_048)]),
     );
-    expect(machine.bundles.map(({ commands }) => commands)).toEqual([256, 256, 256, 232]);
+    expect(machine.bundles.map(({ commands }) => commands)).toEqual([2_048, 2_048, 904]);
   });
 
   it("share a bundle only up to a quarter of a mebibyte", async () => {
@@ -119,7 +119,7 @@ it("waits after a full bundle until it was taken, and gathers meanwhile", async 
       taken = resolve;
     });
   });
-  await Promise.all(Array.from({ length: 256 }, () => bundler.write(add("a"))));
+  await Promise.all(Array.from({ length: 2_048 }, () => bundler.write(add("a"))));
   const writes: ReturnType<Bundler["write"]>[] = [];
   for (let turn = 0; turn < 5; turn++) {
     writes.push(bundler.write(add("a")));
@@ -127,7 +127,7 @@ it("waits after a full bundle until it was taken, and gathers meanwhile", async 
   }
   expect(machine.bundles).toHaveLength(1);
   taken();
-  expect(await valuesOf(writes)).toEqual([257n, 258n, 259n, 260n, 261n].map((value) => [value, 2]));
+  expect(await valuesOf(writes)).toEqual([2_049n, 2_050n, 2_051n, 2_052n, 2_053n].map((value) => [value, 2]));
 });
 
 it("waits after a bundle of many for their answers, and then for as many again, but not for long", async () => {
