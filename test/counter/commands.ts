@@ -312,7 +312,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc
   )
   .map(([operation, once]) => command(operation, once));
 
-export const anyRun: fc.Arbitrary<Item> = fc
+const anyRun: fc.Arbitrary<Item> = fc
   .tuple(anyPlainAdd, fc.integer({ min: 1, max: 5 }))
   .map(([one, count]) => ({ kind: "run" as const, key: one.key, by: one.by, count }));
 
