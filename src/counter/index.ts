@@ -122,7 +122,6 @@ export {
   type Read,
   type RefusalCode,
   type RememberedOutcome,
-  type SessionResponse,
   type SessionRow,
   type SetExpiry,
   type SetSetting,
@@ -146,4 +145,4 @@ export {
 export { MalformedBytes } from "./wire.ts";
 export type { CounterChange } from "./working-set/change-history.ts";
 export { expiryMember, type Flush, GENERATION, type StoredRows } from "./working-set/stored-rows.ts";
-export { WorkingSet, type WorkingSetOptions } from "./working-set/working-set.ts";
+export { WorkingSet } from "./working-set/working-set.ts";
