@@ -8,8 +8,10 @@ export function formatSkipCommand(directory: string, { index, chain }: EntryName
 }
 
 /** Describes the writes that are lost if the log entry is skipped with `raftally skip-entry`. */
-export function describeLoss({ commands }: EntryContent): string {
+export function describeLoss({ commands, increments }: EntryContent): string {
   if (commands === undefined) return "A skip discards all commands in the entry, which cannot be decoded.";
   if (commands === 0) return "The entry holds no commands.";
-  return `A skip discards the entry's ${commands === 1 ? "command" : `${commands.toLocaleString("en")} commands`}.`;
+  const lost = `A skip discards the entry's ${commands === 1 ? "command" : `${commands.toLocaleString("en")} commands`}.`;
+  if (increments.length === 0) return lost;
+  return `${lost} The entry holds only plain increments, so a leader on an earlier release may have acknowledged them.`;
 }

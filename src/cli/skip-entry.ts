@@ -6,7 +6,7 @@ import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
 import type { SKIP_ENTRY_OPTIONS } from "./commands/lazy-options.ts";
 import { describeLoss } from "./failing-entry.ts";
-import { wrap } from "./output.ts";
+import { printable, wrap } from "./output.ts";
 import { preservingOwner, requireDataOption } from "./stopped-node.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -23,15 +23,21 @@ export async function skipEntry(
     );
   }
   const result = await preservingOwner(directory, () => skipInDirectory({ directory, index, chain, force }));
-  const { repeated, digest, commands } = result;
+  const { repeated, digest, commands, increments } = result;
   if (json) {
-    const skipped = { data: directory, index, chainHash: chain, repeated };
-    terminal.out(printExact({ ...skipped, digest: digest ?? null, commands: commands ?? null }));
+    const lost = {
+      commands: commands ?? null,
+      increments: increments.map((increment) => ({ ...increment })),
+    };
+    terminal.out(
+      printExact({ data: directory, index, chainHash: chain, repeated, digest: digest ?? null, ...lost }),
+    );
     return EXIT.done;
   }
   const done = repeated ? `entry ${index} was already skipped` : `skipped entry ${index} and took a snapshot`;
   terminal.out(`${directory}: ${done}${digest === undefined ? "" : `; digest ${digest}`}`);
   for (const line of wrap(describeLoss(result), 0)) terminal.out(line);
+  for (const { key, by } of increments) terminal.out(`  ${printable(key)}  ${by > 0n ? "+" : ""}${by}`);
   terminal.out(
     "Run the same command on every other node, check that the digests agree, and start the nodes.",
   );

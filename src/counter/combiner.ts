@@ -3,7 +3,7 @@
  * item, called a run. The items are then encoded as a bundle (bundle.ts).
  *
  * An add joins the run of its key even if commands on other keys came in between. No caller can notice: the commands of
- * one entry are concurrent, so they may be applied in any order. Any other command on a key closes that key's run, so
+ * one bundle are concurrent, so they may be applied in any order. Any other command on a key closes that key's run, so
  * that the commands on one key keep their order and get increasing revisions.
  */
 

@@ -7,7 +7,7 @@
  *     applyPayload(table, decodePayload(bytes), LIMITS)      // every node, in log order
  *     outcomeOf(itemOutcomes, ticket)                        // front end: the response to each caller
  *
- * Equal tables and equal payloads give equal outcomes and equal tables on every node. So there is no clock (log time is
+ * Equal states and equal payloads give equal outcomes and equal states on every node. So there is no clock (log time is
  * the sum of what the entries carry), no randomness and no configuration.
  *
  * Callers must do the following:

@@ -16,7 +16,7 @@
  * | decide/reducer.ts | Raft and the requests that wait for it: events in, effects out |
  * | decide/events.ts | the reducer's events, effects and settings |
  * | decide/write-queue.ts, read-queue.ts | track each request until its response; group commit |
- * | decide/apply-queue.ts | batches entries for the state machine; responds to plain adds before they are applied |
+ * | decide/apply-queue.ts | batches entries for the state machine |
  * | decide/cluster-changes.ts, membership-plan.ts | membership changes and their validation; leadership transfers |
  * | decide/divergence.ts | compares the digests of the replicas |
  * | decide/refusals.ts | the messages with which a node refuses requests |

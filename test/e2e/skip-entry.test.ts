@@ -139,6 +139,8 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
     const command = await diagnose(cluster, first);
     const { out } = await skip(cluster, first, command);
     expect(out).toContain("A skip discards the entry's command.");
+    expect(out.replaceAll("\n", " ")).toContain("a leader on an earlier release may have acknowledged them");
+    expect(out).toContain("\n  hits  +66\n");
     await skipIfReceived(cluster, third, command);
     await Promise.all([first, third].map((id) => cluster.startNode(id)));
 

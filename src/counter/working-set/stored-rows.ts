@@ -1,4 +1,4 @@
-/** What the working set reads from the disk, and what it hands over to be written. */
+/** The interface to the stored rows, and the format of a flush. */
 
 import type { CounterRow, ExpiryRow, RememberedOutcome, SessionRow, SettingRow } from "../types.ts";
 
@@ -47,7 +47,7 @@ export interface StoredRows {
  */
 export const GENERATION = "\u0001";
 
-/** Tells the expiry rows of one key apart: "" for the counter's own expiry, the ID for a hold, or {@link GENERATION}. */
+/** Distinguishes the expiry rows of one key: "" for the counter's own expiry, the ID for a hold, or {@link GENERATION}. */
 export function expiryMember({ hold, generation }: ExpiryRow): string {
   return generation === undefined ? (hold?.id ?? "") : GENERATION;
 }

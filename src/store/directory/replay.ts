@@ -91,6 +91,12 @@ function tryChunk(
 export interface EntryContent {
   /** The number of commands in the entry. Undefined if the entry cannot be decoded. */
   readonly commands: number | undefined;
+  /**
+   * The entry's increments, if it contains only plain (unconditional) increments. Empty for any other entry. Clients
+   * may have been told that these increments succeeded, because leaders on earlier releases acknowledge them once their
+   * entry is committed, without waiting for the state machine.
+   */
+  readonly increments: readonly { readonly key: string; readonly by: bigint }[];
 }
 
 export function readContent(data: Uint8Array): EntryContent {
@@ -98,7 +104,10 @@ export function readContent(data: Uint8Array): EntryContent {
   try {
     items = decodePayload(data).items;
   } catch {
-    return { commands: undefined };
+    return { commands: undefined, increments: [] };
   }
-  return { commands: items.reduce((sum, item) => sum + (item.kind === "run" ? item.count : 1), 0) };
+  const runs = items.filter((item) => item.kind === "run");
+  const commands = runs.reduce((sum, { count }) => sum + count, items.length - runs.length);
+  if (runs.length < items.length) return { commands, increments: [] };
+  return { commands, increments: runs.map(({ key, by, count }) => ({ key, by: by * BigInt(count) })) };
 }

@@ -116,12 +116,13 @@ export class ScanQueue {
   }
 
   async #runScan({ query, ready, sinceMs }: WaitingScan): Promise<ScanResult> {
+    // Check the age first, because only the wait for other scans is a reason to refuse this one.
+    const isLate = performance.now() - sinceMs > WAIT_MS_MAX;
     const rows = await ready;
     if (this.#failure !== undefined) throw this.#failure;
-    const nowMs = performance.now();
-    if (nowMs - sinceMs > WAIT_MS_MAX)
-      return refused("Other questions that look at every counter took too long.");
-    if (nowMs - this.#gapMs > GAP_EVERY_MS) {
+    if (isLate) return refused("Other questions that look at every counter took too long.");
+    // A checkpoint waits for the running commit, so do not delay a scan that does not read state.db.
+    if (rows === undefined && performance.now() - this.#gapMs > GAP_EVERY_MS) {
       await this.#options.onGap();
       this.#gapMs = performance.now();
     }

@@ -184,7 +184,7 @@ export function openToWrite(file: string): Database {
   // With `synchronous = NORMAL` a power failure may lose commits, but they are replayed from the Raft log. Set the
   // pragma at every open, because its default depends on how SQLite was built.
   database.pragma("synchronous = NORMAL");
-  // Turn off automatic checkpoints, which would run inside a commit. `Committer` runs checkpoints between applies
+  // Turn off automatic checkpoints, which would run inside a commit. `Committer` runs checkpoints between commits
   // instead.
   database.pragma("wal_autocheckpoint = 0");
   database.pragma("cache_size = -65536");

@@ -17,7 +17,7 @@ export interface StateWorkerOptions {
   readonly clusterId: string;
   /** The configuration at index 0, used if state.db has to be created. */
   readonly initial: Configuration;
-  /** The size of SQLite's WAL that triggers a checkpoint between two applies. */
+  /** The size of SQLite's WAL that triggers a checkpoint after a commit. */
   readonly walBytesMax: number;
   /** The memory for cached and uncommitted rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;

@@ -30,7 +30,7 @@ export interface StateStoreOptions {
   readonly clusterId: string;
   /** The configuration at index 0, used if state.db has to be created. */
   readonly initial: Configuration;
-  /** The size of SQLite's WAL that triggers a checkpoint between two applies; 16 MiB by default. */
+  /** The size of SQLite's WAL that triggers a checkpoint after a commit; 16 MiB by default. */
   readonly walBytesMax?: number;
   /** The memory for cached and uncommitted rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;
