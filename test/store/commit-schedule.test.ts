@@ -92,13 +92,13 @@ describe("a commit that nobody waits for", () => {
     expect([fake.beganMs, fake.committed, vi.getTimerCount()]).toEqual([[600], 2, 0]);
   });
 
-  it("begins 10 s after the first apply if many rows have changed", async () => {
-    for (let step = 0; step < 200; step++) {
+  it("begins 3 s after the first apply if many rows have changed", async () => {
+    for (let step = 0; step < 60; step++) {
       fake.apply(500);
       await advance(100);
     }
     await advance(60_000);
-    expect([fake.beganMs, fake.committed]).toEqual([[10_000, 20_000], 200]);
+    expect([fake.beganMs, fake.committed]).toEqual([[3_000, 6_000], 60]);
   });
 
   it("follows a running commit if entries were applied in the meantime", async () => {

@@ -11,7 +11,7 @@ import type { StateDatabase } from "./state-database.ts";
 const FEW_ROWS_MS = 500;
 const MANY_ROWS = 2_048;
 /** The longest delay between an apply and its commit. */
-const MANY_ROWS_MS = 10_000;
+const MANY_ROWS_MS = 3_000;
 /** A commit begins when replaying the entries since the previous commit would take this long. */
 const REPLAY_MS = 1_000;
 /** Applies wait for a running commit if the entries since that commit began would take this long to replay. */
