@@ -197,12 +197,19 @@ describe("the state of a node", () => {
     const state = await open({ walBytesMax });
     const log = new LogMaker(7);
     let written = 0;
+    let committing = Promise.resolve();
     for (let at = 0; at < 120; at++) {
+      // Start the commits here, because a fast machine finishes all applies before the first commit is due.
+      if (at % 8 === 0) {
+        await committing;
+        committing = state.commit();
+      }
       await state.apply([log.adds("w", (at * 7_919) % 100_000, 4_000)], false);
       const bytes = statSync(join(directory, "state.db-wal")).size;
       written = Math.max(written, bytes);
       expect(bytes).toBeLessThan(3 * walBytesMax);
     }
+    await committing;
     expect(written).toBeGreaterThan(walBytesMax / 2);
     expect(statSync(join(directory, "state.db")).size).toBeGreaterThan(walBytesMax / 2);
     expect(await state.bytes()).toBeGreaterThan(walBytesMax);
