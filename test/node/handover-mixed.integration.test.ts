@@ -4,7 +4,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { beforeEach, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
-import { NODE_SETTINGS, type NodeReducer } from "../../src/node/index.ts";
+import { decodePayload, joinBundles } from "../../src/counter/index.ts";
+import { NODE_SETTINGS, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
 import { periodAt } from "../../src/service/index.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
@@ -20,11 +21,27 @@ beforeEach(async (context) => {
   const { folder, remove } = checkOutRelease(SECOND_RELEASE.commit);
   try {
     const module: unknown = await import(pathToFileURL(join(folder, "src/node/decide/reducer.ts")).href);
-    Released = (module as { readonly NodeReducer: typeof NodeReducer }).NodeReducer;
+    Released = withDecodedBundles((module as { readonly NodeReducer: typeof NodeReducer }).NodeReducer);
   } finally {
     remove();
   }
 }, 120_000);
+
+/** The release takes the items of a bundle as objects instead of bytes. */
+function withDecodedBundles(released: typeof NodeReducer): typeof NodeReducer {
+  return class extends released {
+    override step(event: NodeEvent, nowMs: number): void {
+      if (event.kind !== "write") return super.step(event, nowMs);
+      const entry = joinBundles({ elapsed: 0 }, [event.bundle]);
+      const bundle = {
+        items: decodePayload(entry).items,
+        commands: event.bundle.commands,
+        bytes: entry.length,
+      };
+      super.step({ ...event, bundle } as unknown as NodeEvent, nowMs);
+    }
+  };
+}
 
 /** Three members led by n1. The members in `old` run the release. */
 function mixed(old: readonly string[]): Cluster {
