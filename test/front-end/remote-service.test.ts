@@ -30,7 +30,7 @@ it("refuses only the command that needs a later version, until a pushed view has
   const view = { ...VIEW, clusterVersion: 1, upgradeAwaits: [nodeId("n3")] };
   const node = new Link<NodeCalls>(port1, setImmediate);
   const service = remoteService({ id: nodeId("n1"), version: "1.2.3", view }, node);
-  const commandsInNextBundle = async (): Promise<unknown> => (await once(port2, "message"))[0][2][1];
+  const commandsInNextBundle = async (): Promise<unknown> => (await once(port2, "message"))[0][2][1].commands;
   const add = { operation: { kind: "add", key: "a", by: 1n } } as const;
   const setting = { operation: { kind: "setting", name: "access", value: "{}" } } as const;
   void service.write(add);
