@@ -9,6 +9,7 @@ export function faultyTransport(transport: Transport, fuse: Fuse): Transport {
       return transport.port;
     },
     setPeers: (...args) => transport.setPeers(...args),
+    request: (...args) => transport.request(...args),
     send: (to, packet) => {
       if (isAcceptance(packet)) fuse.reach("beforeAcknowledging");
       transport.send(to, packet);

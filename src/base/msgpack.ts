@@ -1,15 +1,19 @@
 /**
- * Checks MessagePack from the network before msgpackr reads it. msgpackr also reads maps and extensions, which can be very slow:
- * it compiles functions for records, and converts huge integers to text. No format of this program uses them. Deep nesting is
+ * Checks MessagePack from the network before msgpackr reads it. msgpackr also reads extensions, which can be very slow: it
+ * compiles functions for records, and converts huge integers to text. No format of this program needs those. Deep nesting is
  * refused too, because a small input could exhaust the stack.
  */
 
-const DEPTH_MAX = 8;
+const DEPTH_MAX = { arrays: 8, objects: 16 } as const;
 const DEEP = "lists nested too deeply";
 const CUT = "a value that ends early";
 
-/** Returns what is wrong with the bytes, or undefined if they are exactly one value made of arrays and scalars. */
-export function plainFault(bytes: Uint8Array): string | undefined {
+/**
+ * Returns what is wrong with the bytes, or undefined if they are exactly one value made of arrays and scalars.
+ * @param allowed - `objects` also allows maps, and msgpackr's encoding of `undefined`.
+ */
+export function plainFault(bytes: Uint8Array, allowed: "arrays" | "objects" = "arrays"): string | undefined {
+  const depthMax = DEPTH_MAX[allowed];
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const end = bytes.length;
   /**
@@ -22,13 +26,13 @@ export function plainFault(bytes: Uint8Array): string | undefined {
     if (left.length === 0) return at === end ? undefined : "bytes after the value";
     left.push((left.pop() ?? 0) - 1);
     if (at >= end) return CUT;
-    const step = stepOver(view, at);
+    const step = stepOver(view, at) ?? (allowed === "objects" ? stepOverObject(view, at) : undefined);
     if (step === undefined) return "a value that is not plain";
     at += step.bytes;
     // Each array element takes at least one byte, so an impossible length is refused before any element is read.
     if (at > end || (step.elements ?? 0) > end - at) return CUT;
     if (step.elements === undefined) continue;
-    if (left.length > DEPTH_MAX) return DEEP;
+    if (left.length > depthMax) return DEEP;
     left.push(step.elements);
   }
 }
@@ -88,6 +92,15 @@ function stepOver(view: DataView, at: number): Step | undefined {
     default:
       return undefined;
   }
+}
+
+/** Measures the token at offset `at` if it opens a map or stands for `undefined`. */
+function stepOverObject(view: DataView, at: number): Step | undefined {
+  const token = view.getUint8(at);
+  if (token >= 0x80 && token < 0x90) return { bytes: 1, elements: 2 * (token - 0x80) };
+  if (token === 0xde) return { bytes: 3, elements: 2 * lengthAt(view, at + 1, 2) };
+  if (token === 0xdf) return { bytes: 5, elements: 2 * lengthAt(view, at + 1, 4) };
+  return token === 0xd4 && lengthAt(view, at + 1, 2) === 0 ? { bytes: 3 } : undefined;
 }
 
 function lengthAt(view: DataView, at: number, bytes: 1 | 2 | 4): number {

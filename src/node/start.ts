@@ -28,6 +28,7 @@ import { JoinHandler, joinCluster } from "./join.ts";
 import type { MemberAddress } from "./node-info.ts";
 import { type NodeNotice, NoticeFilter } from "./notices.ts";
 import { type NodeOptions, type NodeParts, REAL_PARTS } from "./options.ts";
+import { PeerRequests } from "./peer-requests.ts";
 import { isOnlyVoter, wantedPeers } from "./peers.ts";
 import { LocalService } from "./service.ts";
 import type { Telemetry } from "./telemetry.ts";
@@ -155,6 +156,7 @@ class Start {
   readonly #parts: NodeParts;
   readonly #telemetry: Telemetry;
   readonly #formation: Formation;
+  readonly #peerRequests: PeerRequests;
   #transport: Transport | undefined;
   #store: NodeStore | undefined;
   #reducer: NodeReducer | undefined;
@@ -171,6 +173,7 @@ class Start {
     this.#self = self;
     this.#parts = options.parts ?? REAL_PARTS;
     this.#telemetry = options.service.telemetry;
+    this.#peerRequests = new PeerRequests();
     this.#telemetry.logTo(options.onNotice);
     const others = directory.identity.members.map(({ id }) => id).filter((id) => id !== self);
     this.#formation = directory.identity.formed
@@ -247,6 +250,8 @@ class Start {
       detours,
       handlers: {
         onPacket: (from, packet) => this.#receive(from, packet),
+        onRequest: (from, body, responder) => this.#peerRequests.handle(from, body, responder),
+        onRequestConnection: (peer, isUp) => this.#peerRequests.setConnection(peer, isUp),
         onReachable: (peer, version) => this.#reachable(peer, version),
         onUnreachable: (peer) => this.#unreachable(peer),
         onFirstContact: (peer, incarnation) => this.#firstContact(peer, incarnation),

@@ -18,11 +18,12 @@ import {
   unseal,
 } from "./handshake.ts";
 import { secretsIn } from "./secret.ts";
-import { type FETCH_PATH, type LINK_PATH, STOPPED, upgrade } from "./upgrade.ts";
+import type { TransportSettings } from "./types.ts";
+import { type FETCH_PATH, type LINK_PATH, type REQUESTS_PATH, STOPPED, upgrade } from "./upgrade.ts";
 
 interface Target extends HostPort {
   readonly id: NodeId;
-  readonly path: typeof LINK_PATH | typeof FETCH_PATH;
+  readonly path: typeof LINK_PATH | typeof REQUESTS_PATH | typeof FETCH_PATH;
 }
 
 /** A peer that has authenticated and accepted this node. */
@@ -46,7 +47,19 @@ export type Dialled =
   | ({ readonly kind: "refused"; readonly proved: boolean } & RefusedHandshake);
 
 /**
- * Dials a peer, for a link or a snapshot fetch, trying each secret until the peer accepts one. Each
+ * The delay before the next dial, with exponential backoff. Half of the delay is random, so that nodes do not dial in
+ * lockstep.
+ */
+export function redialDelayMs(
+  attempts: number,
+  { reconnectMsMin, reconnectMsMax }: TransportSettings,
+): number {
+  const ceiling = Math.min(reconnectMsMax, reconnectMsMin * 2 ** Math.min(attempts, 30));
+  return ceiling * (0.5 + Math.random() / 2);
+}
+
+/**
+ * Dials a peer, trying each secret until the peer accepts one. Each
  * attempt ends within `handshakeMsMax`, plus the time to persist the peer's incarnation on first
  * contact.
  */

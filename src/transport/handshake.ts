@@ -217,6 +217,11 @@ export function isEncrypted(version: number): boolean {
   return version > FIRST_VERSION;
 }
 
+/** Whether a link of this version comes with a request connection (requests.ts). */
+export function hasRequestConnection(version: number): boolean {
+  return version >= 4;
+}
+
 /** The accepting node's identity and list of peers, against which a dialler's hello message is checked. */
 export interface Acceptor {
   readonly clusterId: string;

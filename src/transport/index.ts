@@ -4,6 +4,7 @@
  *     const transport = await openTransport({ clusterId, self, listen, peers, secret, handlers });
  *     transport.send(peer, packet)             // at most once, in order; dropped if the link is down
  *     handlers.onPacket(from, packet)          // `from` is authenticated, and `packet` is validated
+ *     transport.request(peer, body, …)         // at most once, in order; the peer responds in handlers.onRequest
  *     const token = transport.offer(path, n)   // sent to the peer in a snapshotOffer; the peer then calls
  *     await transport.fetchSnapshot(from, offer, sink, signal)
  *     transport.setPeers(peers, removed)       // after a configuration change
@@ -14,6 +15,7 @@
  * The peer port is one HTTP server:
  *
  *     GET /raft/link             Upgrade: raftally/1     → 101, then frames (frame.ts)
+ *     GET /raft/requests         Upgrade: raftally/1     → 101, then requests and responses (requests.ts)
  *     GET /raft/join             Upgrade: raftally/1     → 101, then one request and response (join.ts)
  *     GET /raft/fetch            Upgrade: raftally/1     → 101, then a handshake, then encrypted HTTP for:
  *     GET /raft/snapshots/TOKEN  Range: bytes=N-         → 206, the offered file from byte N on
@@ -69,6 +71,7 @@ export type {
   JoinRequest,
   Packet,
   Peer,
+  Responder,
   SnapshotOffer,
   Transport,
   TransportOptions,

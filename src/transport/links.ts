@@ -9,14 +9,15 @@ import type { Accepted } from "./accept.ts";
 import { formatAddress, type HostPort } from "./address.ts";
 import { decodePacket, encodeFrame } from "./codec.ts";
 import type { Context } from "./context.ts";
-import { type Dialled, dialPeer, type Welcomed } from "./dial.ts";
+import { type Dialled, dialPeer, redialDelayMs, type Welcomed } from "./dial.ts";
 import { FRAME_HEADER_BYTES, FrameReader } from "./frame.ts";
+import { hasRequestConnection } from "./handshake.ts";
+import { SILENT_INTERVALS_MAX } from "./options.ts";
+import { InboundRequests, OutboundRequests } from "./requests.ts";
 import { secretsIn } from "./secret.ts";
 import type { Packet } from "./types.ts";
 import { LINK_PATH } from "./upgrade.ts";
 
-/** A link is considered dead after this many keepalive intervals without any sign of life. */
-const SILENT_INTERVALS_MAX = 3;
 /** The maximum bytes of pongs to buffer for a peer that sends pings but does not read. */
 const PONG_BYTES_MAX = 65_536;
 
@@ -83,6 +84,11 @@ export class OutboundLink {
   /** The round-trip time of the last ping. Undefined while the link is down. */
   get roundTripMs(): number | undefined {
     return this.#roundTripMs;
+  }
+
+  /** The request connection. Undefined while the link is down, or if the peer is too old to accept one. */
+  get requests(): OutboundRequests | undefined {
+    return this.#connection?.requests;
   }
 
   /** Dials at once, unless the link is up or being dialled. */
@@ -195,7 +201,10 @@ export class OutboundLink {
 
   #establish({ socket, incarnation, version, newer, secret }: Welcomed, address: HostPort): void {
     const { keepaliveMs, frameBytesMax } = this.#context.settings;
+    const sendsRequests =
+      hasRequestConnection(version) && this.#context.handlers.onRequestConnection !== undefined;
     const link: OpenConnection = {
+      requests: sendsRequests ? new OutboundRequests(this.peer, address, this.#context) : undefined,
       socket,
       reader: new FrameReader(frameBytesMax),
       address,
@@ -282,6 +291,7 @@ export class OutboundLink {
     } else if (link.socket.writableLength === 0) {
       this.#ping(link);
     }
+    link.requests?.keepAlive();
   }
 
   #ping(link: OpenConnection): void {
@@ -308,6 +318,7 @@ export class OutboundLink {
 
   #takeDown(link: OpenConnection): void {
     clearInterval(link.pings);
+    link.requests?.close();
     link.socket.destroy();
     this.#connection = undefined;
     this.#roundTripMs = undefined;
@@ -330,15 +341,8 @@ export class OutboundLink {
     this.#reportedErrors.clear();
   }
 
-  /**
-   * Schedules the next dial with exponential backoff. Half of the delay is random, so that nodes do
-   * not dial in lockstep.
-   */
   #scheduleRedial(): void {
-    const { reconnectMsMin, reconnectMsMax } = this.#context.settings;
-    const ceiling = Math.min(reconnectMsMax, reconnectMsMin * 2 ** Math.min(this.#attempts, 30));
-    this.#attempts++;
-    this.#retry = setTimeout(() => this.dial(), ceiling * (0.5 + Math.random() / 2));
+    this.#retry = setTimeout(() => this.dial(), redialDelayMs(this.#attempts++, this.#context.settings));
     if (this.#unreachableReported) return;
     this.#unreachableReported = true;
     this.#context.handlers.onUnreachable(this.peer);
@@ -376,6 +380,7 @@ function areEqual(a: HostPort, b: HostPort | undefined): boolean {
 
 /** The state that exists only while the link is up. */
 interface OpenConnection {
+  readonly requests: OutboundRequests | undefined;
   readonly socket: Socket;
   readonly reader: FrameReader;
   readonly address: HostPort;
@@ -410,6 +415,7 @@ export class InboundLink {
   readonly #context: Context;
   readonly #watch: NodeJS.Timeout;
   readonly #remote: string;
+  #requests: InboundRequests | undefined;
   #closed = false;
   #received = true;
   /** Whether a pong was sent in the current keepalive interval. */
@@ -441,9 +447,24 @@ export class InboundLink {
     this.#watch = setInterval(() => this.#checkLiveness(), accepted.keepaliveMs);
   }
 
-  /** Closes the link. No further packets from it are delivered. */
+  /** Serves the peer's request connection, in place of any earlier one, for as long as this link is up. */
+  serveRequests(accepted: Accepted): void {
+    if (
+      this.#closed ||
+      accepted.incarnation !== this.incarnation ||
+      !hasRequestConnection(accepted.version)
+    ) {
+      accepted.socket.destroy();
+      return;
+    }
+    this.#requests?.close();
+    this.#requests = new InboundRequests(accepted, this.#context);
+  }
+
+  /** Closes the link and its request connection. No further packets or requests from them are delivered. */
   close(): void {
     this.#closed = true;
+    this.#requests?.close();
     clearInterval(this.#watch);
     this.#socket.destroy();
   }
@@ -503,6 +524,7 @@ export class InboundLink {
       this.close();
       return;
     }
+    this.#requests?.keepAlive();
     // If data has arrived but no pong was sent in this interval, send a pong unasked. On a slow link the peer's ping
     // may be stuck behind a large frame, and without a pong the peer would consider the link dead.
     if (this.#received && !this.#isPongSent) this.#pong(0);

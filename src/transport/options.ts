@@ -18,6 +18,9 @@ export const DEFAULT_SETTINGS: TransportSettings = {
   snapshotIdleMsMax: 10_000,
 };
 
+/** A connection is considered dead after this many keepalive intervals without any sign of life. */
+export const SILENT_INTERVALS_MAX = 3;
+
 /** The cluster id is limited to this length, so that it fits in a handshake frame. */
 const CLUSTER_ID_LENGTH_MAX = 200;
 

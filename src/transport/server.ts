@@ -1,4 +1,4 @@
-/** The peer port: one HTTP server that accepts links and requests to join, and serves offered snapshots. */
+/** The peer port: one HTTP server that accepts links, request connections and joining nodes, and serves snapshots. */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { Socket } from "node:net";
@@ -12,14 +12,14 @@ import { JoinAcceptor } from "./join.ts";
 import { InboundLink } from "./links.ts";
 import { SNAPSHOT_PATH, type SnapshotOffers } from "./snapshots.ts";
 import { TransportError } from "./types.ts";
-import { FETCH_PATH, JOIN_PATH, LINK_PATH, LINK_PROTOCOL } from "./upgrade.ts";
+import { FETCH_PATH, JOIN_PATH, LINK_PATH, LINK_PROTOCOL, REQUESTS_PATH } from "./upgrade.ts";
 
 /**
  * The number of connections allowed in addition to those that the peers need. Further connections are closed unread, so
  * that unauthenticated clients cannot exhaust the memory.
  */
 const SPARE_CONNECTIONS = 64;
-/** The number of connections allowed per peer: enough for a link, its replacement, and a few snapshot transfers. */
+/** The number of connections allowed per peer: a link, a request connection, their replacements, and snapshot transfers. */
 const CONNECTIONS_PER_PEER = 8;
 const HEADER_BYTES_MAX = 4096;
 
@@ -148,7 +148,7 @@ export class PeerServer {
   #onUpgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     socket.on("error", () => undefined);
     const { method, url, headers } = request;
-    const known = [LINK_PATH, FETCH_PATH, JOIN_PATH].some((path) => path === url);
+    const known = [LINK_PATH, REQUESTS_PATH, FETCH_PATH, JOIN_PATH].some((path) => path === url);
     if (method !== "GET" || !known || headers.upgrade !== LINK_PROTOCOL) {
       socket.end("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n", () => socket.destroy());
       this.#refuse(socket, "an upgrade to something else than a link");
@@ -160,7 +160,8 @@ export class PeerServer {
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${LINK_PROTOCOL}\r\n\r\n`,
     );
     if (url === LINK_PATH) void this.#accept(socket, head);
-    else if (url === FETCH_PATH) void this.#acceptRequests(socket, head);
+    else if (url === REQUESTS_PATH) void this.#acceptRequests(socket, head);
+    else if (url === FETCH_PATH) void this.#acceptFetch(socket, head);
     else void this.#joins.accept(socket, head);
   }
 
@@ -185,8 +186,17 @@ export class PeerServer {
     this.#options.onAccepted(peer, address);
   }
 
-  /** Runs the handshake, then serves HTTP requests over the encrypted connection. */
+  /** Accepts a request connection only from a peer whose link is up. */
   async #acceptRequests(upgraded: Socket, head: Buffer): Promise<void> {
+    const accepted = await acceptLink(upgraded, head, this.#context);
+    if (accepted === undefined) return;
+    const link = this.#links.get(accepted.peer);
+    if (link === undefined || accepted.socket.destroyed) accepted.socket.destroy();
+    else link.serveRequests(accepted);
+  }
+
+  /** Runs the handshake, then serves HTTP requests over the encrypted connection. */
+  async #acceptFetch(upgraded: Socket, head: Buffer): Promise<void> {
     const accepted = await acceptLink(upgraded, head, this.#context);
     if (accepted === undefined) return;
     if (this.#closed || !isEncrypted(accepted.version)) accepted.socket.destroy();

@@ -18,6 +18,7 @@ import { PeerServer } from "./server.ts";
 import { fetchSnapshot, SnapshotOffers } from "./snapshots.ts";
 import type {
   ObservableTransport,
+  OnResponse,
   Packet,
   Peer,
   SnapshotOffer,
@@ -60,7 +61,14 @@ export async function openVersioned(
  * that are still finishing.
  */
 function whileOpen(handlers: TransportHandlers, open: { readonly is: boolean }): TransportHandlers {
+  const onRequestConnection = (peer: NodeId, isUp: boolean): void => {
+    if (open.is) handlers.onRequestConnection?.(peer, isUp);
+  };
   return {
+    ...(handlers.onRequestConnection === undefined ? {} : { onRequestConnection }),
+    onRequest: (from, body, responder) => {
+      if (open.is) handlers.onRequest?.(from, body, responder);
+    },
     onPacket: (from, packet) => {
       if (open.is) handlers.onPacket(from, packet);
     },
@@ -146,6 +154,10 @@ class PeerTransport implements ObservableTransport {
 
   send(to: NodeId, packet: Packet): void {
     this.#links.get(to)?.send(packet);
+  }
+
+  request(to: NodeId, body: unknown, onResponse: OnResponse, onLost: () => void): (() => void) | undefined {
+    return this.#links.get(to)?.requests?.request(body, onResponse, onLost);
   }
 
   offer(path: string, bytes: number): string {

@@ -145,8 +145,31 @@ export interface AskToJoinOptions {
   readonly signal?: AbortSignal;
 }
 
+/** Receives a response to a request. `isLast` is false if the response is part of a stream that continues. */
+export type OnResponse = (body: unknown, isLast: boolean) => void;
+
+/** Responds to one request of a peer. `send` and `end` do nothing once the request has ended or been cancelled. */
+export interface Responder {
+  /** Sends one response of a stream. Cancels the request instead if the peer does not read fast enough. */
+  send(body: unknown): void;
+  /** Sends the last or only response. */
+  end(body: unknown): void;
+  /**
+   * Sets the listener that is called if the request is cancelled before `end`: by the peer, by the loss of the
+   * connection, or by `send`. The listener is called at once if the request is no longer open.
+   */
+  onCancel(listener: () => void): void;
+}
+
 export interface TransportHandlers {
   onPacket(from: NodeId, packet: Packet): void;
+  /** Called for each request of a peer, in the order of sending. `from` is authenticated, but `body` is not validated. */
+  onRequest?(from: NodeId, body: unknown, responder: Responder): void;
+  /**
+   * Called when this node's request connection to a peer comes up or goes down. When it goes down, this handler is called
+   * before the `onLost` of the pending requests. Without this handler, the transport dials no request connections.
+   */
+  onRequestConnection?(peer: NodeId, isUp: boolean): void;
   /** Called when this node's link to a peer goes down. It is not called again for each failed attempt to reconnect. */
   onUnreachable(peer: NodeId): void;
   /**
@@ -213,7 +236,7 @@ export interface TransportOptions {
 export interface TransportSettings {
   /** The maximum payload size of a frame. A larger frame closes the connection. */
   readonly frameBytesMax: number;
-  /** Packets for a peer are dropped while this many bytes are already queued for it. */
+  /** While this many bytes are queued for a peer, a link drops further packets and a request connection closes. */
   readonly queueBytesMax: number;
   readonly reconnectMsMin: number;
   readonly reconnectMsMax: number;
@@ -265,6 +288,18 @@ export interface Transport {
   setPeers(peers: readonly Peer[], removed: readonly RemovedMember[], version?: number): void;
   /** Queues a packet for a peer. Drops it silently if the link is down or its queue is full. */
   send(to: NodeId, packet: Packet): void;
+  /**
+   * Sends a request over the request connection to a peer. Requests arrive in order, at most once, and without gaps
+   * within one connection. No callback is called synchronously, and there is no timeout.
+   *
+   * @param body - plain objects, arrays, scalars, `undefined` and bytes. Bytes arrive as a Uint8Array with an ArrayBuffer
+   *   of its own. A body over `frameBytesMax` closes the connection, as does a full queue.
+   * @param onLost - called if the connection closes, or the peer drops a stream, before the last response. The peer may
+   *   or may not have handled the request.
+   * @returns a function that cancels the request, after which no callback is called. Returns undefined if the connection
+   *   is down, in which case nothing was sent.
+   */
+  request(to: NodeId, body: unknown, onResponse: OnResponse, onLost: () => void): (() => void) | undefined;
   /**
    * Offers a snapshot file for download, and returns the token that a peer needs to fetch it. The token is valid until
    * `withdraw` is called.

@@ -7,6 +7,7 @@ import { describeError, HandshakeFailure } from "./channel.ts";
 
 /** The URL paths on the peer port that accept an HTTP upgrade. */
 export const LINK_PATH = "/raft/link";
+export const REQUESTS_PATH = "/raft/requests";
 export const JOIN_PATH = "/raft/join";
 export const FETCH_PATH = "/raft/fetch";
 export const LINK_PROTOCOL = "raftally/1";

@@ -8,6 +8,7 @@ import type {
   JoinRequest,
   Packet,
   Peer,
+  Responder,
   Secret,
   TransportOptions,
 } from "../../src/transport/index.ts";
@@ -31,6 +32,8 @@ export function incarnationOf(word: string): string {
 export interface Heard {
   readonly packets: { from: NodeId; packet: Packet }[];
   readonly links: string[];
+  /** Each change of a request connection, as `+n2` or `-n2`. */
+  readonly requestConnections: string[];
   /** When each link was established, in terms of `performance.now()`, ms. */
   readonly upAtMs: number[];
   /** The latest protocol version of the link to each peer. */
@@ -52,6 +55,8 @@ export interface OpenOptions {
   readonly peers?: readonly string[];
   readonly onFirstContact?: (peer: NodeId, incarnation: string) => Promise<void>;
   readonly onPacket?: (from: NodeId, packet: Packet) => void;
+  /** Only a node with this handler dials request connections. */
+  readonly onRequest?: (from: NodeId, body: unknown, responder: Responder) => void;
   readonly onJoin?: (request: JoinRequest) => Promise<JoinReply>;
   readonly unknownPeers?: boolean;
   readonly detours?: ReadonlyMap<string, string>;
@@ -88,6 +93,7 @@ export class World {
     const heard: Heard = {
       packets: [],
       links: [],
+      requestConnections: [],
       upAtMs: [],
       versions: new Map(),
       contacts: [],
@@ -146,6 +152,13 @@ export class World {
           await options.onFirstContact?.(peer, incarnation);
         },
         ...(options.onJoin === undefined ? {} : { onJoin: options.onJoin }),
+        ...(options.onRequest === undefined
+          ? {}
+          : {
+              onRequest: options.onRequest,
+              onRequestConnection: (peer, isUp) =>
+                heard.requestConnections.push(`${isUp ? "+" : "-"}${peer}`),
+            }),
         onRefused: (peer, refusal, detail) => heard.refusals.push({ peer, refusal, detail }),
         onNotice: (notice) => heard.notices.push(notice),
       },
