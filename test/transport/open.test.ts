@@ -16,6 +16,7 @@ function options(changes: Partial<TransportOptions> = {}): TransportOptions {
   const heard: Heard = {
     packets: [],
     links: [],
+    requestConnections: [],
     upAtMs: [],
     versions: new Map(),
     contacts: [],
