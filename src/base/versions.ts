@@ -6,12 +6,14 @@
  * |---|---|---|
  * | 2 | 0.1.0 | |
  * | 3 | 0.2.0 | `min` applies only to decrements and `max` only to increments; entries have a time; TTLs and holds; settings; encrypted links |
- * | 4 | unreleased | a limit on the bytes of the responses that a session remembers; request connections between nodes |
+ * | 4 | unreleased | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes |
  */
 
 /** The cluster version that is assumed if a configuration has no version field. */
 export const FIRST_VERSION = 2;
 /** The first cluster version in which log entries carry a timestamp. */
 export const TIMED_VERSION = 3;
+/** The first cluster version in which followers forward writes over peer connections. */
+export const FORWARDING_VERSION = 4;
 /** The newest cluster version that this program supports. */
 export const NEWEST_VERSION = 4;

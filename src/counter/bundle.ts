@@ -3,6 +3,7 @@
  * log will hold. The leader builds a log entry by concatenating bundles, and only the state machine decodes them.
  */
 
+import type { BundleTag } from "./bundle-tags.ts";
 import { encodePayloadWith, writeItem } from "./codec.ts";
 import type { Combined } from "./combiner.ts";
 import type { Payload } from "./types.ts";
@@ -15,6 +16,8 @@ export interface Bundle extends Omit<Combined, "items"> {
   readonly items: number;
   /** If set, the bundle is refused at once while no leader is known, instead of waiting for a leader. */
   readonly failFast?: true;
+  /** If set, a follower forwards the bundle to the leader instead of responding with a redirect. */
+  readonly forward?: true;
 }
 
 const scratch = new WireWriter();
@@ -25,10 +28,18 @@ export function encodeBundle(combined: Combined): Bundle {
   return { ...combined, items: combined.items.length, data: scratch.take() };
 }
 
-/** Encodes a log entry that holds the items of `bundles`, in order. See `encodePayload` for the other fields. */
-export function joinBundles(head: Omit<Payload, "items">, bundles: readonly Bundle[]): Uint8Array {
+/**
+ * Encodes a log entry that holds the items of `bundles`, in order. See `encodePayload` for the other fields.
+ * @param tags - identify the bundles that followers have forwarded. Only allowed from cluster version 4 on.
+ */
+export function joinBundles(
+  head: Omit<Payload, "items">,
+  bundles: readonly Bundle[],
+  tags: readonly BundleTag[] = [],
+): Uint8Array {
   const count = bundles.reduce((sum, { items }) => sum + items, 0);
-  return encodePayloadWith(head, count, (out) => {
+  const writeItems = (out: WireWriter): void => {
     for (const { data } of bundles) out.raw(data);
-  });
+  };
+  return encodePayloadWith(head, count, writeItems, tags);
 }

@@ -2,6 +2,7 @@
  * Encodes and decodes the payloads of log entries, as MessagePack arrays.
  *
  *     payload   [format, elapsed, [item ...], time?, periods?]        format 1, 2 or 3: see `Payload`
+ *               [3, elapsed, [item ...], time, periods?, tags, size]  with forwarded bundles: see bundle-tags.ts
  *     periods   [per, name, until, per, name, until, ...]
  *     item      [0, key, by, count]                                   run
  *               [1, operation, token?]                                command
@@ -32,6 +33,7 @@
  */
 
 import { assertNever, defined, plainFault, TIMED_VERSION } from "../base/index.ts";
+import { type BundleTag, TAGGED_FIELDS, writeTags } from "./bundle-tags.ts";
 import type {
   Add,
   Batch,
@@ -133,16 +135,19 @@ export function encodePayloadWith(
   { format, elapsed, time, periods }: Omit<Payload, "items">,
   count: number,
   writeItems: (out: WireWriter) => void,
+  tags: readonly BundleTag[] = [],
 ): Uint8Array {
+  const fields = tags.length > 0 ? TAGGED_FIELDS : periods !== undefined ? 5 : time !== undefined ? 4 : 3;
   scratch.clear();
-  scratch.array(periods !== undefined ? 5 : time !== undefined ? 4 : 3);
+  scratch.array(fields);
   scratch.number(format ?? FORMAT);
   scratch.number(elapsed);
   scratch.array(count);
   writeItems(scratch);
-  if (time !== undefined || periods !== undefined) scratch.value(time);
-  if (periods !== undefined)
-    scratch.value([...periods].flatMap(([per, { name, until }]) => [per, name, until]));
+  if (fields > 3) scratch.value(time);
+  if (fields > 4)
+    scratch.value(periods && [...periods].flatMap(([per, { name, until }]) => [per, name, until]));
+  if (fields > 5) writeTags(scratch, tags);
   return scratch.take();
 }
 

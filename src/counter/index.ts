@@ -55,6 +55,7 @@ export {
 } from "./admission.ts";
 export { applyPayload } from "./apply.ts";
 export { type Bundle, encodeBundle, joinBundles } from "./bundle.ts";
+export { type BundleTag, readTags } from "./bundle-tags.ts";
 export {
   changesOf,
   decodePayload,

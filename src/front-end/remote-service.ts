@@ -1,15 +1,13 @@
 /** The node as the API sees it from a front-end thread. */
 
 import { defined } from "../base/index.ts";
-import type { Bundle } from "../counter/index.ts";
 import {
   type BundleResult,
-  Bundler,
   ClusterWatch,
+  createWriters,
   FORWARDED_METHODS,
   type NodeService,
   type TelemetryUpdate,
-  withUpgradeGate,
 } from "../service/index.ts";
 import type { Link } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
@@ -30,7 +28,7 @@ export function remoteService(
     view = next;
     cluster.publish();
   };
-  const { write, writeNow, writeResult } = remoteWrites(node);
+  const { writeResult, ...writers } = remoteWrites(cluster, node);
   const { telemetry, telemetryUpdate } = remoteTelemetry(node);
   return {
     ...node.proxy(FORWARDED_METHODS),
@@ -38,8 +36,7 @@ export function remoteService(
     version: settings.version,
     cluster,
     telemetry,
-    write: withUpgradeGate(cluster, write),
-    writeNow,
+    ...writers,
     read: remoteRead(node),
     backup: async () => {
       const result = await node.call("backup");
@@ -52,24 +49,21 @@ export function remoteService(
 }
 
 function remoteWrites(
+  cluster: ClusterWatch,
   node: Link<NodeCalls>,
-): Pick<NodeService, "write" | "writeNow"> & Pick<FrontEndCalls, "writeResult"> {
+): ReturnType<typeof createWriters> & Pick<FrontEndCalls, "writeResult"> {
   const pending = new Map<number, (result: BundleResult) => void>();
   let lastId = 0;
-  const newBundler = (options: Pick<Bundle, "failFast">): Bundler =>
-    new Bundler((bundle, onResult, isFull) => {
-      pending.set(++lastId, onResult);
-      const args = [lastId, { ...bundle, ...options }] as const;
-      // A full batch of writes is sent with `call`, whose reply tells the `Bundler` that the main thread is ready for
-      // the next batch. Other batches need no reply.
-      const accepted = isFull ? node.call("write", ...args) : node.notify("write", ...args);
-      node.flush();
-      return accepted;
-    });
-  const [bundler, failFast] = [newBundler({}), newBundler({ failFast: true })];
+  const writers = createWriters(cluster, (bundle, onResult, isFull) => {
+    pending.set(++lastId, onResult);
+    // A full batch of writes is sent with `call`, whose reply tells the `Bundler` that the main thread is ready for
+    // the next batch. Other batches need no reply.
+    const accepted = isFull ? node.call("write", lastId, bundle) : node.notify("write", lastId, bundle);
+    node.flush();
+    return accepted;
+  });
   return {
-    write: (command) => bundler.write(command),
-    writeNow: (commands) => failFast.writeAll(commands),
+    ...writers,
     writeResult: (id, result) => {
       const onResult = defined(pending.get(id), "front end: each bundle has one result");
       pending.delete(id);

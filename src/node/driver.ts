@@ -565,14 +565,14 @@ export class NodeDriver {
   async drain(graceMs: number): Promise<void> {
     this.feed({ kind: "stop" });
     if (this.#closed) return;
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, graceMs);
+    const isDrained = await new Promise<boolean>((resolve) => {
+      const timer = setTimeout(resolve, graceMs, false);
       this.#endDrain = () => {
         clearTimeout(timer);
-        resolve();
+        resolve(true);
       };
     });
-    this.#respond(this.#reducer.abandon());
+    if (!isDrained) this.#respond(this.#reducer.abandon());
   }
 
   /** Stops all work and responds to every pending request. */

@@ -26,7 +26,7 @@ import type {
   WriteResult,
   WritesResult,
 } from "../service/index.ts";
-import { Bundler, ClusterWatch, withUpgradeGate } from "../service/index.ts";
+import { ClusterWatch, createWriters } from "../service/index.ts";
 import type { Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
 import type { NodeEvent, RequestId, Response } from "./decide/events.ts";
@@ -60,11 +60,7 @@ export class LocalService implements NodeService, NodeView {
   readonly version: string;
   readonly telemetry: Telemetry;
   readonly cluster: ClusterWatch = new ClusterWatch(() => this.#clusterView());
-  readonly #gatedWrite = withUpgradeGate(this.cluster, (command) => this.#bundler.write(command));
-  readonly #bundler = new Bundler((bundle, callback) => this.writeBundle(bundle, callback));
-  readonly #failFast = new Bundler((bundle, callback) =>
-    this.writeBundle({ ...bundle, failFast: true }, callback),
-  );
+  readonly #writers = createWriters(this.cluster, (bundle, callback) => this.writeBundle(bundle, callback));
   readonly #options: NodeInfo;
   readonly #startedMs: number = performance.now();
   /** The callback of each pending request. */
@@ -83,11 +79,15 @@ export class LocalService implements NodeService, NodeView {
   }
 
   write(command: Command): Promise<WriteResult> {
-    return this.#gatedWrite(command);
+    return this.#writers.write(command);
+  }
+
+  forward(command: Command): Promise<WriteResult> {
+    return this.#writers.forward(command);
   }
 
   writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult> {
-    return this.#failFast.writeAll(commands);
+    return this.#writers.writeNow(commands);
   }
 
   /** Submits a batch of writes that a front-end thread has collected. Calls `callback` exactly once. */

@@ -338,6 +338,7 @@ class Start {
         settings: { ...RAFT_SETTINGS, ...settings?.raft },
       },
       periodAt,
+      senderId: randomBytes(6).readUIntBE(0, 6),
       settings: {
         ...NODE_SETTINGS,
         ...settings?.node,

@@ -76,3 +76,4 @@ export type {
 } from "./types.ts";
 export { FORWARDED_METHODS } from "./types.ts";
 export { withUpgradeGate } from "./upgrade-gate.ts";
+export { createWriters } from "./writers.ts";

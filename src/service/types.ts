@@ -29,8 +29,13 @@ export interface NodeService {
    */
   write(command: Command): Promise<WriteResult>;
   /**
-   * Submits commands that share a log entry, for callers that retry commands themselves. The call fails at once with
-   * NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
+   * Like `write`, but a follower forwards the command to the leader. The node retries through a change of leader, and the
+   * command counts at most once. The result is a redirect only while the cluster has a member of an older release.
+   */
+  forward(command: Command): Promise<WriteResult>;
+  /**
+   * Like `forward`, for commands that share a log entry and whose caller waits for a leader itself. The call fails at once
+   * with NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
    */
   writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult>;
   /**

@@ -22,17 +22,17 @@ export function withUpgradeGate(
   write: NodeService["write"],
   electionMs: number = ELECTION_MS,
 ): NodeService["write"] {
-  /** The highest cluster version that this node has seen as leader. A cluster's version is never lowered. */
+  /** The highest cluster version that this node has seen committed. A cluster's version is never lowered. */
   let version: number = FIRST_VERSION;
   const checkAndWrite = async (command: Command, required: number): Promise<WriteResult> => {
     let { view } = cluster;
     if (isLeaderless(view)) view = await cluster.until((next) => !isLeaderless(next), electionMs);
     if (isUpgrading(view, required))
       view = await cluster.until((next) => !isUpgrading(next, required), UPGRADE_MS);
-    // Only the leader checks the cluster version, because a follower may not have the latest configuration.
-    if (!view.isLeader) return redirectOrRefuse(view);
     version = Math.max(version, view.clusterVersion);
-    return required <= version ? write(command) : upgradePending(view);
+    if (required <= version) return write(command);
+    // Only the leader refuses, because a follower may not have the latest configuration.
+    return view.isLeader ? upgradePending(view) : redirectOrRefuse(view);
   };
   // The returned function is deliberately not `async`, because an extra promise for each increment measurably slows
   // writes.
@@ -60,7 +60,7 @@ function isLeaderless({ state, leader }: ClusterView): boolean {
 
 /** Whether the leader has proposed the required cluster version, or is about to because all members support it. */
 function isUpgrading(view: ClusterView, required: number): boolean {
-  const { isLeader, clusterVersion, configuration, upgradeAwaits } = view;
-  if (!isLeader || clusterVersion >= required) return false;
+  const { leader, clusterVersion, configuration, upgradeAwaits } = view;
+  if (leader === undefined || clusterVersion >= required) return false;
   return upgradeAwaits?.length === 0 || (configuration.version ?? FIRST_VERSION) >= required;
 }

@@ -129,6 +129,10 @@ export class MemoryService implements NodeService {
     return this.#gatedWrite(command);
   }
 
+  forward(command: Command): Promise<WriteResult> {
+    return this.write(command);
+  }
+
   async #write(command: Command): Promise<WriteResult> {
     if (typeof this.instead === "function") return this.instead();
     if (this.instead !== undefined) return this.instead;

@@ -6,6 +6,7 @@
 import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
 import {
   applyPayload,
+  type Bundle,
   Combiner,
   type Command,
   decodePayload,
@@ -34,6 +35,7 @@ import {
   type SnapshotMeta,
 } from "../../src/raft/index.ts";
 import {
+  type BundleResult,
   type Consistency,
   type MembershipRequest,
   type MembershipResult,
@@ -108,6 +110,10 @@ export class Member {
   /** All answers to each request that concerns the cluster, in order. */
   readonly operated: Map<number, Operated[]> = new Map();
   readonly sent: Message[] = [];
+  /** The bundles that this node has forwarded and that the test has not delivered or dropped yet. */
+  readonly forwards: Effects["forward"][number][] = [];
+  /** The responses to bundles that other nodes have forwarded to this one, by request. */
+  readonly forwardResults: Map<number, BundleResult> = new Map();
   readonly trace: NodeTrace[] = [];
   readonly digests: StateDigest[] = [];
   /** Command entries that this node has appended to its log, in order. */
@@ -132,6 +138,7 @@ export class Member {
         settings: { ...RAFT, ...setup.raft },
       },
       periodAt,
+      senderId: seed,
       settings: { ...NODE_SETTINGS, ...setup.node },
     });
   }
@@ -202,13 +209,13 @@ export class Cluster {
     member.reducer.step(event, this.nowMs);
   }
 
-  write(member: Member, command: Command): number {
+  write(member: Member, command: Command, options: Pick<Bundle, "forward" | "failFast"> = {}): number {
     const id = member.nextRequest();
     const combiner = new Combiner();
     const ticket = combiner.add(command);
     const combined = combiner.take();
     member.tickets.set(id, { ticket, items: combined.items });
-    this.step(member, { kind: "write", id, bundle: encodeBundle(combined) });
+    this.step(member, { kind: "write", id, bundle: { ...encodeBundle(combined), ...options } });
     return id;
   }
 
@@ -307,6 +314,7 @@ export class Cluster {
       member.appended.push(...write.append.filter((entry) => entry.kind === "command"));
     }
     member.sent.push(...send);
+    member.forwards.push(...effects.forward);
     for (const message of send) this.#deliver(message);
     if (restore !== undefined) throw new Error("test: restores are done by hand");
     if (apply !== undefined) {
@@ -334,7 +342,9 @@ export class Cluster {
     }
     for (const response of responses) {
       const { id } = response;
-      if (response.kind === "write") {
+      if (response.kind === "write" && !member.tickets.has(id))
+        member.forwardResults.set(id, response.result);
+      else if (response.kind === "write") {
         const { ticket, items } = defined(member.tickets.get(id), "test: only writes are answered as such");
         member.answers.set(id, [
           ...(member.answers.get(id) ?? []),

@@ -18,6 +18,7 @@ export const CATCH_UP_TICKS = 15;
 const NONE: Effects = {
   write: undefined,
   send: [],
+  forward: [],
   restore: undefined,
   apply: undefined,
   queries: [],

@@ -5,7 +5,7 @@ import { pathToFileURL } from "node:url";
 import { beforeEach, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import { decodePayload, joinBundles } from "../../src/counter/index.ts";
-import { NODE_SETTINGS, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
+import { type Effects, NODE_SETTINGS, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
 import { periodAt } from "../../src/service/index.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
@@ -40,6 +40,10 @@ function withDecodedBundles(released: typeof NodeReducer): typeof NodeReducer {
       };
       super.step({ ...event, bundle } as unknown as NodeEvent, nowMs);
     }
+
+    override drain(nowMs: number): Effects {
+      return { ...super.drain(nowMs), forward: [] };
+    }
   };
 }
 
@@ -62,7 +66,7 @@ function mixed(old: readonly string[]): Cluster {
       applied: base.index,
       settings,
     };
-    Object.assign(member, { reducer: new Reducer({ raft, periodAt, settings: NODE_SETTINGS }) });
+    Object.assign(member, { reducer: new Reducer({ raft, periodAt, senderId: 1, settings: NODE_SETTINGS }) });
   }
   cluster.elect(cluster.at(1));
   return cluster;

@@ -11,9 +11,12 @@ const ADD = encodeBundle({ items: [{ kind: "run", key: "a", by: 1n, count: 1 }],
 
 /** Write 1 is in an entry of the log. */
 function proposed(): { readonly queue: WriteQueue; readonly id: number } {
-  const queue = new WriteQueue(periodAt);
+  const queue = new WriteQueue(periodAt, 1);
   queue.add({ id: 1, bundle: ADD, nowMs: 0 });
-  return { queue, id: queue.propose({ elapsedMs: 0, bytesMax: 1_000, time: 1, clusterVersion: 3 }).id };
+  return {
+    queue,
+    id: queue.propose({ term: term(1), elapsedMs: 0, bytesMax: 1_000, time: 1, clusterVersion: 3 }).id,
+  };
 }
 
 describe("a write in the log", () => {
@@ -65,7 +68,7 @@ describe("a write in the log", () => {
 
 describe("a write that is in no log", () => {
   it("is refused after the time to hold it, and nothing of it is left", () => {
-    const queue = new WriteQueue(periodAt);
+    const queue = new WriteQueue(periodAt, 1);
     queue.add({ id: 1, bundle: ADD, nowMs: 0 });
     queue.expire(999, LIMITS);
     expect(queue.takeResponses()).toEqual([]);

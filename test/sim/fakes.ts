@@ -56,6 +56,7 @@ export function effects(some: Partial<Effects>): Effects {
   const none = {
     write: undefined,
     send: [],
+    forward: [],
     restore: undefined,
     apply: undefined,
     queries: [],

@@ -59,7 +59,7 @@ function bundled(released: typeof NodeReducer): typeof NodeReducer {
       const effects = super.drain(nowMs);
       for (const entry of effects.apply?.wantOutcomes ? effects.apply.entries : [])
         if (entry.kind === "command") this.#awaited.push(decodeValid(entry.data).items);
-      return { ...effects, loadEntries: [], responses: effects.responses.map(bundledResponse) };
+      return { ...effects, forward: [], loadEntries: [], responses: effects.responses.map(bundledResponse) };
     }
 
     override abandon(): readonly Response[] {

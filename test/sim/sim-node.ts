@@ -211,10 +211,11 @@ export class SimNode {
     this.#machine.start();
     const { hardState, base, snapshot, entries, applied } = recovered;
     const { core = NodeReducer } = this.#options;
+    const seed = prng.next();
     this.reducer = new core({
       raft: {
         self: this.id,
-        seed: prng.next(),
+        seed,
         hardState,
         base,
         snapshot,
@@ -223,6 +224,7 @@ export class SimNode {
         settings: this.#options.raft,
       },
       periodAt: this.id.endsWith("2") ? withOtherData : periodAt,
+      senderId: seed,
       settings: this.#options.node,
     });
     perils.onRecovery(this, recovered);

@@ -10,6 +10,7 @@ import type {
   Message,
   NodeId,
   SnapshotMeta,
+  Term,
   TraceEvent,
 } from "../../raft/index.ts";
 import type {
@@ -25,10 +26,30 @@ import type { PackedApplied, Query, QueryAnswers, StateDigest } from "../../stor
 /** Identifies a request within this process. */
 export type RequestId = number;
 
+/** Identifies a bundle that a follower has forwarded (see forwarded-writes.ts). */
+export interface Origin {
+  /** The only term in which the bundle may enter the log. */
+  readonly term: Term;
+  /** A random number that identifies the follower's process. */
+  readonly sender: number;
+  readonly seq: number;
+}
+
+export interface Forward {
+  readonly to: NodeId;
+  readonly origin: Origin;
+  readonly bundle: Bundle;
+}
+
 export type NodeEvent =
   /** One tick of the election clock passed. */
   | { readonly kind: "tick" }
-  | { readonly kind: "write"; readonly id: RequestId; readonly bundle: Bundle }
+  /** `origin` is set if a follower has forwarded the bundle. The response then goes back to that follower. */
+  | { readonly kind: "write"; readonly id: RequestId; readonly bundle: Bundle; readonly origin?: Origin }
+  /** The leader's response to a bundle that this node has forwarded. */
+  | { readonly kind: "forwardResult"; readonly seq: number; readonly result: BundleResult }
+  /** The connection over which this node forwards bundles to a peer has come up or gone down. */
+  | { readonly kind: "requestConnection"; readonly peer: NodeId; readonly isUp: boolean }
   | {
       readonly kind: "read";
       readonly id: RequestId;
@@ -91,6 +112,11 @@ export type Response =
       /** The number of commands in the bundle (batch of writes) that this response answers. */
       readonly commands: number;
       readonly result: BundleResult;
+      /**
+       * Set if this node's metrics must not count the response. A forwarded write is counted by the leader if it was applied,
+       * and by the follower if it failed.
+       */
+      readonly isCountedElsewhere?: true;
     }
   | {
       readonly kind: "read";
@@ -108,6 +134,8 @@ export interface Effects {
   readonly write: LogWrite | undefined;
   /** Send these messages immediately, without waiting for `write` to be durable. */
   readonly send: readonly Message[];
+  /** Send these bundles over the request connection, in order, and report each response as `forwardResult`. */
+  readonly forward: readonly Forward[];
   /**
    * Replace the state machine's contents with this snapshot, whose file is on the local disk. Then report `applied`.
    */
@@ -146,6 +174,8 @@ export interface NodeSettings {
   readonly readMs: number;
   /** New writes are refused while the pending commands take up this many bytes. */
   readonly pendingBytesMax: number;
+  /** The maximum size in bytes of the forwarded bundles that have no result yet. Further bundles wait. */
+  readonly forwardedBytesMax: number;
   /** New reads are refused while this many reads are pending. */
   readonly pendingReadsMax: number;
   /** New writes are refused while this many bytes of entries are waiting to be applied. */
@@ -183,6 +213,7 @@ export const NODE_SETTINGS: NodeSettings = {
   writeMs: 5_000,
   readMs: 3_000,
   pendingBytesMax: 67_108_864,
+  forwardedBytesMax: 4_194_304,
   pendingReadsMax: 20_000,
   unappliedBytesMax: 67_108_864,
   applyBytesMax: 4_194_304,

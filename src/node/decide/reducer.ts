@@ -5,7 +5,7 @@
  * Writes use group commit: all writes that arrive while one entry is being synced to disk share the next entry.
  */
 
-import { defined, TIMED_VERSION } from "../../base/index.ts";
+import { defined, FORWARDING_VERSION, TIMED_VERSION } from "../../base/index.ts";
 import {
   type Configuration,
   type Entry,
@@ -24,14 +24,15 @@ import {
 } from "../../raft/index.ts";
 import type { MembershipRequest, NodeRefusal, PeriodAt, PlanResult } from "../../service/index.ts";
 import type { PackedApplied, StateDigest } from "../../store/index.ts";
+import { AcceptedOrigins } from "./accepted-origins.ts";
 import { ApplyQueue } from "./apply-queue.ts";
 import { ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import { DivergenceCheck } from "./divergence.ts";
-import type { Effects, NodeEvent, NodeSettings, NodeTrace, Response } from "./events.ts";
+import type { Effects, NodeEvent, NodeSettings, NodeTrace, Origin, Response } from "./events.ts";
 import type { Fitness } from "./handover.ts";
 import { Contact, ReadQueue } from "./read-queue.ts";
-import { diverged, noLeader, overloaded, stopping } from "./refusals.ts";
+import { diverged, noLeader, overloaded, stopping, unknown } from "./refusals.ts";
 import { Versions } from "./versions.ts";
 import { WriteQueue } from "./write-queue.ts";
 
@@ -43,6 +44,11 @@ const LEADER_IDLE_TICKS = 5;
 
 /** A node counts as behind if more than this many committed entries are unapplied, however recent those entries are. */
 const LAG_ENTRIES_MAX = 1_000;
+
+/** After an election, a follower waits this many ms for the cluster version that lets it forward writes. */
+const UPGRADE_WAIT_MS = 1_000;
+
+const NO_LEADER = noLeader(0);
 
 export interface Lag {
   /** The number of entries that the leader has committed and this node has not applied. */
@@ -58,6 +64,8 @@ export interface ReducerOptions {
   readonly settings: NodeSettings;
   /** Returns the hour, day or month that contains a timestamp, using this machine's time zone data. */
   readonly periodAt: PeriodAt;
+  /** Identifies this process in the writes that it forwards. It must be a new random number at each start. */
+  readonly senderId: number;
 }
 
 export class NodeReducer {
@@ -66,6 +74,7 @@ export class NodeReducer {
   readonly #settings: NodeSettings;
   readonly #self: NodeId;
   readonly #writes: WriteQueue;
+  readonly #accepted = new AcceptedOrigins();
   readonly #reads: ReadQueue;
   readonly #contact = new Contact();
   readonly #divergence: DivergenceCheck;
@@ -84,6 +93,8 @@ export class NodeReducer {
   #nextExpiry: number | undefined;
   #proposedMs = 0;
   #leader: NodeId | undefined;
+  /** When `#leader` last changed. */
+  #leaderSinceMs = 0;
   #stopping = false;
   /** False after a read index request has failed, so that it is retried at the next tick instead of immediately. */
   #mayRequestReadIndex = true;
@@ -103,7 +114,7 @@ export class NodeReducer {
       reachableTicks: options.raft.settings.electionTicks,
       heartbeatTicks: options.raft.settings.heartbeatTicks,
     });
-    this.#writes = new WriteQueue(options.periodAt);
+    this.#writes = new WriteQueue(options.periodAt, options.senderId);
     this.#reads = new ReadQueue(options.periodAt);
     this.#divergence = new DivergenceCheck(options.raft.self);
     this.#applies = new ApplyQueue(options.raft.applied);
@@ -127,6 +138,10 @@ export class NodeReducer {
         return;
       case "write":
         return this.#write(event, nowMs);
+      case "forwardResult":
+        return this.#writes.forwardResult(event.seq, event.result);
+      case "requestConnection":
+        return this.#writes.requestConnection(event.peer, event.isUp);
       case "read":
         return this.#read(event, nowMs);
       case "receive":
@@ -177,7 +192,7 @@ export class NodeReducer {
    * round.
    */
   drain(nowMs: number): Effects {
-    this.#routeWaitingWrites();
+    this.#routeWaitingWrites(nowMs);
     this.#requestReadIndex();
     this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
     const proposed = this.#propose(nowMs);
@@ -201,6 +216,7 @@ export class NodeReducer {
       send: ready.send
         .filter((message) => this.#versions.maySend(message, this.configuration))
         .map((message) => this.#withTime(message, nowMs)),
+      forward: this.#writes.takeForwards(),
       restore: ready.restore,
       apply,
       queries,
@@ -319,10 +335,11 @@ export class NodeReducer {
 
   /**
    * Whether this node can stop without disturbing clients: it is idle, and is not the leader unless it is the only
-   * voter.
+   * voter. Forwarded writes do not count, because a stopping node keeps forwarding until its clients have disconnected.
    */
   get isDrained(): boolean {
-    return this.isIdle && (!this.#raft.isLeader || !this.#hasSuccessor);
+    const isIdle = !this.#writes.hasLocal && this.#reads.isEmpty && this.#clusterChanges.isEmpty;
+    return isIdle && (!this.#raft.isLeader || !this.#hasSuccessor);
   }
 
   /** Returns the maximum age of this node's state, in ms; undefined before the first contact with a leader. */
@@ -375,7 +392,7 @@ export class NodeReducer {
   /** Whether committed entries must be applied immediately, instead of in one batch per tick. */
   get #isStateAwaited(): boolean {
     const piledUp = this.#raft.unappliedBytes >= this.#settings.applyBytesMax;
-    return this.#raft.isLeader || !this.#writes.isEmpty || !this.#reads.isEmpty || piledUp;
+    return this.#raft.isLeader || this.#writes.hasLocal || !this.#reads.isEmpty || piledUp;
   }
 
   #fitness(nowMs: number): Fitness {
@@ -396,9 +413,20 @@ export class NodeReducer {
   }
 
   #write(event: NodeEvent & { kind: "write" }, nowMs: number): void {
-    const refusal = this.#writeRefusal();
-    if (refusal !== undefined) return this.#writes.refuse(event.id, event.bundle, refusal);
-    this.#writes.add({ id: event.id, bundle: event.bundle, nowMs });
+    const { id, bundle, origin } = event;
+    const refusal = (origin && this.#originRefusal(origin)) ?? this.#writeRefusal();
+    if (refusal !== undefined) return this.#writes.refuse(event, refusal);
+    if (origin !== undefined) this.#accepted.add(origin);
+    this.#writes.add({ id, bundle, origin, nowMs });
+  }
+
+  #originRefusal(origin: Origin): NodeRefusal | undefined {
+    if (this.#accepted.covers(origin)) return unknown("the leader has received it before");
+    return this.#leads(origin.term) ? undefined : NO_LEADER;
+  }
+
+  #leads(term: Term): boolean {
+    return this.#raft.isLeader && this.#raft.term === term;
   }
 
   #writeRefusal(): NodeRefusal | undefined {
@@ -423,27 +451,42 @@ export class NodeReducer {
   }
 
   /**
-   * Redirects or refuses waiting writes that this node cannot propose, and lets reads retry when the leader changes.
+   * Forwards, redirects or refuses waiting writes that this node cannot propose, and lets reads retry when the leader
+   * changes.
    */
-  #routeWaitingWrites(): void {
+  #routeWaitingWrites(nowMs: number): void {
     const leader = this.#raft.leader;
     if (leader !== this.#leader) {
       this.#leader = leader;
+      this.#leaderSinceMs = nowMs;
       this.#mayRequestReadIndex = true;
     }
     if (!this.#writes.hasWaiting) return;
-    if (leader === undefined) return this.#writes.refuseFailFast(noLeader(0));
-    if (leader !== this.#self) return this.#redirect(leader);
+    // A follower's write is never proposed in another term, nor forwarded again. The follower retries it.
+    this.#writes.respondToWaiting(
+      NO_LEADER,
+      ({ origin }) => origin !== undefined && !this.#leads(origin.term),
+    );
+    if (leader === undefined)
+      return this.#writes.respondToWaiting(NO_LEADER, ({ bundle }) => bundle.failFast === true);
+    if (leader !== this.#self) return this.#sendToLeader(leader, nowMs);
     // This leader is stopping, and there is no successor to redirect the writes to.
     if (this.#stopping && !this.#hasSuccessor) this.#writes.respondToWaiting(stopping());
   }
 
-  #redirect(leader: NodeId): void {
+  #sendToLeader(leader: NodeId, nowMs: number): void {
     const member = this.configuration.members.find(({ id }) => id === leader);
     // The leader's address is not in this node's configuration yet. Wait until replication delivers a configuration
     // that includes the leader.
     if (member === undefined) return;
-    this.#writes.respondToWaiting({ kind: "redirect", leader, url: member.api });
+    const mayForward = this.clusterVersion >= FORWARDING_VERSION;
+    // The first leader of a new cluster raises the cluster version right after its election.
+    const mayForwardSoon = nowMs - this.#leaderSinceMs < UPGRADE_WAIT_MS && this.upgradeAwaits?.length === 0;
+    this.#writes.respondToWaiting(
+      { kind: "redirect", leader, url: member.api },
+      ({ bundle }) => bundle.forward !== true || !(mayForward || mayForwardSoon),
+    );
+    if (mayForward) this.#writes.forward(leader, this.#raft.term, this.#settings.forwardedBytesMax);
   }
 
   /** Starts one attempt to get a read index for all waiting reads. */
@@ -458,6 +501,7 @@ export class NodeReducer {
     if (!this.#raft.isLeader || this.#stopping) return false;
     if (!this.#writes.hasWaiting && !this.#isTimeDue(nowMs)) return false;
     if (this.#entrySeq > this.#raft.persistedSeq || this.#raft.transferring) return false;
+    if (this.#writes.awaitsEarlierTerm(this.#raft.term)) return false;
     const time = this.#isUpgraded ? this.#timeNow(nowMs) : undefined;
     // A time of 0 means that the cluster time is unknown. A majority of voters must report their clocks first, which
     // happens shortly after the first election.
@@ -467,6 +511,7 @@ export class NodeReducer {
     // is committed until its own first commit. The write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
     const entry = this.#writes.propose({
+      term: this.#raft.term,
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
       bytesMax: this.#settings.entryBytesMax,
       time,
@@ -513,12 +558,13 @@ export class NodeReducer {
     for (const id of ready.readsFailed) this.#reads.fail(id);
     if (ready.readsFailed.length > 0) this.#mayRequestReadIndex = false;
     if (ready.restore !== undefined) {
-      this.#writes.restored(ready.restore.index);
+      this.#writes.restored(ready.restore);
       this.#snapshots.restored(ready.restore.index);
       this.#applies.beginRestore(ready.restore.index, nowMs);
     }
     this.#snapshots.handedOut(ready.apply);
     if (ready.apply.length === 0) return undefined;
+    this.#writes.findForwarded(ready.apply);
     this.#applies.handOut(ready.apply, nowMs);
     return {
       entries: ready.apply,

@@ -20,6 +20,15 @@ export function noLeader(heldMs: number): NodeRefusal {
   };
 }
 
+export function unknown(why: string): NodeRefusal {
+  return {
+    kind: "failed",
+    code: "OUTCOME_UNKNOWN",
+    detail: `The write may or may not have been applied: ${why}. Retry with the same Idempotency-Key.`,
+    retryAfterMs: 500,
+  };
+}
+
 export function stopping(): NodeRefusal {
   return {
     kind: "failed",

@@ -1,35 +1,53 @@
 /**
- * Tracks batches of writes, called bundles, from request to response. A bundle is in one of three states:
+ * Tracks batches of writes, called bundles, from request to response. A bundle is in one of four states:
  *
  * - waiting: it is in no log, so it has had no effect and can still be refused or redirected.
  * - proposed: it is in an entry of this node's log that is not committed yet.
+ * - forwarded: it was sent to the leader (see forwarded-writes.ts).
  * - committed: its entry will be applied on this node, and the outcome becomes the response.
  *
- * Each bundle gets exactly one response.
+ * Each bundle gets exactly one response. Bundles take effect in the order of their arrival, even across a change of leader.
  */
 
 import { crc32c, defined } from "../../base/index.ts";
 import {
   type Bundle,
+  type BundleTag,
   joinBundles,
   type PackedOutcomes,
   type Payload,
   payloadFormat,
   splitOutcomes,
 } from "../../counter/index.ts";
-import type { EntryId, ProposalId, ProposalOutcome } from "../../raft/index.ts";
-import type { BundleResult, NodeRefusal, PeriodAt } from "../../service/index.ts";
-import type { RequestId, Response } from "./events.ts";
-import { noLeader, overloaded, stopping } from "./refusals.ts";
+import type {
+  Entry,
+  EntryId,
+  NodeId,
+  ProposalId,
+  ProposalOutcome,
+  SnapshotMeta,
+  Term,
+} from "../../raft/index.ts";
+import type { BundleResult, PeriodAt } from "../../service/index.ts";
+import type { Forward, Origin, RequestId, Response } from "./events.ts";
+import { ForwardedWrites, type Located } from "./forwarded-writes.ts";
+import { noLeader, overloaded, stopping, unknown } from "./refusals.ts";
 
 interface PendingWrite {
   readonly id: RequestId;
   readonly bundle: Bundle;
+  /** Set if a follower has forwarded the write to this node. */
+  readonly origin: Origin | undefined;
   readonly arrivedMs: number;
+  /** The write's position in the order of arrival. */
+  readonly serial: number;
+  /** Whether this node has forwarded the write, and has not taken it back. */
+  isForwarded: boolean;
   hasResponse: boolean;
 }
 
 interface EntryParameters {
+  readonly term: Term;
   /** The ms that have passed on the leader's clock since its previous entry. */
   readonly elapsedMs: number;
   readonly bytesMax: number;
@@ -41,11 +59,22 @@ interface EntryParameters {
 /** The batches of writes (bundles) that share one log entry, in the order of their items. */
 type Group = readonly PendingWrite[];
 
+/** This node's writes in a committed entry. */
+interface CommittedWrites {
+  readonly group: Group;
+  readonly at: EntryId;
+  /** Set if another node proposed the entry: the position of each write's first item in the entry. */
+  readonly firstItems?: readonly number[];
+}
+
 interface NewBundle {
   readonly id: RequestId;
   readonly bundle: Bundle;
+  readonly origin?: Origin | undefined;
   readonly nowMs: number;
 }
+
+type NewWrite = Pick<PendingWrite, "bundle" | "origin" | "arrivedMs">;
 
 interface ProposedEntry {
   readonly id: ProposalId;
@@ -56,17 +85,21 @@ interface ProposedEntry {
 
 export class WriteQueue {
   #waiting: PendingWrite[] = [];
-  readonly #proposed: Map<ProposalId, Group> = new Map();
+  readonly #proposed: Map<ProposalId, { readonly group: Group; readonly term: Term }> = new Map();
+  readonly #forwarded: ForwardedWrites<PendingWrite>;
   /** The committed entries whose writes are waiting for results, by log index. */
-  readonly #committed: Map<number, { readonly group: Group; readonly at: EntryId }> = new Map();
+  readonly #committed: Map<number, CommittedWrites> = new Map();
   /** Proposals dropped by {@link abandon}. Raft keeps running briefly and may still report their outcomes. */
   readonly #abandoned: Set<ProposalId> = new Set();
   #responses: Response[] = [];
   #bytes = 0;
   #proposals = 0;
+  #arrivals = 0;
   readonly #periodAt: PeriodAt;
 
-  constructor(periodAt: PeriodAt) {
+  /** @param senderId - identifies this process in the bundles that it forwards. */
+  constructor(periodAt: PeriodAt, senderId: number) {
+    this.#forwarded = new ForwardedWrites(senderId);
     this.#periodAt = periodAt;
   }
 
@@ -89,7 +122,22 @@ export class WriteQueue {
 
   /** Whether no write is pending. */
   get isEmpty(): boolean {
-    return this.#waiting.length === 0 && this.#proposed.size === 0 && this.#committed.size === 0;
+    return !this.hasLocal && this.#forwarded.isEmpty;
+  }
+
+  /** Whether any write is pending, apart from those that are at the leader. */
+  get hasLocal(): boolean {
+    return this.#waiting.length > 0 || this.#proposed.size > 0 || this.#committed.size > 0;
+  }
+
+  /**
+   * Whether a write from before `term` is still undecided. That write may have to be submitted again, so the waiting writes
+   * must not overtake it.
+   */
+  awaitsEarlierTerm(term: Term): boolean {
+    for (const proposed of this.#proposed.values())
+      if (proposed.term < term && proposed.group.some(isOpen)) return true;
+    return (this.#forwarded.term ?? term) < term;
   }
 
   /** Whether a write in this queue is waiting for the outcome of the entry at `index`. */
@@ -103,21 +151,82 @@ export class WriteQueue {
     return responses;
   }
 
-  add({ id, bundle, nowMs }: NewBundle): void {
+  takeForwards(): readonly Forward[] {
+    return this.#forwarded.takeOutbox();
+  }
+
+  add({ id, bundle, origin, nowMs }: NewBundle): void {
     this.#bytes += estimateMemory(bundle);
-    this.#waiting.push({ id, bundle, arrivedMs: nowMs, hasResponse: false });
+    const serial = ++this.#arrivals;
+    this.#waiting.push({
+      id,
+      bundle,
+      origin,
+      arrivedMs: nowMs,
+      serial,
+      isForwarded: false,
+      hasResponse: false,
+    });
   }
 
   /** Responds to a batch of writes without adding it to the queue. */
-  refuse(id: RequestId, { commands }: Bundle, result: BundleResult): void {
-    this.#responses.push({ kind: "write", id, commands, result });
+  refuse({ id, bundle, origin }: Omit<NewBundle, "nowMs">, result: BundleResult): void {
+    const response = { kind: "write", id, commands: bundle.commands, result } as const;
+    this.#responses.push(origin === undefined ? response : { ...response, isCountedElsewhere: true });
+  }
+
+  /** Forwards the waiting writes to the leader, in order, while fewer than `bytesMax` bytes are in flight. */
+  forward(leader: NodeId, term: Term, bytesMax: number): void {
+    if (this.awaitsEarlierTerm(term)) return;
+    let count = 0;
+    for (const write of this.#waiting) {
+      if (!this.#forwarded.trySend(write, leader, term, bytesMax)) break;
+      write.isForwarded = true;
+      count++;
+    }
+    this.#waiting.splice(0, count);
+  }
+
+  requestConnection(peer: NodeId, isUp: boolean): void {
+    this.#forwarded.connection(peer, isUp);
+  }
+
+  /** Handles the leader's response to a forwarded write. */
+  forwardResult(seq: number, result: BundleResult): void {
+    const verdict = this.#forwarded.onResult(seq, result);
+    if (verdict?.action === "retry") this.#requeue([verdict.write]);
+    else if (verdict !== undefined) this.#respond(verdict.write, result);
+  }
+
+  /** Looks for the forwarded writes in committed entries. Call it for every entry, in order, before the entry is applied. */
+  findForwarded(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      if (this.#forwarded.isEmpty) return;
+      const { lost, hidden } = this.#forwarded.takeOutdated(entry.term);
+      this.#requeue(lost);
+      this.#respondToGroup(hidden, unknown("the entry is hidden behind a snapshot"));
+      this.#awaitOutcomes(entry, this.#forwarded.takeContained(entry));
+    }
+  }
+
+  #awaitOutcomes({ index, term }: Entry, found: readonly Located<PendingWrite>[]): void {
+    if (found.length === 0) return;
+    const [group, firstItems] = [found.map(({ write }) => write), found.map(({ firstItem }) => firstItem)];
+    this.#committed.set(index, { group, at: { index, term }, firstItems });
+  }
+
+  /** Lets writes that will never be applied wait for a leader again, ahead of later writes. */
+  #requeue(writes: Group): void {
+    if (writes.length === 0) return;
+    for (const write of writes) write.isForwarded = false;
+    this.#waiting = [...writes.filter(isOpen), ...this.#waiting].sort((a, b) => a.serial - b.serial);
   }
 
   /**
    * Builds the next log entry from the waiting batches of writes, in order. The entry takes as many batches as fit in
    * `bytesMax`, but at least one. If no batch is waiting, the entry carries only the time.
    */
-  propose({ elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
+  propose({ term, elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
     let [count, bytes, commands] = [0, 0, 0];
     for (const { bundle } of this.#waiting) {
       if (count > 0 && bytes + bundle.bytes > bytesMax) break;
@@ -131,9 +240,10 @@ export class WriteQueue {
     const data = joinBundles(
       { ...later, format: payloadFormat(clusterVersion), elapsed: elapsedMs },
       bundles,
+      tagsOf(group),
     );
     const id = ++this.#proposals;
-    this.#proposed.set(id, group);
+    this.#proposed.set(id, { group, term });
     return { id, data, crc: crc32c(data), commands };
   }
 
@@ -145,7 +255,7 @@ export class WriteQueue {
   /** Handles the outcome that Raft reports for a proposal. */
   settle(outcome: ProposalOutcome): void {
     if (this.#abandoned.delete(outcome.id)) return;
-    const group = defined(this.#proposed.get(outcome.id), "writes: each proposal ends exactly once");
+    const { group } = defined(this.#proposed.get(outcome.id), "writes: each proposal ends exactly once");
     this.#proposed.delete(outcome.id);
     switch (outcome.kind) {
       case "committed":
@@ -155,8 +265,7 @@ export class WriteQueue {
         return this.#respondToGroup(group, unknown("the entry is hidden behind a snapshot"));
       case "rejected":
         if (outcome.reason === "overloaded") return this.#respondToGroup(group, overloaded("writes"));
-        // The entry will never be applied, so its writes wait for a leader again, ahead of later writes.
-        this.#waiting = [...group.filter(isOpen), ...this.#waiting];
+        this.#requeue(group);
     }
   }
 
@@ -166,10 +275,7 @@ export class WriteQueue {
     if (found === undefined) return;
     this.#committed.delete(index);
     const { at, group } = found;
-    const parts = splitOutcomes(
-      outcomes,
-      group.map(({ bundle }) => bundle.items),
-    );
+    const parts = ownOutcomes(outcomes, found);
     for (const [position, write] of group.entries()) {
       const own = defined(parts[position], "writes: each bundle has its outcomes");
       this.#respond(write, { kind: "applied", outcomes: own, index: at.index, term: at.term });
@@ -187,10 +293,12 @@ export class WriteQueue {
   }
 
   /**
-   * Reports an unknown outcome for the writes up to `index`, because a restored snapshot covers their entries and this
-   * node will not apply them.
+   * Reports an unknown outcome for the writes whose entries a restored snapshot covers, because this node will not
+   * apply them.
    */
-  restored(index: number): void {
+  restored(snapshot: SnapshotMeta): void {
+    const { index } = snapshot;
+    this.#forwarded.restored(snapshot);
     for (const [at, { group }] of this.#committed) {
       if (at > index) continue;
       this.#committed.delete(at);
@@ -201,31 +309,22 @@ export class WriteQueue {
     }
   }
 
-  /** Responds to the waiting writes that have `failFast` set, which means that they must not wait for a leader. */
-  refuseFailFast(result: BundleResult): void {
-    if (!this.#waiting.some(({ bundle }) => bundle.failFast === true)) return;
+  /** Responds to the writes that have not been proposed or forwarded: to all of them, or to those that match. */
+  respondToWaiting(result: BundleResult, matches: (write: NewWrite) => boolean = () => true): void {
+    if (!this.#waiting.some(matches)) return;
     const waiting = this.#waiting;
-    this.#waiting = waiting.filter(({ bundle }) => bundle.failFast !== true);
-    for (const write of waiting) if (write.bundle.failFast === true) this.#respond(write, result);
-  }
-
-  /** Responds to all writes that have not been proposed. */
-  respondToWaiting(result: BundleResult): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const write of waiting) this.#respond(write, result);
+    this.#waiting = waiting.filter((write) => !matches(write));
+    for (const write of waiting) if (matches(write)) this.#respond(write, result);
   }
 
   /** Times out old writes. A write that has not been proposed is refused. A proposed write gets `OUTCOME_UNKNOWN`. */
   expire(nowMs: number, limits: { readonly holdMs: number; readonly writeMs: number }): void {
-    const late = (write: PendingWrite, ms: number): boolean => nowMs - write.arrivedMs >= ms;
-    if (this.#waiting.some((write) => late(write, limits.holdMs))) {
-      const waiting = this.#waiting;
-      this.#waiting = waiting.filter((write) => !late(write, limits.holdMs));
-      for (const write of waiting)
-        if (late(write, limits.holdMs)) this.#respond(write, noLeader(limits.holdMs));
-    }
-    const groups = [...this.#proposed.values(), ...[...this.#committed.values()].map(({ group }) => group)];
+    const late = (write: NewWrite, ms: number): boolean => nowMs - write.arrivedMs >= ms;
+    this.#forwarded.tick();
+    if (this.isEmpty) return;
+    this.respondToWaiting(noLeader(limits.holdMs), (write) => late(write, limits.holdMs));
+    const groups = [...this.#proposed.values(), ...this.#committed.values()].map(({ group }) => group);
+    groups.push(this.#forwarded.giveUp((write) => late(write, limits.writeMs)));
     for (const group of groups) {
       for (const write of group) {
         // The timeout only ends the caller's wait. The entry may still be applied, so the outcome is reported as
@@ -239,7 +338,11 @@ export class WriteQueue {
   /** Responds to all writes, because the node is stopping. */
   abandon(): void {
     this.respondToWaiting(stopping());
-    for (const group of this.#proposed.values()) this.#respondToGroup(group, unknown("the node stopped"));
+    this.#respondToGroup(
+      this.#forwarded.giveUp(() => true),
+      unknown("the node stopped"),
+    );
+    for (const { group } of this.#proposed.values()) this.#respondToGroup(group, unknown("the node stopped"));
     for (const { group } of this.#committed.values())
       this.#respondToGroup(group, unknown("the node stopped"));
     for (const id of this.#proposed.keys()) this.#abandoned.add(id);
@@ -254,10 +357,38 @@ export class WriteQueue {
   #respond(write: PendingWrite, result: BundleResult): void {
     if (write.hasResponse) return;
     write.hasResponse = true;
-    const { id, bundle } = write;
+    const { id, bundle, origin, isForwarded } = write;
     this.#bytes -= estimateMemory(bundle);
-    this.#responses.push({ kind: "write", id, commands: bundle.commands, result });
+    const response = { kind: "write", id, commands: bundle.commands, result } as const;
+    const isCountedElsewhere = result.kind === "applied" ? isForwarded : origin !== undefined;
+    this.#responses.push(isCountedElsewhere ? { ...response, isCountedElsewhere } : response);
   }
+}
+
+/** The tags of the writes that followers have forwarded. */
+function tagsOf(group: Group): readonly BundleTag[] {
+  const tags: BundleTag[] = [];
+  let firstItem = 0;
+  for (const { bundle, origin } of group) {
+    if (origin !== undefined) tags.push({ sender: origin.sender, seq: origin.seq, firstItem });
+    firstItem += bundle.items;
+  }
+  return tags;
+}
+
+/** Cuts the outcomes of each of this node's writes out of the outcomes of their entry. */
+function ownOutcomes(outcomes: PackedOutcomes, { group, firstItems }: CommittedWrites): PackedOutcomes[] {
+  const sizes = group.map(({ bundle }) => bundle.items);
+  if (firstItems === undefined) return splitOutcomes(outcomes, sizes);
+  // Before each write lie the items of other nodes, possibly none.
+  let end = 0;
+  const withGaps = sizes.flatMap((size, at) => {
+    const first = defined(firstItems[at], "writes: each forwarded bundle has a position");
+    const gap = first - end;
+    end = first + size;
+    return [gap, size];
+  });
+  return splitOutcomes(outcomes, withGaps).filter((_, at) => at % 2 === 1);
 }
 
 function isOpen(write: PendingWrite): boolean {
@@ -269,13 +400,4 @@ function isOpen(write: PendingWrite): boolean {
  */
 function estimateMemory({ commands, bytes }: Bundle): number {
   return 200 * commands + bytes;
-}
-
-function unknown(why: string): NodeRefusal {
-  return {
-    kind: "failed",
-    code: "OUTCOME_UNKNOWN",
-    detail: `The write may or may not have been applied: ${why}. Retry with the same Idempotency-Key.`,
-    retryAfterMs: 500,
-  };
 }

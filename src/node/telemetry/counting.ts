@@ -30,9 +30,9 @@ export function countResponse(counts: MutableCounts, response: Response): void {
 
 function countWrite(
   counts: MutableCounts,
-  { commands, result }: Extract<Response, { readonly kind: "write" }>,
+  { commands, result, isCountedElsewhere }: Extract<Response, { readonly kind: "write" }>,
 ): void {
-  if (result.kind === "redirect") return;
+  if (result.kind === "redirect" || isCountedElsewhere === true) return;
   if (result.kind === "failed") {
     counts.writesFailed += commands;
     counts[result.code === "OUTCOME_UNKNOWN" ? "writesUnknown" : "writesRefused"] += commands;

@@ -1,0 +1,184 @@
+/** A follower forwards writes to the leader. The tests deliver or drop each request and response by hand. */
+
+import { describe, expect, it } from "vitest";
+import { defined } from "../../src/base/index.ts";
+import { add, Cluster, type Member, type Setup } from "./cluster.ts";
+
+const FORWARD = { forward: true } as const;
+
+/** n1 leads, and all request connections are up. */
+function started(setup: Setup = {}) {
+  const cluster = new Cluster(3, setup);
+  for (const member of cluster.members)
+    for (const { id } of cluster.members)
+      if (id !== member.id) cluster.step(member, { kind: "requestConnection", peer: id, isUp: true });
+  cluster.elect(cluster.at(1));
+  return { cluster, n1: cluster.at(1), n2: cluster.at(2), n3: cluster.at(3) };
+}
+
+/** Delivers a member's forwarded bundles. The returned function delivers the responses that exist by then. */
+function deliver(cluster: Cluster, from: Member): () => void {
+  cluster.act(from);
+  const requests = from.forwards.splice(0).map(({ to, origin, bundle: { forward, failFast, ...bundle } }) => {
+    const leader = defined(
+      cluster.members.find(({ id }) => id === to),
+      "test: the leader is a member",
+    );
+    const id = leader.nextRequest();
+    cluster.step(leader, { kind: "write", id, bundle, origin });
+    return { leader, id, seq: origin.seq };
+  });
+  return () => {
+    for (const { leader, id, seq } of requests) {
+      const result = leader.forwardResults.get(id);
+      if (result !== undefined) cluster.step(from, { kind: "forwardResult", seq, result });
+    }
+    cluster.settle();
+  };
+}
+
+function reconnect(cluster: Cluster, member: Member, peer: Member): void {
+  for (const isUp of [false, true]) cluster.step(member, { kind: "requestConnection", peer: peer.id, isUp });
+}
+
+/** Cuts n1 off, and lets the others elect `next`. */
+function failOver(cluster: Cluster, next: Member): void {
+  cluster.cut.add(cluster.at(1).id);
+  for (const member of [cluster.at(2), cluster.at(3)])
+    cluster.step(member, { kind: "unreachable", peer: cluster.at(1).id });
+  cluster.elect(next);
+  expect(next.reducer.isLeader).toBe(true);
+}
+
+const counted = (value: bigint) => ({ kind: "applied", outcome: { results: [{ value }] } });
+
+describe("a forwarded write", () => {
+  it("gets the leader's response, even if the follower's state machine is stalled", () => {
+    const { cluster, n2 } = started();
+    n2.holdMachine = true;
+    cluster.write(cluster.at(1), add("other"));
+    cluster.tick(1);
+    cluster.write(cluster.at(1), add("other"));
+    cluster.tick(1);
+    const id = cluster.write(n2, add("a"), FORWARD);
+    const respond = deliver(cluster, n2);
+    cluster.settle();
+    expect(n2.answer(id)).toBeUndefined();
+    respond();
+    expect(n2.answer(id)).toMatchObject(counted(1n));
+    expect([n2.reducer.isIdle, n2.reducer.pendingBytes]).toEqual([true, 0]);
+  });
+
+  it("gets its own outcome from the follower's log if the response is lost", () => {
+    const { cluster, n1, n2, n3 } = started();
+    cluster.write(n1, add("a"));
+    const first = cluster.write(n2, add("a"), FORWARD);
+    deliver(cluster, n2);
+    const other = cluster.write(n3, add("a"), FORWARD);
+    deliver(cluster, n3);
+    const second = cluster.write(n2, add("a"), FORWARD);
+    deliver(cluster, n2);
+    cluster.tick(3);
+    expect(n1.appended).toHaveLength(1);
+    expect([n2.answer(first), n3.answer(other), n2.answer(second)]).toMatchObject([2n, 3n, 4n].map(counted));
+  });
+
+  it.each([
+    ["arrived", true],
+    ["was lost", false],
+  ])("counts once if it is resent on a new connection after the first copy %s", (_, hasArrived) => {
+    const { cluster, n1, n2 } = started();
+    const id = cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    if (hasArrived) deliver(cluster, n2);
+    else n2.forwards.length = 0;
+    reconnect(cluster, n2, n1);
+    const respond = deliver(cluster, n2);
+    cluster.act(n1);
+    respond();
+    cluster.tick(3);
+    expect(n2.answer(id)).toMatchObject(counted(1n));
+    expect(n1.table.counter("a")?.value).toBe(1n);
+  });
+
+  it("goes to the next leader if the old one never replicated it, ahead of later writes", () => {
+    const { cluster, n1, n2, n3 } = started();
+    const first = cluster.write(n2, add("a"), FORWARD);
+    cluster.cut.add(n1.id);
+    deliver(cluster, n2);
+    cluster.step(n2, { kind: "requestConnection", peer: n1.id, isUp: false });
+    const second = cluster.write(n2, add("a"), FORWARD);
+    failOver(cluster, n3);
+    const respond = deliver(cluster, n2);
+    cluster.settle();
+    respond();
+    expect([n2.answer(first), n2.answer(second)]).toMatchObject([counted(1n), counted(2n)]);
+  });
+
+  it.each([2, 3])("is not sent again if the old leader had replicated it, and n%i takes over", (next) => {
+    const { cluster, n1, n2, n3 } = started();
+    const id = cluster.write(n2, add("a"), FORWARD);
+    deliver(cluster, n2);
+    cluster.act(n1);
+    failOver(cluster, cluster.at(next));
+    expect([n2.answer(id), n2.forwards]).toMatchObject([counted(1n), []]);
+    expect(n3.table.counter("a")?.value).toBe(1n);
+  });
+
+  it("is proposed by the follower itself if that becomes the leader", () => {
+    const { cluster, n2 } = started();
+    const id = cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    failOver(cluster, n2);
+    expect(n2.answer(id)).toMatchObject(counted(1n));
+  });
+
+  it("is refused by a node that leads a later term, so that the retry does not count twice", () => {
+    const { cluster, n1, n2, n3 } = started();
+    const id = cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    const delayed = n2.forwards.splice(0);
+    cluster.transfer(n1, n3.id);
+    cluster.tick(3);
+    cluster.transfer(n3, n1.id);
+    cluster.tick(3);
+    n2.forwards.unshift(...delayed);
+    deliver(cluster, n2);
+    cluster.tick(3);
+    expect(n2.answer(id)).toMatchObject(counted(1n));
+    expect(n1.table.counter("a")?.value).toBe(1n);
+  });
+
+  it("is refused if it never left the follower, and unknown if it did", () => {
+    const { cluster, n1, n2 } = started();
+    const sent = cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    cluster.step(n2, { kind: "requestConnection", peer: n1.id, isUp: false });
+    const held = cluster.write(n2, add("a"), FORWARD);
+    cluster.tick(500);
+    expect([n2.answer(sent), n2.answer(held)]).toMatchObject([
+      { code: "OUTCOME_UNKNOWN" },
+      { code: "NO_LEADER" },
+    ]);
+    expect([n2.reducer.isIdle, n2.reducer.pendingBytes]).toEqual([true, 0]);
+  });
+
+  it("waits while too many bytes are in flight", () => {
+    const { cluster, n2 } = started({ node: { forwardedBytesMax: 100 } });
+    const ids = ["a", "b", "c"].map((key) => cluster.write(n2, add(key), FORWARD));
+    cluster.settle();
+    expect(n2.forwards).toHaveLength(2);
+    for (const _ of [1, 2]) {
+      deliver(cluster, n2);
+      cluster.tick(3);
+    }
+    expect(ids.map((id) => n2.answer(id))).toMatchObject([1n, 1n, 1n].map(counted));
+  });
+
+  it("is redirected instead while the cluster has a member of an older release", () => {
+    const { cluster, n2 } = started({ version: 3 });
+    const id = cluster.write(n2, add("a"), FORWARD);
+    cluster.settle();
+    expect([n2.answer(id), n2.forwards]).toMatchObject([{ kind: "redirect", leader: "n1" }, []]);
+  });
+});
