@@ -5,9 +5,6 @@ import { nodeHue } from "../format.ts";
 import { type NodePosition, polygon, RING_GAP } from "./layout.ts";
 import type { Appearance, SceneNode } from "./scene.ts";
 
-/** Longer node IDs are truncated in the diagram. The node's text description has the full ID. */
-const NAME_LENGTH_MAX = 9;
-
 export function makeNode(): SVGGElement {
   return svg(
     "g",
@@ -40,7 +37,7 @@ export function drawNode(
   setAttribute(element, "data-timed", node.timer !== undefined);
   setCssVariables(ring, { "--left": (node.timer ?? 0).toFixed(3) });
   drawShape(shape, node.appearance, radius);
-  write(name, shorten(node.id), node.appearance === "leader" ? 12 : node.appearance === "silent" ? 10 : 5);
+  write(name, node.label, node.appearance === "leader" ? 12 : node.appearance === "silent" ? 10 : 5);
   const reach = radius + RING_GAP;
   write(role, node.role, position.labelAbove ? -reach - 24 : reach + 18);
   write(second, node.secondLine, position.labelAbove ? -reach - 8 : reach + 34);
@@ -55,10 +52,6 @@ function write(element: Element | undefined, text: string, y: number): void {
   if (element === undefined) return;
   setAttribute(element, "y", y);
   setText(element, text);
-}
-
-function shorten(id: string): string {
-  return id.length <= NAME_LENGTH_MAX ? id : `${id.slice(0, NAME_LENGTH_MAX - 1)}…`;
 }
 
 /** Recreates the shape only when the role changes. */

@@ -2,6 +2,7 @@
 
 import { formatInteger, formatList } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";
+import { nodeLabels } from "./labels.ts";
 
 /**
  * Selects the shape of a node. `down`: the page cannot connect to the node. `silent`: the node was connected but
@@ -21,6 +22,8 @@ export type Appearance =
 
 export interface SceneNode {
   readonly id: string;
+  /** The ID, shortened to fit into the node's shape. */
+  readonly label: string;
   readonly appearance: Appearance;
   /** The first line of the label, which names the role. */
   readonly role: string;
@@ -63,11 +66,12 @@ const SNAPSHOT_INTERVAL_MS = 250;
 
 export function buildScene(view: ClusterView): Scene {
   const edges = buildEdges(view.nodes);
-  const nodes = view.nodes.map((node) => sceneNode(node, edges));
+  const labels = nodeLabels(view.nodes.map(({ id }) => id));
+  const nodes = view.nodes.map((node, index) => sceneNode(node, labels[index] ?? node.id, edges));
   return { nodes, edges };
 }
 
-function sceneNode(node: ViewedNode, edges: readonly SceneEdge[]): SceneNode {
+function sceneNode(node: ViewedNode, label: string, edges: readonly SceneEdge[]): SceneNode {
   const appearance = nodeAppearance(node);
   const role = roleText(node, appearance);
   const { statusSnapshot } = node;
@@ -75,6 +79,7 @@ function sceneNode(node: ViewedNode, edges: readonly SceneEdge[]): SceneNode {
   const secondLine = node.fresh && statusSnapshot !== undefined ? `term ${statusSnapshot.status.term}` : age;
   return {
     id: node.id,
+    label,
     appearance,
     role,
     secondLine,
