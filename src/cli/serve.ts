@@ -174,7 +174,7 @@ class Server {
     let node: RunningNode | undefined;
     let api: FrontEnd | undefined;
     try {
-      const service = new LocalService({ ...this.#config, version: version() });
+      const service = new LocalService({ ...this.#config, version: version(), writes: this.#values.writes });
       this.#telemetry = service.telemetry;
       // Listen before touching the data directory, so that no files are left behind if the port is in use.
       api = await this.#listen(service);

@@ -35,6 +35,7 @@ import type {
   Rights,
   SetOptions,
   SettleOperation,
+  StatusOptions,
   StreamOptions,
   SumOptions,
   WatchOptions,
@@ -118,7 +119,7 @@ const COMBINING: Fields<CombiningOptions> = {
 type Method =
   | ("client" | "combining" | "call" | "createToken")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "write")
-  | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents");
+  | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
 /** The options that each method accepts. The entries `write` and `call` serve methods without options of their own. */
 export const OPTIONS: Readonly<Record<Method, Shape>> = {
@@ -162,9 +163,10 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   ),
   clusterEvents: readOptions<ClusterEventOptions & { url?: string }>(
     "clusterEvents()",
-    { ...STREAM, pictures: CHECKED_LATER, url: CHECKED_LATER },
+    { ...STREAM, pictures: CHECKED_LATER, url: CHECKED_LATER, node: STRING },
     ["timeoutMs"],
   ),
+  status: writeOptions<StatusOptions>("status()", { ...CALL, node: STRING }),
 };
 
 export const INCREMENT_CHANGE: Shape = body<Increment>("the increment", INCREMENT, {

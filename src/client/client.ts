@@ -75,6 +75,7 @@ import type {
   Selection,
   SetOptions,
   SettleOperation,
+  StatusOptions,
   Sum,
   SumOptions,
   Tokens,
@@ -305,7 +306,7 @@ export class RaftallyClient {
 
   /**
    * Streams one node's elections, role changes, snapshots and faults, and optionally its status snapshots. The node is
-   * the one at `url`, or else any that responds; to follow all nodes, open a stream to each. Runs until the signal
+   * the one at `url`, or else any that responds, unless `node` names a member or all members. Runs until the signal
    * aborts.
    */
   clusterEvents(
@@ -322,9 +323,9 @@ export class RaftallyClient {
    * Returns one node's view of itself and the cluster. Works without a leader.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
-  async status(options: CallOptions = {}): Promise<NodeView> {
-    OPTIONS.call.check(options);
-    return this.#read("/v1/cluster", options, decodeNodeView);
+  async status(options: StatusOptions = {}): Promise<NodeView> {
+    OPTIONS.status.check(options);
+    return this.#read(`/v1/cluster${formatQuery({ node: options.node })}`, options, decodeNodeView);
   }
 
   /**

@@ -108,6 +108,7 @@ export type {
   Selection,
   SetOptions,
   SettleOperation,
+  StatusOptions,
   StatusReport,
   StreamOptions,
   Sum,

@@ -77,7 +77,7 @@ export function clusterEvents(
   options: ClusterEventOptions,
 ): AsyncGenerator<ClusterStreamEvent, void, void> {
   const pictures = formatCount("pictures", options.pictures);
-  const path = `/v1/cluster/events${formatQuery({ pictures })}`;
+  const path = `/v1/cluster/events${formatQuery({ pictures, node: options.node })}`;
   return follow(caller, { path, lastId: undefined, decode: decodeClusterEvent }, options);
 }
 

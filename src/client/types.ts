@@ -441,6 +441,16 @@ export interface ClusterEventOptions extends StreamOptions {
    * Requests a status snapshot of the node at this interval (50 to 5,000 ms), and immediately when its role changes.
    */
   readonly pictures?: number;
+  /**
+   * The ID of the member whose events to stream, through whichever node responds, or `*` for all members. Needs cluster
+   * version 4.
+   */
+  readonly node?: string;
+}
+
+export interface StatusOptions extends CallOptions {
+  /** The ID of the member whose status to return, through whichever node responds. Needs cluster version 4. */
+  readonly node?: string;
 }
 
 /** An item in a node's event stream. */

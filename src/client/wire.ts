@@ -454,6 +454,8 @@ export interface NodeStatus {
   readonly alarm?: string;
   /** The value of `--election-timeout`, ms */
   readonly electionTimeoutMs?: number;
+  /** The value of `--writes`: how the node handles a write when it is not the leader */
+  readonly writes?: "redirect" | "forward";
   /** How far this node's clock is ahead of the time by which counters end, ms */
   readonly clockAheadMs?: number;
   /** This node has every write that was acknowledged that long ago; absent before it has heard from a leader, ms */
@@ -492,6 +494,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   peers: list(object(Peer)),
   alarm: optional(string),
   electionTimeoutMs: optional(number),
+  writes: optional(oneOf("redirect", "forward")),
   clockAheadMs: optional(number),
   ageMs: optional(number),
   uptimeMs: number,
@@ -671,6 +674,8 @@ export interface NodePicture {
   readonly status: NodeStatus;
   /** Unix time in ms, by the node's clock */
   readonly atMs: number;
+  /** With `node=*`: the node that serves the stream. Absent in that node's own snapshots */
+  readonly via?: string;
   readonly checks: readonly {
     readonly name: string;
     readonly ok: boolean;

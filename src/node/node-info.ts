@@ -23,4 +23,6 @@ export interface NodeInfo {
    */
   readonly members: readonly MemberAddress[];
   readonly version: string;
+  /** How the HTTP API handles writes at a follower. The node only reports this in its status. */
+  readonly writes?: "redirect" | "forward" | undefined;
 }

@@ -230,6 +230,7 @@ export class LocalService implements NodeService, NodeView {
       clockAheadMs: reducer.clockAheadMs(performance.now()),
       ageMs: wholeMs(reducer.ageMs(performance.now())),
       electionTimeoutMs: reducer.electionTicks * this.#running.tickMs,
+      writes: this.#options.writes,
       uptimeMs,
     };
   }

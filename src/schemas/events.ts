@@ -50,6 +50,11 @@ const percentiles = z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({
 const statusSnapshot = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
   atMs: whole.meta({ description: "Unix time in ms, by the node's clock" }),
+  via: nodeId
+    .meta({
+      description: "With `node=*`: the node that serves the stream. Absent in that node's own snapshots",
+    })
+    .optional(),
   /** The readiness checks. */
   checks: z.array(z.object({ name: z.string(), ok: z.boolean(), detail: z.string() })),
   election: z

@@ -197,6 +197,10 @@ const status = z.object({
   peers: z.array(peer),
   alarm: z.string().meta({ description: "Present when the digests of the nodes differ" }).optional(),
   electionTimeoutMs: whole.describe("The value of `--election-timeout`, ms").optional(),
+  writes: z
+    .enum(["redirect", "forward"])
+    .meta({ description: "The value of `--writes`: how the node handles a write when it is not the leader" })
+    .optional(),
   clockAheadMs: z
     .int()
     .meta({ description: "How far this node's clock is ahead of the time by which counters end, ms" })

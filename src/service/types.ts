@@ -221,9 +221,9 @@ export interface Backup {
 export interface NodeStatus
   extends Omit<
       Complete<ResponseBody<"NodeStatus">>,
-      "digest" | "configuration" | "electionTimeoutMs" | "accessRequired"
+      "digest" | "configuration" | "electionTimeoutMs" | "writes" | "accessRequired"
     >,
-    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs"> {
+    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes"> {
   readonly digest: number;
   readonly configuration: Configuration;
 }
@@ -281,7 +281,7 @@ export interface NodeMeasures {
 }
 
 /** A snapshot of a node's status, for the dashboard. */
-export interface StatusSnapshot extends Omit<Complete<ResponseBody<"NodePicture">>, "status"> {
+export interface StatusSnapshot extends Omit<Complete<ResponseBody<"NodePicture">>, "status" | "via"> {
   readonly status: NodeStatus;
   readonly tally: Tally;
 }
