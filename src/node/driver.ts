@@ -31,6 +31,7 @@ import type { NodeReducer } from "./decide/reducer.ts";
 import { diverged, NOTHING_YET, noRoom, STOPPED } from "./decide/refusals.ts";
 import { asError, RemovedFromCluster, removedMessage } from "./errors.ts";
 import { LagTrend } from "./lag-trend.ts";
+import { sendWrite } from "./peer-writes.ts";
 import { Peers } from "./peers.ts";
 import { SnapshotKeeper, SnapshotTransfers } from "./snapshots.ts";
 import type { Telemetry } from "./telemetry.ts";
@@ -290,6 +291,7 @@ export class NodeDriver {
       this.#telemetry.sent(message);
       this.#transport.send(message.to, { kind: "raft", message });
     }
+    for (const forward of effects.forward) sendWrite(this.#transport, forward, (event) => this.feed(event));
     // Respond before handing work to the state worker, because clients are waiting.
     this.#respond(effects.responses);
     if (restore !== undefined) this.#restore(restore);

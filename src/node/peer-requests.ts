@@ -2,6 +2,8 @@
 
 import type { NodeId } from "../raft/index.ts";
 import type { Responder } from "../transport/index.ts";
+import { decodeWrite, respondToWrite } from "./peer-writes.ts";
+import type { LocalService } from "./service.ts";
 
 /** A request whose fields, other than `kind`, have not been validated yet. */
 export type PeerRequest = { readonly kind: string } & Readonly<Record<string, unknown>>;
@@ -15,10 +17,21 @@ export class PeerRequests {
   readonly #connected: Set<NodeId> = new Set();
   readonly #listeners: Set<ConnectionListener> = new Set();
 
+  readonly #service: LocalService;
+
+  constructor(service: LocalService) {
+    this.#service = service;
+  }
+
   /** Handles a request. Requests may arrive while the node is still starting, and the service then refuses them. */
   handle(_from: NodeId, body: unknown, responder: Responder): void {
     if (!hasKind(body)) return responder.end(UNSUPPORTED);
     switch (body.kind) {
+      case "write": {
+        const write = decodeWrite(body);
+        if (write === undefined) return responder.end(UNSUPPORTED);
+        return this.#service.writeForwarded(write, (result) => respondToWrite(responder, result));
+      }
       default:
         return responder.end(UNSUPPORTED);
     }

@@ -29,7 +29,7 @@ import type {
 import { ClusterWatch, createWriters } from "../service/index.ts";
 import type { Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
-import type { NodeEvent, RequestId, Response } from "./decide/events.ts";
+import type { Forward, NodeEvent, RequestId, Response } from "./decide/events.ts";
 import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
@@ -93,6 +93,11 @@ export class LocalService implements NodeService, NodeView {
   /** Submits a batch of writes that a front-end thread has collected. Calls `callback` exactly once. */
   writeBundle(bundle: Bundle, callback: (result: BundleResult) => void): void {
     this.#submit<BundleResult>((id) => ({ kind: "write", id, bundle }), callback);
+  }
+
+  /** Submits a bundle that a follower has forwarded. Calls `callback` exactly once. */
+  writeForwarded(write: Pick<Forward, "bundle" | "origin">, callback: (result: BundleResult) => void): void {
+    this.#submit<BundleResult>((id) => ({ kind: "write", id, ...write }), callback);
   }
 
   read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {

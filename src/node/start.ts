@@ -173,7 +173,7 @@ class Start {
     this.#self = self;
     this.#parts = options.parts ?? REAL_PARTS;
     this.#telemetry = options.service.telemetry;
-    this.#peerRequests = new PeerRequests();
+    this.#peerRequests = new PeerRequests(options.service);
     this.#telemetry.logTo(options.onNotice);
     const others = directory.identity.members.map(({ id }) => id).filter((id) => id !== self);
     this.#formation = directory.identity.formed
@@ -401,6 +401,9 @@ class Start {
     });
     driver.start();
     for (const [peer, version] of this.#linked) driver.linked(peer, version);
+    this.#peerRequests.watchConnections((peer, isUp) =>
+      driver.feed({ kind: "requestConnection", peer, isUp }),
+    );
     for (const [from, packet] of this.#earlyDigests) driver.receive(from, packet);
     return {
       service,

@@ -46,6 +46,26 @@ describe("writes and reads", { timeout: PATIENT_MS }, () => {
     }
   });
 
+  it("are forwarded by a follower on request, and counted by the leader's metrics alone", async () => {
+    const [leader, followers] = [await cluster.leader(), await cluster.followers()];
+    const done = () => Promise.all(cluster.machines.map(({ service }) => service.telemetry.measures()));
+    const before = await done();
+    const key = "\ufeffvisits-é😀";
+    const operation = { kind: "add", key, by: 1n, max: 2n, per: "month utc" } as const;
+    const results: WriteResult[] = [];
+    for (const at of [...followers, ...followers]) results.push(await at.service.forward({ operation }));
+    expect(results).toMatchObject([
+      { outcome: { results: [{ key: expect.stringContaining(`${key}:`), value: 1n }] } },
+      { outcome: { results: [{ value: 2n }] } },
+      { outcome: { code: "LIMIT_REACHED", limit: { value: 2n } } },
+      { outcome: { code: "LIMIT_REACHED" } },
+    ]);
+    const added = (await done()).map(
+      ({ counts }, at) => counts.writesDone - (before[at]?.counts.writesDone ?? 0),
+    );
+    expect(added).toEqual(cluster.machines.map((machine) => (machine === leader ? 2 : 0)));
+  });
+
   it("gives a stale read with its age", async () => {
     await increment(await cluster.leader(), "stale");
     for (const machine of cluster.machines) {

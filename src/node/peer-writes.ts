@@ -1,0 +1,71 @@
+/**
+ * Carries forwarded writes over request connections. A request holds a bundle as the bytes that the log will hold, and a
+ * response holds its packed outcomes (outcome-columns.ts). Neither node decodes them on its main thread.
+ */
+
+import { ERRORS } from "../base/index.ts";
+import type { Bundle } from "../counter/index.ts";
+import { term } from "../raft/index.ts";
+import type { BundleResult, NodeRefusal } from "../service/index.ts";
+import type { Responder, Transport } from "../transport/index.ts";
+import type { Forward, NodeEvent, Origin } from "./decide/events.ts";
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Sends a bundle to the leader. A lost request needs no handling here, because the reducer resends it or consults the log. */
+export function sendWrite(
+  transport: Pick<Transport, "request">,
+  { to, origin, bundle: { data, items, commands, bytes, periods } }: Forward,
+  feed: (event: NodeEvent) => void,
+): void {
+  const { seq } = origin;
+  const onResponse = (body: unknown): void => {
+    const result = decodeResult(body);
+    if (result !== undefined) feed({ kind: "forwardResult", seq, result });
+  };
+  const request = { kind: "write", ...origin, data, items, commands, bytes, periods };
+  transport.request(to, request, onResponse, () => undefined);
+}
+
+/** Returns undefined if the request is malformed. */
+export function decodeWrite(
+  request: Fields,
+): { readonly bundle: Bundle; readonly origin: Origin } | undefined {
+  const { sender, seq, data, items, commands, bytes, periods, term: inTerm } = request;
+  if (!isCount(inTerm) || !isCount(sender) || !isCount(seq) || !(data instanceof Uint8Array))
+    return undefined;
+  if (!isCount(items) || !isCount(commands) || !isCount(bytes)) return undefined;
+  const bundle = { data, items, commands, bytes };
+  const origin = { term: term(inTerm), sender, seq };
+  if (periods === undefined) return { bundle, origin };
+  const areNames = Array.isArray(periods) && periods.every((per) => typeof per === "string");
+  return areNames ? { bundle: { ...bundle, periods }, origin } : undefined;
+}
+
+export function respondToWrite(responder: Pick<Responder, "end">, result: BundleResult): void {
+  if (result.kind !== "applied") return responder.end(result);
+  const { outcomes, ...position } = result;
+  // The records count the text in UTF-16 code units. As a MessagePack string, the text could lose a leading byte order mark.
+  const text = Buffer.from(outcomes.text, "utf16le");
+  responder.end({ ...position, records: new Uint8Array(outcomes.records), text });
+}
+
+/** Returns undefined if the response is not a result that this version knows. */
+function decodeResult(body: unknown): BundleResult | undefined {
+  const { kind, records, text, index, term, code, detail, retryAfterMs } = Object(body) as Fields;
+  if (kind === "failed" && isCode(code) && typeof detail === "string" && isCount(retryAfterMs))
+    return { kind, code, detail, retryAfterMs };
+  if (kind !== "applied" || !isCount(index) || !isCount(term)) return undefined;
+  if (!(records instanceof Uint8Array && text instanceof Uint8Array)) return undefined;
+  const characters = Buffer.from(text.buffer, text.byteOffset, text.length).toString("utf16le");
+  // The transport gives each byte array a buffer of its own.
+  return { kind, outcomes: { records: records.buffer as ArrayBuffer, text: characters }, index, term };
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
+}
+
+function isCode(value: unknown): value is NodeRefusal["code"] {
+  return typeof value === "string" && Object.hasOwn(ERRORS, value);
+}
