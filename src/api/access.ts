@@ -219,7 +219,8 @@ function mayReadStatus({ permissions, token }: Caller): boolean {
   return permissions === EVERYTHING || token !== undefined;
 }
 
-function checkRoutePermission(caller: Caller, need: RoutePermission): void {
+/** @throws {ProblemError} NOT_ALLOWED or TOKEN_REQUIRED. */
+export function checkRoutePermission(caller: Caller, need: RoutePermission): void {
   if (need === "nothing") return;
   if (need === "operator") {
     if (caller.isOperator) return;

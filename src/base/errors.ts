@@ -60,6 +60,7 @@ export type ErrorCode =
   | "STATE_DIVERGED"
   | "OUTCOME_UNKNOWN"
   | "MEMBER_NOT_FOUND"
+  | "MEMBER_UNREACHABLE"
   | "ID_USED"
   | "ALREADY_CHANGING"
   | "WOULD_LOSE_QUORUM"
@@ -123,6 +124,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
     title: "The write may or may not have been applied.",
   },
   MEMBER_NOT_FOUND: refused(404, "The cluster has no such member."),
+  MEMBER_UNREACHABLE: later(503, "This node cannot reach that member."),
   ID_USED: refused(409, "This id belongs or once belonged to a node of the cluster."),
   ALREADY_CHANGING: later(409, "Another membership change is under way."),
   WOULD_LOSE_QUORUM: refused(409, "The cluster would have no quorum after this change."),

@@ -44,19 +44,31 @@ export class BadResponse extends Error {
 export class NodeClient {
   readonly url: string;
   readonly #token: string | undefined;
+  readonly #node: string | undefined;
 
-  /** @param url - the node's base URL, without a trailing slash. */
-  constructor(url: string, { token }: { readonly token?: string | undefined } = {}) {
+  /**
+   * @param url - the node's base URL, without a trailing slash.
+   * @param node - the ID of another member. The node at `url` then reports that member's readiness, status and metrics.
+   */
+  constructor(
+    url: string,
+    { token, node }: { readonly token?: string | undefined; readonly node?: string | undefined } = {},
+  ) {
+    this.#node = node;
     this.url = url;
     this.#token = token;
   }
 
-  /** Requests a health probe, which needs no token. Any HTTP status is a result, so this throws only {@link NoResponse}. */
+  /** Requests a health probe. Any HTTP status is a result, so this throws only {@link NoResponse}. */
   async probe(
     name: "livez" | "readyz" | "readyz?verbose",
     options: NodeRequestOptions = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
-    const response = await this.#send(`/${name}`, options, { headers: {} });
+    // A probe needs a token only if it is about another member.
+    const response =
+      this.#node === undefined || name === "livez"
+        ? await this.#send(`/${name}`, options, { headers: {} })
+        : await this.#send(this.#withNode(`/${name}`), options);
     return { status: response.status, text: await this.#readText(response) };
   }
 
@@ -64,7 +76,7 @@ export class NodeClient {
   async status(
     options: NodeRequestOptions = {},
   ): Promise<{ readonly status: StatusReport; readonly date: string | undefined }> {
-    const response = await this.#expectOk(await this.#send("/v1/cluster", options));
+    const response = await this.#expectOk(await this.#send(this.#withNode("/v1/cluster"), options));
     const status = decodeStatusReport(tryParse(await this.#readText(response)));
     if (status === undefined) throw new BadResponse(response.status, undefined);
     return { status, date: response.headers.get("date") ?? undefined };
@@ -72,7 +84,7 @@ export class NodeClient {
 
   /** The node's metrics, in the Prometheus text format. */
   async metrics(options: NodeRequestOptions = {}): Promise<string> {
-    return this.#readText(await this.#expectOk(await this.#send("/metrics", options)));
+    return this.#readText(await this.#expectOk(await this.#send(this.#withNode("/metrics"), options)));
   }
 
   /** Streams a backup of the node's state. If the download breaks off, reading the stream throws the error of `fetch`. */
@@ -103,9 +115,19 @@ export class NodeClient {
   ): AsyncGenerator<NodePicture, void, void> {
     const token = this.#token === undefined ? {} : { token: this.#token };
     const client = new RaftallyClient({ urls: [this.url], timeoutMs, discoverMs: 0, ...token });
-    for await (const event of client.clusterEvents({ pictures: intervalMs, ...(signal && { signal }) })) {
+    const node = this.#node === undefined ? {} : { node: this.#node };
+    for await (const event of client.clusterEvents({
+      pictures: intervalMs,
+      ...node,
+      ...(signal && { signal }),
+    })) {
       if (event.kind === "picture") yield event.picture;
     }
+  }
+
+  #withNode(target: string): string {
+    if (this.#node === undefined) return target;
+    return `${target}${target.includes("?") ? "&" : "?"}node=${encodeURIComponent(this.#node)}`;
   }
 
   #authorization(): Record<string, string> {

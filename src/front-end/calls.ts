@@ -18,12 +18,12 @@ import type {
   ClusterView,
   FollowOptions,
   ForwardedMethods,
+  MemberUpdate,
   NodeId,
   NodeLimits,
   NodeMeasures,
   NodeRefusal,
   NodeService,
-  TelemetryUpdate,
 } from "../service/index.ts";
 
 /** The start-up settings of a front-end thread. They are copied to the thread, so they cannot contain functions. */
@@ -69,7 +69,7 @@ export interface NodeCalls extends ForwardedMethods {
   readonly backup: () => Promise<HeldBackup | NodeRefusal>;
   readonly release: (backup: number) => void;
   readonly measures: () => Promise<NodeMeasures>;
-  readonly follow: (id: number, options: FollowOptions) => void;
+  readonly follow: (id: number, node: NodeId, options: FollowOptions) => void;
   readonly unfollow: (id: number) => void;
   readonly charge: NodeLimits["charge"];
   readonly enter: NodeLimits["enter"];
@@ -110,6 +110,6 @@ export interface FrontEndCalls {
   readonly tokenUses: () => TokenUses;
   readonly metrics: (withCounters: boolean) => Promise<string>;
   readonly writeResult: (id: number, result: BundleResult) => void;
-  readonly telemetryUpdate: (id: number, update: TelemetryUpdate) => void;
+  readonly telemetryUpdate: (id: number, update: MemberUpdate) => void;
   readonly close: (graceMs: number) => Promise<void>;
 }

@@ -162,10 +162,9 @@ export async function connectThread(
     });
   });
   shared.links.push(frontEnd);
-  frontEnd.serve<NodeCalls>({
-    ...nodeHandlers(service, hooks, frontEnd),
-    ...sharedHandlers(shared, frontEnd),
-  });
+  const handlers = { ...nodeHandlers(service, hooks, frontEnd), ...sharedHandlers(shared, frontEnd) };
+  frontEnd.serve<NodeCalls>(handlers);
+  service.renderMetrics = handlers.metrics;
   const listening = await frontEnd.call("listen");
   const end = async (graceMs: number): Promise<void> => {
     isClosing = true;
@@ -280,10 +279,10 @@ function nodeHandlers(
       backups.delete(id);
     },
     measures: () => checkInvariants(service.telemetry.measures()),
-    follow: (id, options) => {
+    follow: (id, node, options) => {
       subscriptions.set(
         id,
-        service.telemetry.follow(options, (update) => frontEnd.notify("telemetryUpdate", id, update)),
+        service.followMember(node, options, (update) => frontEnd.notify("telemetryUpdate", id, update)),
       );
     },
     unfollow: (id) => {

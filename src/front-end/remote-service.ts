@@ -6,8 +6,9 @@ import {
   ClusterWatch,
   createWriters,
   FORWARDED_METHODS,
+  type MemberUpdate,
+  type NodeId,
   type NodeService,
-  type TelemetryUpdate,
 } from "../service/index.ts";
 import type { Link } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
@@ -29,13 +30,14 @@ export function remoteService(
     cluster.publish();
   };
   const { writeResult, ...writers } = remoteWrites(cluster, node);
-  const { telemetry, telemetryUpdate } = remoteTelemetry(node);
+  const { telemetry, followMember, telemetryUpdate } = remoteTelemetry(settings.id, node);
   return {
     ...node.proxy(FORWARDED_METHODS),
     id: settings.id,
     version: settings.version,
     cluster,
     telemetry,
+    followMember,
     ...writers,
     read: remoteRead(node),
     backup: async () => {
@@ -87,23 +89,29 @@ function remoteRead(node: Link<NodeCalls>): NodeService["read"] {
 }
 
 function remoteTelemetry(
+  self: NodeId,
   node: Link<NodeCalls>,
-): Pick<NodeService, "telemetry"> & Pick<FrontEndCalls, "telemetryUpdate"> {
-  const listeners = new Map<number, (update: TelemetryUpdate) => void>();
+): Pick<NodeService, "telemetry" | "followMember"> & Pick<FrontEndCalls, "telemetryUpdate"> {
+  const listeners = new Map<number, (update: MemberUpdate) => void>();
   let lastId = 0;
+  const followMember: NodeService["followMember"] = (member, options, listener) => {
+    const id = ++lastId;
+    listeners.set(id, listener);
+    node.notify("follow", id, member, options);
+    return () => {
+      listeners.delete(id);
+      node.notify("unfollow", id);
+    };
+  };
   return {
     telemetry: {
       measures: () => node.call("measures"),
-      follow: (options, listener) => {
-        const id = ++lastId;
-        listeners.set(id, listener);
-        node.notify("follow", id, options);
-        return () => {
-          listeners.delete(id);
-          node.notify("unfollow", id);
-        };
-      },
+      follow: (options, listener) =>
+        followMember(self, options, (update) => {
+          if (update.kind !== "failed") listener(update);
+        }),
     },
+    followMember,
     telemetryUpdate: (id, update) => listeners.get(id)?.(update),
   };
 }

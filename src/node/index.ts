@@ -22,6 +22,7 @@
  * | decide/refusals.ts | the messages with which a node refuses requests |
  * | options.ts, start.ts, join.ts | starting a node, bootstrapping a cluster, joining one |
  * | peers.ts | keeps the transport's peers in step with the configuration |
+ * | peer-client.ts, peer-requests.ts, peer-messages.ts | sending, serving and validating requests between nodes |
  * | snapshots.ts, catch-up.ts | taking and sending snapshots; the progress of learners |
  * | telemetry.ts, telemetry/ | counts, durations, events and status snapshots, for the log, the dashboard and the metrics |
  * | notices.ts, errors.ts | rate-limited log lines; the fatal errors of a node |

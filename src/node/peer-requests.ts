@@ -2,14 +2,9 @@
 
 import type { NodeId } from "../raft/index.ts";
 import type { Responder } from "../transport/index.ts";
+import { hasKind, isPeerMessage, type PeerMessage, UNSUPPORTED } from "./peer-messages.ts";
 import { decodeWrite, respondToWrite } from "./peer-writes.ts";
 import type { LocalService } from "./service.ts";
-
-/** A request whose fields, other than `kind`, have not been validated yet. */
-export type PeerRequest = { readonly kind: string } & Readonly<Record<string, unknown>>;
-
-/** The response to a request of an unknown kind, or with invalid fields. The node did nothing. */
-export const UNSUPPORTED = { kind: "unsupported" } as const;
 
 type ConnectionListener = (peer: NodeId, isUp: boolean) => void;
 
@@ -33,7 +28,29 @@ export class PeerRequests {
         return this.#service.writeForwarded(write, (result) => respondToWrite(responder, result));
       }
       default:
-        return responder.end(UNSUPPORTED);
+        return isPeerMessage(body) ? this.#serve(body, responder) : responder.end(UNSUPPORTED);
+    }
+  }
+
+  /** No call here has the `forward` option, so a request is never forwarded a second time. */
+  #serve(message: PeerMessage, responder: Responder): void {
+    const service = this.#service;
+    const respond = (result: Promise<unknown>): void => void result.then(responder.end);
+    switch (message.kind) {
+      case "changeMembership":
+        return respond(service.changeMembership(message.request));
+      case "planMembership":
+        return respond(service.planMembership(message.request));
+      case "transferLeadership":
+        return respond(service.transferLeadership(message.to, message.from));
+      case "leaderReport":
+        return respond(service.leaderReport());
+      case "report":
+        return respond(service.memberReport(service.id));
+      case "metrics":
+        return respond(service.memberMetrics(service.id, message.withCounters));
+      case "follow":
+        return responder.onCancel(service.telemetry.follow(message, responder.send));
     }
   }
 
@@ -49,8 +66,4 @@ export class PeerRequests {
     this.#listeners.add(listener);
     for (const peer of this.#connected) listener(peer, true);
   }
-}
-
-function hasKind(body: unknown): body is PeerRequest {
-  return typeof body === "object" && body !== null && "kind" in body && typeof body.kind === "string";
 }

@@ -13,9 +13,16 @@ import type {
   ClusterView,
   Consistency,
   DiskSpace,
+  FollowOptions,
+  LeaderOptions,
+  LeaderReportResult,
+  MemberMetrics,
+  MemberRefusal,
+  MemberReport,
   MemberStatus,
   MembershipRequest,
   MembershipResult,
+  MemberUpdate,
   NodeRefusal,
   NodeService,
   NodeStatus,
@@ -34,6 +41,7 @@ import type { Lag, NodeReducer } from "./decide/reducer.ts";
 import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
 import type { NodeInfo } from "./node-info.ts";
+import { PeerClient } from "./peer-client.ts";
 import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
@@ -60,6 +68,9 @@ export class LocalService implements NodeService, NodeView {
   readonly version: string;
   readonly telemetry: Telemetry;
   readonly cluster: ClusterWatch = new ClusterWatch(() => this.#clusterView());
+  readonly peers: PeerClient = new PeerClient(this.cluster);
+  /** Renders this node's `/metrics` for other members. It is set by the front end, which has the HTTP metrics. */
+  renderMetrics: ((withCounters: boolean) => Promise<string>) | undefined;
   readonly #writers = createWriters(this.cluster, (bundle, callback) => this.writeBundle(bundle, callback));
   readonly #options: NodeInfo;
   readonly #startedMs: number = performance.now();
@@ -112,16 +123,77 @@ export class LocalService implements NodeService, NodeView {
     return this.#request((id) => ({ kind: "read", id, query, consistency, minIndex }));
   }
 
-  changeMembership(request: MembershipRequest): Promise<MembershipResult> {
-    return this.#request((id) => ({ kind: "membership", id, request }));
+  changeMembership(request: MembershipRequest, options?: LeaderOptions): Promise<MembershipResult> {
+    const submit = (): Promise<MembershipResult> =>
+      this.#request((id) => ({ kind: "membership", id, request }));
+    if (options?.forward !== true) return submit();
+    return this.peers.toLeader({
+      submit,
+      message: { kind: "changeMembership", request },
+      ifLost: RESPONSE_LOST,
+    });
   }
 
-  transferLeadership(to: NodeId | undefined, from?: NodeId): Promise<TransferResult> {
-    return this.#request((id) => ({ kind: "transfer", id, to, from }));
+  transferLeadership(
+    to: NodeId | undefined,
+    from?: NodeId,
+    options?: LeaderOptions,
+  ): Promise<TransferResult> {
+    const submit = (): Promise<TransferResult> => this.#request((id) => ({ kind: "transfer", id, to, from }));
+    if (options?.forward !== true) return submit();
+    return this.peers.toLeader({
+      submit,
+      message: { kind: "transferLeadership", to, from },
+      ifLost: RESPONSE_LOST,
+    });
   }
 
-  async planMembership(request: MembershipRequest): Promise<PlanResult> {
-    return this.#running?.reducer.plan(request) ?? this.#notRunningRefusal();
+  planMembership(request: MembershipRequest, options?: LeaderOptions): Promise<PlanResult> {
+    const submit = async (): Promise<PlanResult> =>
+      this.#running?.reducer.plan(request) ?? this.#notRunningRefusal();
+    if (options?.forward !== true) return submit();
+    return this.peers.toLeader({ submit, message: { kind: "planMembership", request } });
+  }
+
+  leaderReport(options?: LeaderOptions): Promise<LeaderReportResult> {
+    const submit = async (): Promise<LeaderReportResult> => {
+      const { leader } = this.cluster.view;
+      if (leader === undefined) return NO_LEADER_KNOWN;
+      return leader.id === this.id
+        ? this.#report()
+        : { kind: "redirect", leader: leader.id, url: leader.url };
+    };
+    if (options?.forward !== true) return submit();
+    return this.peers.toLeader({ submit, message: { kind: "leaderReport" } });
+  }
+
+  async memberReport(node: NodeId): Promise<MemberReport | MemberRefusal> {
+    return node === this.id ? this.#report() : await this.peers.query<MemberReport>(node, { kind: "report" });
+  }
+
+  async memberMetrics(node: NodeId, withCounters: boolean): Promise<MemberMetrics | MemberRefusal> {
+    if (node !== this.id)
+      return await this.peers.query<MemberMetrics>(node, { kind: "metrics", withCounters });
+    // Rendering fails if the front end has closed, because the node is stopping.
+    const text = await this.renderMetrics?.(withCounters).catch(() => undefined);
+    if (text !== undefined) return { kind: "metrics", text };
+    return {
+      kind: "failed",
+      code: "MEMBER_UNREACHABLE",
+      detail: `${node} is not serving metrics`,
+      retryAfterMs: 1_000,
+    };
+  }
+
+  followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void {
+    return node === this.id
+      ? this.telemetry.follow(options, listener)
+      : this.peers.follow(node, options, listener);
+  }
+
+  #report(): MemberReport {
+    const [status, members, checks] = [this.status(), this.members(), this.checks()];
+    return { kind: "report", status, members, checks, clockMs: Date.now() };
   }
 
   async backup(): Promise<BackupResult> {
@@ -329,6 +401,21 @@ export class LocalService implements NodeService, NodeView {
     ];
   }
 }
+
+const RESPONSE_LOST: NodeRefusal = {
+  kind: "failed",
+  code: "OUTCOME_UNKNOWN",
+  detail:
+    'The request was forwarded to the leader, but no response arrived. It may or may not take effect; "raftally member list" shows the members and the leader.',
+  retryAfterMs: 500,
+};
+
+const NO_LEADER_KNOWN: NodeRefusal = {
+  kind: "failed",
+  code: "NO_LEADER",
+  detail: "no leader is known; try again in a moment",
+  retryAfterMs: 500,
+};
 
 const STARTING: NodeRefusal = {
   kind: "failed",

@@ -232,10 +232,10 @@ class Start {
     }));
   }
 
-  #listen(peers: readonly Peer[]): Promise<Transport> {
+  async #listen(peers: readonly Peer[]): Promise<Transport> {
     const { identity } = this.#directory;
-    const { listenPeer, secret, detours } = this.#options;
-    return this.#parts.openTransport({
+    const { listenPeer, secret, detours, service, settings } = this.#options;
+    const transport = await this.#parts.openTransport({
       clusterId: identity.clusterId,
       self: {
         id: this.#self,
@@ -264,6 +264,12 @@ class Start {
           this.#options.onNotice({ level: "warn", event, detail: `${remote}: ${detail}` }),
       },
     });
+    service.peers.attach({
+      transport,
+      linkVersions: this.#linked,
+      settings: { ...NODE_SETTINGS, ...settings?.node },
+    });
+    return transport;
   }
 
   #receive(from: NodeId, packet: Packet): void {

@@ -45,15 +45,26 @@ export interface NodeService {
    */
   read(query: Query, consistency: Consistency, minIndex?: number): Promise<ReadResult>;
   /** Resolves when the change has taken effect, or at the latest after the write timeout. */
-  changeMembership(request: MembershipRequest): Promise<MembershipResult>;
+  changeMembership(request: MembershipRequest, options?: LeaderOptions): Promise<MembershipResult>;
   /** A dry run: reports the effect of the change without making it. */
-  planMembership(request: MembershipRequest): Promise<PlanResult>;
+  planMembership(request: MembershipRequest, options?: LeaderOptions): Promise<PlanResult>;
   /**
    * Transfers leadership to `to`, or to the voter with the longest log. Resolves when the target is the leader.
    * @param from - applies only if `to` is undefined. Leadership is transferred only if `from` is the leader; otherwise
    * the current leader is returned. A retry after a lost response then does not transfer twice.
    */
-  transferLeadership(to: NodeId | undefined, from?: NodeId): Promise<TransferResult>;
+  transferLeadership(to: NodeId | undefined, from?: NodeId, options?: LeaderOptions): Promise<TransferResult>;
+  /** The leader's report on itself. Fails at once with NO_LEADER while no leader is known. */
+  leaderReport(options?: LeaderOptions): Promise<LeaderReportResult>;
+  /** The report of any member on itself. Another member is asked over its request connection. */
+  memberReport(node: NodeId): Promise<MemberReport | MemberRefusal>;
+  /**
+   * The text of `/metrics` at any member.
+   * @param withCounters - whether the text may include the values of counters.
+   */
+  memberMetrics(node: NodeId, withCounters: boolean): Promise<MemberMetrics | MemberRefusal>;
+  /** Like `telemetry.follow`, for any member. A refusal is the last update, and may come synchronously. */
+  followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void;
   /** Takes a snapshot of this node's state. @throws {StorageFailure} (rejects) the disk failed. */
   backup(): Promise<BackupResult>;
   status(): NodeStatus | Promise<NodeStatus>;
@@ -71,6 +82,9 @@ export const FORWARDED_METHODS = [
   "changeMembership",
   "planMembership",
   "transferLeadership",
+  "leaderReport",
+  "memberReport",
+  "memberMetrics",
   "status",
   "members",
   "checks",
@@ -99,8 +113,16 @@ export interface NodeRefusal {
   readonly retryAfterMs: number;
 }
 
+export interface LeaderOptions {
+  /**
+   * Makes a follower forward the request to the leader. The result is then a redirect only if the leader runs an older
+   * release. If the leader's response to a change is lost, the result is OUTCOME_UNKNOWN.
+   */
+  readonly forward?: boolean;
+}
+
 /** This node did nothing. The request must be sent to the leader at `url`. */
-interface Redirect {
+export interface Redirect {
   readonly kind: "redirect";
   readonly leader: NodeId;
   readonly url: string;
@@ -235,6 +257,36 @@ export type MemberStatus = Complete<ResponseBody<"MemberStatus">>;
 
 /** One condition of readiness. */
 export type Check = ResponseBody<"NodePicture">["checks"][number];
+
+/** What a member reports about itself. */
+export interface MemberReport {
+  readonly kind: "report";
+  readonly status: NodeStatus;
+  readonly members: readonly MemberStatus[];
+  readonly checks: readonly Check[];
+  /** Unix time in ms, by the member's clock. */
+  readonly clockMs: number;
+}
+
+export type LeaderReportResult = MemberReport | Redirect | NodeRefusal;
+
+export interface MemberMetrics {
+  readonly kind: "metrics";
+  readonly text: string;
+}
+
+/** Why a node cannot report on another member. UPGRADE_PENDING means that the member runs an older release. */
+export interface MemberRefusal {
+  readonly kind: "failed";
+  readonly code: Extract<
+    ErrorCode,
+    "MEMBER_NOT_FOUND" | "MEMBER_UNREACHABLE" | "UPGRADE_PENDING" | "OVERLOADED"
+  >;
+  readonly detail: string;
+  readonly retryAfterMs: number | undefined;
+}
+
+export type MemberUpdate = TelemetryUpdate | MemberRefusal;
 
 /** The metrics and events of a running node. */
 export interface TelemetrySource {

@@ -62,6 +62,7 @@
  *   this node, since that shows the peer is alive.
  */
 
+export { hasRequestConnection } from "./handshake.ts";
 export { askToJoin } from "./join.ts";
 export type { Secret } from "./secret.ts";
 export { openTransport } from "./transport.ts";

@@ -461,6 +461,16 @@ export class InboundLink {
     this.#requests = new InboundRequests(accepted, this.#context);
   }
 
+  /**
+   * Stops delivering packets and requests at once, but closes the sockets only after the current task. A node that has
+   * forwarded the request for its own removal then still gets the response.
+   */
+  retire(): void {
+    this.#closed = true;
+    this.#requests?.refuseRequests();
+    setImmediate(() => this.close());
+  }
+
   /** Closes the link and its request connection. No further packets or requests from them are delivered. */
   close(): void {
     this.#closed = true;

@@ -261,6 +261,7 @@ export class InboundRequests {
   readonly #open = new Map<number, (() => void) | undefined>();
   #lastId = 0;
   #isPongSent = false;
+  #isRefusing = false;
 
   constructor(accepted: Accepted, context: Context) {
     this.#peer = accepted.peer;
@@ -279,6 +280,11 @@ export class InboundRequests {
     if (this.#connection.hasReceived && !this.#isPongSent) this.#connection.send([PONG, 0]);
     this.#isPongSent = false;
     this.#connection.checkLiveness();
+  }
+
+  /** Ignores all further requests. Responses to earlier requests are still sent. */
+  refuseRequests(): void {
+    this.#isRefusing = true;
   }
 
   close(): void {
@@ -301,6 +307,7 @@ export class InboundRequests {
   }
 
   #onRequest(id: number, request: unknown): void {
+    if (this.#isRefusing) return;
     this.#lastId = id;
     this.#open.set(id, undefined);
     const responder: Responder = {

@@ -112,7 +112,7 @@ export class PeerServer {
     const { roster, versions } = this.#context;
     this.#server.maxConnections = SPARE_CONNECTIONS + CONNECTIONS_PER_PEER * roster.size;
     for (const link of this.#links.values()) {
-      if (!roster.allows(link.peer, link.incarnation) || link.version < versions.min) link.close();
+      if (!roster.allows(link.peer, link.incarnation) || link.version < versions.min) link.retire();
     }
   }
 

@@ -151,9 +151,9 @@ export type OnResponse = (body: unknown, isLast: boolean) => void;
 /** Responds to one request of a peer. `send` and `end` do nothing once the request has ended or been cancelled. */
 export interface Responder {
   /** Sends one response of a stream. Cancels the request instead if the peer does not read fast enough. */
-  send(body: unknown): void;
+  readonly send: (body: unknown) => void;
   /** Sends the last or only response. */
-  end(body: unknown): void;
+  readonly end: (body: unknown) => void;
   /**
    * Sets the listener that is called if the request is cancelled before `end`: by the peer, by the loss of the
    * connection, or by `send`. The listener is called at once if the request is no longer open.

@@ -23,9 +23,15 @@ import type {
   BackupResult,
   Check,
   Consistency,
+  FollowOptions,
+  LeaderReportResult,
+  MemberMetrics,
+  MemberRefusal,
+  MemberReport,
   MemberStatus,
   MembershipRequest,
   MembershipResult,
+  MemberUpdate,
   NodeId,
   NodeRefusal,
   NodeService,
@@ -55,6 +61,13 @@ export const OWN: MemberStatus = {
   reachable: true,
   match: 0,
   catchUp: undefined,
+};
+
+const NO_PEERS: MemberRefusal = {
+  kind: "failed",
+  code: "MEMBER_UNREACHABLE",
+  detail: "this node has no peers",
+  retryAfterMs: 1_000,
 };
 
 export class MemoryService implements NodeService {
@@ -262,6 +275,32 @@ export class MemoryService implements NodeService {
     this.transfers.push(to);
     this.transfersFrom.push(from);
     return this.transferResult;
+  }
+
+  async leaderReport(): Promise<LeaderReportResult> {
+    const { leader } = this.status();
+    if (leader === undefined)
+      return { kind: "failed", code: "NO_LEADER", detail: "no leader is known", retryAfterMs: 500 };
+    return leader.id === this.id ? this.#report() : { kind: "redirect", leader: leader.id, url: leader.url };
+  }
+
+  async memberReport(node: NodeId): Promise<MemberReport | MemberRefusal> {
+    return node === this.id ? this.#report() : NO_PEERS;
+  }
+
+  async memberMetrics(): Promise<MemberMetrics | MemberRefusal> {
+    return NO_PEERS;
+  }
+
+  followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void {
+    if (node === this.id) return this.telemetry.follow(options, listener);
+    listener(NO_PEERS);
+    return () => undefined;
+  }
+
+  #report(): MemberReport {
+    const [status, members, checks] = [this.status(), this.members(), this.checks()];
+    return { kind: "report", status, members, checks, clockMs: Date.now() };
   }
 
   async backup(): Promise<BackupResult> {

@@ -207,6 +207,11 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "GET /v1/cluster/members lists them.",
     "n9 is no member; the members are n1, n2, n3",
   ),
+  MEMBER_UNREACHABLE: explain(
+    "The request named another member with `node`, and that member is down or cut off from the node that you asked.",
+    "Retry later, or ask through another node.",
+    "this node has no connection to n2",
+  ),
   ID_USED: explain(
     "The id belongs to a member, or belonged to one that was removed. Ids are never reused.",
     "Start the new node with a new id and an empty data directory.",

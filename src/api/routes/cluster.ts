@@ -28,6 +28,7 @@ import { changeText, membersText, planText, statusText, transferText } from "../
 import { type Input, type PathInput, type RouteDeclaration, route } from "../route.ts";
 import { decodeStrictly, pathOf } from "../target.ts";
 import { jsonContent } from "./content.ts";
+import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
 import { uncached } from "./respond.ts";
 
 const ONE = "/v1/cluster/members/:id";
@@ -141,7 +142,8 @@ const readCluster = route({
   summary: "Read the state of this node",
   description:
     "The state of the node that you ask, and what it knows of the others. Unknown fields are left out.",
-  help: "this node and its cluster",
+  help: "this node and its cluster; ?node=n2",
+  query: query({ node: NODE }),
   responses: {
     200: {
       description: "The node's state.",
@@ -179,13 +181,19 @@ const readCluster = route({
       }),
     },
   },
+  errors: NODE_ERRORS,
   curl: { target: "/v1/cluster" },
-  async handle({ call }, { service, authenticator }) {
-    return readResponse(
+  async handle({ call, query: { node } }, { service, authenticator }) {
+    const report = node === undefined ? undefined : await fetchReport(call, service, node);
+    const status = report?.status ?? (await service.status());
+    const response = readResponse(
       call,
       undefined,
-      statusText(await service.status(), !authenticator.isOpen, mayReadAll(call)),
+      statusText(status, !authenticator.isOpen, mayReadAll(call)),
     );
+    // `raftally doctor` compares the clocks of the nodes by this header.
+    if (report !== undefined) response.headers.set("Date", new Date(report.clockMs).toUTCString());
+    return response;
   },
 });
 

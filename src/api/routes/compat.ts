@@ -8,7 +8,7 @@
 
 import { z } from "zod";
 import { BATCH_MAX, type Change, idProblem, KEY_BYTES_MAX, keyProblem } from "../../counter/index.ts";
-import type { NodeService } from "../../service/index.ts";
+import { type NodeService, nodeId } from "../../service/index.ts";
 import { mayReadAll } from "../access.ts";
 import type { Call } from "../call.ts";
 import type { ErrorFormat } from "../error-format.ts";
@@ -31,9 +31,10 @@ import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { changedText, type DoneOutcome, type Position } from "../response-bodies.ts";
 import { type Input, type RouteServices, route } from "../route.ts";
-import { parseKey, pathOf, refuseParameters } from "../target.ts";
+import { parseKey, pathOf } from "../target.ts";
 import { onlyResult, performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION } from "./content.ts";
+import { memberError, NODE, NODE_ERRORS, requireIdentified } from "./other-member.ts";
 
 const TAG = "Forms of other services";
 const REPLAYED = ["Idempotency-Replayed"];
@@ -426,6 +427,7 @@ const queryLabels = route({
 });
 
 const METRICS_QUERY = query(FRESHNESS);
+const PROMETHEUS_QUERY = query({ node: NODE });
 
 const readMetrics = route({
   method: "GET",
@@ -436,23 +438,19 @@ const readMetrics = route({
   summary: "Metrics for Prometheus",
   description:
     "In Prometheus' text format. With `Accept: application/json` it returns the first 1,000 counters by key instead, as " +
-    "other services do, and takes the parameters below.",
+    "other services do, and takes `consistency` and `minIndex` instead of `node`.",
   help: "for Prometheus",
   unlimited: true,
   query: {
     get parameters() {
-      return (METRICS_QUERY.parameters ?? []).map((parameter) => ({
+      const json = (METRICS_QUERY.parameters ?? []).map((parameter) => ({
         ...parameter,
         description: `With \`Accept: application/json\`. ${parameter.description}`,
       }));
+      return [...json, ...(PROMETHEUS_QUERY.parameters ?? [])];
     },
     errors: ["INVALID_QUERY"],
-    // Returns undefined if the client asks for the Prometheus format, which takes no query parameters.
-    parse(call) {
-      if (namesJson(call.header("accept"))) return METRICS_QUERY.parse(call);
-      refuseParameters(call.target);
-      return undefined;
-    },
+    parse: (call) => (namesJson(call.header("accept")) ? METRICS_QUERY : PROMETHEUS_QUERY).parse(call),
   },
   errorFormat: FIXED,
   responses: {
@@ -468,17 +466,21 @@ const readMetrics = route({
       },
     },
   },
-  errors: READ_ERRORS,
+  errors: [...READ_ERRORS, ...NODE_ERRORS],
   curl: { target: "/metrics" },
-  async handle({ call, query: freshness }, { service, metrics }) {
-    if (freshness !== undefined) return allLabels(call, service, freshness);
+  async handle({ call, query: given }, { service, metrics }) {
+    if ("consistency" in given) return allLabels(call, service, given);
     const headers = {
       "Content-Type": "text/plain; version=0.0.4; charset=utf-8",
       "Cache-Control": "no-store",
       Vary: "Accept",
       "X-Request-Id": call.requestId(),
     };
-    return new Response(await metrics.text(mayReadAll(call)), { headers });
+    if (given.node === undefined) return new Response(await metrics.text(mayReadAll(call)), { headers });
+    requireIdentified(call);
+    const result = await service.memberMetrics(nodeId(given.node), mayReadAll(call));
+    if (result.kind === "failed") throw memberError(result);
+    return new Response(result.text, { headers });
   },
 });
 

@@ -1,7 +1,7 @@
 /** The route that streams this node's events, and optionally a status snapshot at intervals. */
 
 import { z } from "zod";
-import type { TelemetryUpdate } from "../../service/index.ts";
+import { type MemberUpdate, nodeId, type TelemetryUpdate } from "../../service/index.ts";
 import { mayReadAll } from "../access.ts";
 import { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
@@ -10,6 +10,7 @@ import { query, wholeNumber } from "../request/query.ts";
 import { route } from "../route.ts";
 import { eventText, SseStream } from "../sse.ts";
 import { EVENTS_TEXT } from "./content.ts";
+import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
 
 /** The maximum number of concurrent event streams on a node. */
 const STREAMS_MAX = 256;
@@ -26,7 +27,7 @@ export const watchCluster = route({
   description:
     "Server-sent events of the node that you ask, each with a sentence for people. The stream starts with the events that " +
     "the node remembers. `Last-Event-ID` resumes after that event. After a restart of the node it cannot, and the stream " +
-    "starts with `resync`.",
+    "starts with `resync`. With `node`, the stream ends when the connection to that member breaks.",
   help: "elections, links and faults of this node as they happen; ?pictures=250",
   query: query({
     pictures: wholeNumber(
@@ -45,6 +46,7 @@ export const watchCluster = route({
       .string()
       .optional()
       .meta({ example: "3f2a-17", description: "The same, for pages that cannot set the header." }),
+    node: NODE,
   }),
   headers: header({
     name: "Last-Event-ID",
@@ -67,14 +69,16 @@ export const watchCluster = route({
       },
     },
   },
-  errors: ["OVERLOADED"],
+  errors: NODE_ERRORS,
   curl: { options: "-N", target: "/v1/cluster/events" },
   noHead: true,
   stream: true,
   async handle(
-    { context, query: { pictures: snapshotsMs, after }, headers: lastEventId },
+    { context, query: { pictures: snapshotsMs, after, node }, headers: lastEventId },
     { service, limits },
   ) {
+    // Check that the member responds, because an error can no longer be sent once the stream has begun.
+    if (node !== undefined) await fetchReport(new Call(context), service, node);
     if (!(await limits.enter("events", STREAMS_MAX))) {
       throw new ProblemError("OVERLOADED", `${STREAMS_MAX} callers watch this node already`);
     }
@@ -88,9 +92,15 @@ export const watchCluster = route({
     const lastId = lastEventId ?? after;
     // `mayReadAll` decides whether the caller may see the state's checksums. It is evaluated for each message, because
     // a node that is still starting identifies the caller only after the stream has begun.
-    const send = (update: TelemetryUpdate): void =>
-      void stream.send(formatUpdate(update, mayReadAll(new Call(context))));
-    stop = service.telemetry.follow({ lastId, snapshotsMs }, send);
+    const send = (update: MemberUpdate): void => {
+      if (update.kind === "failed") stream.end();
+      else stream.send(formatUpdate(update, mayReadAll(new Call(context))));
+    };
+    stop = service.followMember(
+      node === undefined ? service.id : nodeId(node),
+      { lastId, snapshotsMs },
+      send,
+    );
     // `follow` replays past events synchronously. They may have overflowed the buffer and closed the stream before
     // `stop` was assigned, so unsubscribe now.
     if (stream.isOver) stop();

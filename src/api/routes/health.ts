@@ -1,10 +1,14 @@
 /** The probes for Kubernetes and load balancers. */
 
+import type { Identified } from "../../access/index.ts";
 import { leadsCheck, probeAnswer } from "../../service/index.ts";
+import { checkRoutePermission, tokenOf } from "../access.ts";
 import type { Call } from "../call.ts";
+import { ProblemError } from "../problem.ts";
 import { flag, query } from "../request/query.ts";
 import { route } from "../route.ts";
 import { textContent } from "./content.ts";
+import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
 import { uncached } from "./respond.ts";
 
 const VERBOSE = flag("Show a line for each check even if all pass.");
@@ -39,10 +43,11 @@ const checkReady = route({
   summary: "Check whether the node can serve requests",
   description:
     "For load balancers and Kubernetes. Answers 503 with a line for each check while the node should not get requests. Use " +
-    "`leader` for load balancers that send all requests to one node.",
+    "`leader` for load balancers that send all requests to one node. With `node`, the request needs the same token as " +
+    "`GET /v1/cluster`.",
   help: false,
   unlimited: true,
-  query: query({ verbose: VERBOSE, leader: flag("Only the leader is ready.") }),
+  query: query({ verbose: VERBOSE, leader: flag("Only the leader is ready."), node: NODE }),
   responses: {
     200: { description: "The node can serve.", content: textContent(VERBOSE_TEXT) },
     503: {
@@ -50,13 +55,24 @@ const checkReady = route({
       content: textContent("[-]leader failed: no leader is known\nreadyz check failed\n"),
     },
   },
+  errors: [...NODE_ERRORS, "TOKEN_REQUIRED"],
   curl: { target: "/readyz?verbose" },
-  async handle({ call, query: { verbose, leader } }, { service }) {
-    const own = await service.checks();
-    const checks = leader === undefined ? own : [...own, leadsCheck(await service.status())];
+  async handle({ call, context, query: { verbose, leader, node } }, { service, authenticator }) {
+    if (node !== undefined) requireKnown(await authenticator.identify(tokenOf(context), "latest"));
+    const report = node === undefined ? undefined : await fetchReport(call, service, node);
+    const own = report?.checks ?? (await service.checks());
+    const checks =
+      leader === undefined ? own : [...own, leadsCheck(report?.status ?? (await service.status()))];
     return probeResponse(call, probeAnswer("readyz", checks, verbose !== undefined));
   },
 });
+
+/** The probes are public, but an anonymous client must not use them to query other members. */
+function requireKnown(caller: Identified): void {
+  if (caller === "unknown") throw new ProblemError("TOKEN_REQUIRED", "the cluster does not know this token");
+  if ("kind" in caller) throw new ProblemError(caller.code, caller.detail);
+  checkRoutePermission(caller, "known");
+}
 
 function probeResponse(call: Call, { status, text }: ReturnType<typeof probeAnswer>): Response {
   return uncached(call, `${text}\n`, "text/plain; charset=utf-8", status);
