@@ -72,9 +72,12 @@ describe("a node that is asked to stop", { timeout: PATIENT_MS }, () => {
     // An entry has a time, so it waits until a majority has told its clock.
     await leader.increment("hits");
     const { last } = leader.service.status();
-    for (const { id } of await cluster.followers()) await cluster.crash(id);
+    const followers = await Promise.all((await cluster.followers()).map(({ started }) => started));
+    // The followers stop at once. Closing their files can take longer than the leader keeps its office.
+    const closed = Promise.all(followers.map((node) => node.close()));
     const write = leader.increment("hits");
     await until(() => leader.service.status().last > last, "it is in the leader's log");
+    await closed;
     const waiting = leader.increment("hits");
     const node = await leader.started;
     await node.drain(200);
