@@ -70,6 +70,11 @@ export const MAIN_TARGETS: readonly Target[] = [
     bars: [mainRate("incr", "redis-main/incr", 0.4, 0.7)],
   },
   {
+    id: "incr-follower",
+    about: "the same at a follower",
+    bars: [mainRate("incr-follower", "raftally-main/incr", 0.75, 0.9)],
+  },
+  {
     id: "limit-ttl",
     about: "HTTP with a limit and a TTL",
     bars: [mainRate("limit-ttl", "raftally-main/plain", 0.85, 0.95)],

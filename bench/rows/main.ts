@@ -35,6 +35,12 @@ function mainWorkloads(keys: number): readonly WorkloadOf<RandomKeys>[] {
       run: (system, timing) => system.incr(1, timing),
     },
     {
+      ...redis,
+      id: "incr-follower",
+      about: "INCR of random keys, one at a time, sent to a follower",
+      run: (system, timing) => system.incr(1, timing, "follower"),
+    },
+    {
       ...hot,
       id: "hot-key",
       about: "HTTP increments of one hot key",

@@ -27,6 +27,7 @@ const OPTIONS = {
 } as const;
 
 type KeySet = keyof typeof OPTIONS;
+type Role = "leader" | "follower";
 
 /** Options of a workload over HTTP. */
 export interface KeysWork {
@@ -53,9 +54,9 @@ export class RandomKeys {
     return await this.#measure(work.set, timing, () => this.#httpLoad(work, timing));
   }
 
-  /** Sends INCR to the leader's Redis port, `pipeline` commands at a time. */
-  async incr(pipeline: number, timing: Timing): Promise<Sample> {
-    return await this.#measure("plain", timing, () => this.#incrLoad(pipeline, timing));
+  /** Sends INCR to the Redis port of the leader or of one follower, `pipeline` commands at a time. */
+  async incr(pipeline: number, timing: Timing, at: Role = "leader"): Promise<Sample> {
+    return await this.#measure("plain", timing, () => this.#incrLoad(pipeline, timing, at));
   }
 
   /**
@@ -126,9 +127,11 @@ export class RandomKeys {
     return await httpLoad(work, timing, this.raftally.directory);
   }
 
-  async #incrLoad(pipeline: number, timing: Timing): Promise<LoadResult> {
+  async #incrLoad(pipeline: number, timing: Timing, at: Role = "leader"): Promise<LoadResult> {
     const { cluster } = this.raftally;
-    const { redisPort } = cluster.node(await cluster.leader());
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find(({ id }) => id !== leader)?.id ?? leader;
+    const { redisPort } = cluster.node(at === "leader" ? leader : follower);
     const work = { key: "plain", keys: this.#keys, connections: REDIS_CONNECTIONS, pipeline };
     return await redisBenchmark(redisPort, work, timing);
   }
