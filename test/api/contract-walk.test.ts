@@ -7,6 +7,7 @@ import { describe, expect, it } from "vitest";
 import { hashOfToken } from "../../src/access/index.ts";
 import type { ApiOptions } from "../../src/api/index.ts";
 import type { RouteOperation } from "../../src/api/reference/operation.ts";
+import { NODE_ERRORS } from "../../src/api/routes/other-member.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { IS_QUICK } from "../support/cases.ts";
@@ -86,7 +87,10 @@ const refuses =
     bench.service.changeResult = refusal;
     bench.service.transferResult = refusal;
     bench.service.backupResult = refusal;
+    bench.service.refuseMembers = refusal;
     bench.service.known = [OWN, { ...OWN, id: nodeId("n4") }];
+    if (operation.parameters.some(({ name }) => name === "node") && NODE_ERRORS.includes(code))
+      return withQuery("node=n4")(bench, sent, operation);
     if (operation.path === "/metrics")
       return { ...sent, headers: { ...sent.headers, Accept: "application/json" } };
     // What passes through no node's hands is refused elsewhere.
@@ -155,7 +159,8 @@ const closed: Cause = (bench, sent) => {
 };
 
 const CAUSES: Partial<Record<ErrorCode, Cause>> = {
-  TOKEN_REQUIRED: closed,
+  TOKEN_REQUIRED: (bench, sent, operation) =>
+    closed(bench, operation.path === "/readyz" ? { ...sent, path: "/readyz?node=n4" } : sent, operation),
   NOT_ALLOWED: (bench, sent, operation) => {
     void setting(bench, "token:none", { hash: hashOfToken("none"), may: {} });
     const { headers = {} } = closed(bench, sent, operation) ?? {};
@@ -238,6 +243,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     (
       [
         "MEMBER_NOT_FOUND",
+        "MEMBER_UNREACHABLE",
         "ID_USED",
         "ALREADY_CHANGING",
         "WOULD_LOSE_QUORUM",

@@ -63,13 +63,6 @@ export const OWN: MemberStatus = {
   catchUp: undefined,
 };
 
-const NO_PEERS: MemberRefusal = {
-  kind: "failed",
-  code: "MEMBER_UNREACHABLE",
-  detail: "this node has no peers",
-  retryAfterMs: 1_000,
-};
-
 export class MemoryService implements NodeService {
   readonly id: NodeId = ID;
   readonly version: string = "0.0.0";
@@ -87,6 +80,8 @@ export class MemoryService implements NodeService {
   }
   /** If set, the result of every write. */
   instead: WriteResult | (() => Promise<WriteResult>) | undefined;
+  /** If set, the refusal of every query about another member. Otherwise all members report what this node does. */
+  refuseMembers: MemberRefusal | undefined;
   /** If set, the refusal of every read. */
   refuseReads: NodeRefusal | undefined;
   ageMs: number | undefined = 41.6;
@@ -285,22 +280,27 @@ export class MemoryService implements NodeService {
   }
 
   async memberReport(node: NodeId): Promise<MemberReport | MemberRefusal> {
-    return node === this.id ? this.#report() : NO_PEERS;
+    return node === this.id ? this.#report() : (this.refuseMembers ?? this.#report(node));
   }
 
-  async memberMetrics(): Promise<MemberMetrics | MemberRefusal> {
-    return NO_PEERS;
+  async memberMetrics(node: NodeId, withCounters: boolean): Promise<MemberMetrics | MemberRefusal> {
+    return (
+      this.refuseMembers ?? {
+        kind: "metrics",
+        text: `# ${node} ${withCounters ? "with" : "without"} counters\n`,
+      }
+    );
   }
 
   followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void {
-    if (node === this.id) return this.telemetry.follow(options, listener);
-    listener(NO_PEERS);
+    if (node === this.id || this.refuseMembers === undefined) return this.telemetry.follow(options, listener);
+    listener(this.refuseMembers);
     return () => undefined;
   }
 
-  #report(): MemberReport {
-    const [status, members, checks] = [this.status(), this.members(), this.checks()];
-    return { kind: "report", status, members, checks, clockMs: Date.now() };
+  #report(id: NodeId = this.id): MemberReport {
+    const [status, members, checks] = [{ ...this.status(), id }, this.members(), this.checks()];
+    return { kind: "report", status, members, checks, clockMs: this.time };
   }
 
   async backup(): Promise<BackupResult> {

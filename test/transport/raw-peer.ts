@@ -40,6 +40,7 @@ interface Purpose {
 }
 
 export const LINK: Purpose = { upgrade: UPGRADE, says: "hello", hears: "answer" };
+export const REQUESTS: Purpose = { ...LINK, upgrade: upgradeTo("/raft/requests") };
 export const JOIN: Purpose = { upgrade: UPGRADE_TO_JOIN, says: "join", hears: "joinAnswer" };
 
 /** A raw connection. It reads text up to a blank line, and frames after that. */

@@ -1,7 +1,9 @@
+import { pack } from "msgpackr";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
 import type { Responder } from "../../src/transport/index.ts";
 import { incarnationOf, isUp, type OpenOptions, type TestNode, until, World } from "./nodes.ts";
+import { frame, introduce, type RawPeer, REQUESTS } from "./raw-peer.ts";
 
 const N2 = nodeId("n2");
 /** Keepalives that never close a connection during a test, however slow the machine is. */
@@ -157,5 +159,127 @@ describe("a request connection", () => {
     await until(() => a.heard.refusals.length > 0 && events.length > 0);
     expect([events, send(a, "more").cancel]).toEqual([["lost"], undefined]);
     expect(received).toMatchObject([{ body: "pending", isCancelled: true }]);
+  });
+});
+
+describe("the limits of a request connection", () => {
+  const SMALL = { settings: { ...PATIENT, queueBytesMax: 65_536, frameBytesMax: 32_768 } };
+  const BLOCK = new Uint8Array(16_000);
+
+  function noticesOf({ heard }: TestNode): string[] {
+    return heard.notices.map(({ event }) => event);
+  }
+
+  it("close it when too many bytes of requests are queued, so that no request is skipped", async () => {
+    const [a] = await connect(SMALL);
+    const sent = Array.from({ length: 6 }, () => send(a, BLOCK));
+    expect(sent.map(({ cancel }) => cancel !== undefined)).toEqual([true, true, true, true, true, false]);
+    expect(send(a, "small").cancel).toBeUndefined();
+    await roundTrip(a);
+    expect(sent.flatMap(({ events }) => events)).toEqual(Array(5).fill("lost"));
+    expect(noticesOf(a)).toContain("requestQueueFull");
+  });
+
+  it("close it when too many bytes of responses are queued", async () => {
+    const [a, b] = await connect({}, SMALL);
+    const sent = Array.from({ length: 6 }, () => send(a, "request"));
+    await roundTrip(a);
+    for (const { responder } of received) responder.end(BLOCK);
+    await roundTrip(a);
+    expect(sent.at(-1)?.events).toEqual(["lost"]);
+    expect(noticesOf(b)).toContain("requestQueueFull");
+  });
+
+  it("refuse a request that does not fit in a frame", async () => {
+    const [a] = await connect(SMALL);
+    expect(send(a, new Uint8Array(32_768)).cancel).toBeUndefined();
+    expect(noticesOf(a)).toContain("packetTooLong");
+  });
+
+  it("end a stream that fills the queue, and keep the other requests", async () => {
+    const [a] = await connect({}, SMALL);
+    const [stream, other] = [send(a, "stream"), send(a, "other")];
+    await roundTrip(a);
+    for (let count = 0; count < 10; count++) received[0]?.responder.send(BLOCK);
+    received[1]?.responder.end("done");
+    await roundTrip(a);
+    expect(stream.events).toEqual([[BLOCK, false], "lost"]);
+    expect([received[0]?.isCancelled, other.events]).toEqual([true, [["done", true]]]);
+  });
+});
+
+describe("the keepalive of a request connection", () => {
+  const QUICK = { settings: { keepaliveMs: 100 } };
+
+  it("replaces a connection that is silent while the link is alive", async () => {
+    const [a] = await connect(QUICK, QUICK);
+    const relay = world.relay("n2");
+    const silent = relay.recorded.findLastIndex((chunks) => Buffer.concat(chunks).includes("/raft/requests"));
+    relay.tamper = (chunk, connection) => (connection === silent ? Buffer.alloc(0) : chunk);
+    const { events } = send(a, "swallowed");
+    await until(() => events.length > 0);
+    await roundTrip(a);
+    expect([events, received]).toEqual([["lost"], []]);
+  });
+
+  it("comes back with the new secret after a rotation", async () => {
+    let secrets = ["the old secret", "the new secret"];
+    const options = { ...QUICK, secret: () => secrets };
+    const [a] = await connect(options, options);
+    const { events } = send(a, "pending");
+    secrets = ["the new secret"];
+    await until(() => events.length > 0);
+    await roundTrip(a);
+    expect(events).toEqual(["lost"]);
+  });
+});
+
+describe("a request connection from a faulty peer", () => {
+  const HELLO = {
+    ...{ min: 2, max: 4, clusterId: "cluster-a", from: "n1", fromIncarnation: incarnationOf("n1") },
+    ...{ to: "n2", toIncarnation: null, nonce: "0".repeat(32), keepaliveMs: 60_000 },
+  };
+  const SECRET = "a secret for tests";
+
+  function openAcceptor(): Promise<TestNode> {
+    return world.open("n2", {
+      onRequest: (from, body, responder) => received.push({ from, body, responder, isCancelled: false }),
+    });
+  }
+
+  /** Opens a link, waits for its pong, and opens a request connection. */
+  async function dial({ transport }: TestNode): Promise<{ link: RawPeer; requests: RawPeer }> {
+    const { peer: link } = await introduce(transport.port, HELLO, SECRET);
+    link.socket.write(frame(pack([0, 1])));
+    await link.payload();
+    return { link, requests: (await introduce(transport.port, HELLO, SECRET, REQUESTS)).peer };
+  }
+
+  it("is closed if the peer has no link", async () => {
+    const { peer } = await introduce((await openAcceptor()).transport.port, HELLO, SECRET, REQUESTS);
+    peer.socket.write(frame(pack([2, 1, "request"])));
+    await peer.end();
+    expect(received).toEqual([]);
+  });
+
+  it.each<[string, Uint8Array]>([
+    ["is cut off", pack([2, 2, "request"]).subarray(0, 6)],
+    ["is not an array", pack("request")],
+    ["has no id", pack([2])],
+    ["repeats an id", pack([2, 1, "again"])],
+    ["is a response", pack([5, 1, "response"])],
+    ["has an unknown kind", pack([99, 2])],
+    ["contains an extension", pack([2, 2, new Date(0)])],
+    ["is nested too deeply", Uint8Array.of(0x93, 2, 2, ...Array(20).fill([0x81, 0xa0]).flat(), 0)],
+  ])("is closed by a message that %s, and the link stays up", async (_, payload) => {
+    const b = await openAcceptor();
+    const { link, requests } = await dial(b);
+    const payloads = [pack([2, 1, "first"]), payload, pack([2, 3, "later"])];
+    requests.socket.write(Buffer.concat(payloads.map(frame)));
+    await requests.end();
+    expect(received.map(({ body }) => body)).toEqual(["first"]);
+    expect(b.heard.notices.map(({ event }) => event)).toContain("badFrame");
+    link.socket.write(frame(pack([0, 2])));
+    expect([...(await link.payload())]).toEqual([...pack([1, 2])]);
   });
 });

@@ -1,0 +1,139 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { PeerClient } from "../../src/node/peer-client.ts";
+import { PeerRequests } from "../../src/node/peer-requests.ts";
+import { LocalService } from "../../src/node/service.ts";
+import { type NodeId, nodeId } from "../../src/raft/index.ts";
+import { ClusterWatch, type NodeRefusal } from "../../src/service/index.ts";
+
+const [N2, N3] = [nodeId("n2"), nodeId("n3")];
+const DONE = { kind: "done" };
+const UNKNOWN: NodeRefusal = { kind: "failed", code: "OUTCOME_UNKNOWN", detail: "lost", retryAfterMs: 500 };
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+function startingService(): LocalService {
+  return new LocalService({ id: "n1", clusterId: "c", members: [], version: "test" });
+}
+
+/** A follower of n2. Each element of `script` decides the fate of one request, and the last one repeats. */
+function follower(script: readonly (object | "down" | "lost" | "silent")[], linkVersion = 4) {
+  const { view } = startingService().cluster;
+  const sentTo: NodeId[] = [];
+  const state = { leader: N2, sentTo, attempts: 0 };
+  const client = new PeerClient(new ClusterWatch(() => ({ ...view, leader: { id: state.leader, url: "" } })));
+  client.attach({
+    linkVersions: new Map([[N2, linkVersion]]),
+    settings: { holdMs: 3_000, writeMs: 5_000 },
+    transport: {
+      request: (to, _body, onResponse, onLost) => {
+        const fate = script[state.attempts++] ?? script.at(-1);
+        if (fate === "down") return undefined;
+        state.sentTo.push(to);
+        if (fate !== "silent") queueMicrotask(() => (fate === "lost" ? onLost() : onResponse(fate, true)));
+        return () => undefined;
+      },
+    },
+  });
+  const forward = async (
+    options: { readonly ifLost?: NodeRefusal } = { ifLost: UNKNOWN },
+  ): Promise<unknown> => {
+    const submit = async () => ({ kind: "redirect", leader: state.leader, url: "" }) as const;
+    const result = client.toLeader({ submit, message: { kind: "leaderReport" }, ...options });
+    await vi.runAllTimersAsync();
+    return await result;
+  };
+  return { client, state, forward };
+}
+
+describe("a request for the leader", () => {
+  it.each<[string, object | "down"]>([
+    ["the connection is down", "down"],
+    ["the receiver no longer leads", { kind: "redirect", leader: N3, url: "" }],
+    ["the receiver knows no leader", { kind: "failed", code: "NO_LEADER" }],
+    ["the receiver is stopping", { kind: "failed", code: "SHUTTING_DOWN" }],
+  ])("is sent to the next leader if %s", async (_, first) => {
+    const { state, forward } = follower([first, DONE]);
+    setTimeout(() => Object.assign(state, { leader: N3 }), 10);
+    expect([await forward(), state.sentTo.at(-1)]).toEqual([DONE, N3]);
+  });
+
+  it.each(["lost", "silent", UNKNOWN] as const)(
+    "is not sent again after its response was lost: %s",
+    async (fate) => {
+      const { state, forward } = follower([fate, DONE]);
+      expect([await forward(), state.sentTo]).toEqual([UNKNOWN, [N2]]);
+    },
+  );
+
+  it("is sent again after a loss if it changes nothing", async () => {
+    expect(await follower(["lost", DONE]).forward({})).toEqual(DONE);
+  });
+
+  it("fails with NO_LEADER if the leader stays unreachable", async () => {
+    expect(await follower(["down"]).forward()).toMatchObject({ code: "NO_LEADER" });
+  });
+
+  it("is redirected if the leader is an older release", async () => {
+    expect(await follower(["down"], 3).forward()).toMatchObject({ kind: "redirect", leader: N2 });
+  });
+});
+
+describe("a query about a member", () => {
+  it.each([
+    ["down", 4, "MEMBER_UNREACHABLE"],
+    ["lost", 4, "MEMBER_UNREACHABLE"],
+    ["silent", 4, "MEMBER_UNREACHABLE"],
+    ["down", 3, "UPGRADE_PENDING"],
+  ] as const)("that is %s, with version %i, fails with %s", async (fate, version, code) => {
+    const result = follower([fate], version).client.query(N2, { kind: "report" });
+    await vi.runAllTimersAsync();
+    expect(await result).toMatchObject({ code });
+  });
+
+  it("is refused while 32 queries wait for that member", async () => {
+    const { client } = follower([...Array(32).fill("silent"), DONE]);
+    const query = (node: NodeId): Promise<unknown> => client.query(node, { kind: "report" });
+    for (let count = 0; count < 32; count++) void query(N2);
+    expect([await query(N2), await query(N3)]).toMatchObject([{ code: "OVERLOADED" }, DONE]);
+    await vi.runAllTimersAsync();
+    expect(await query(N2)).toEqual(DONE);
+  });
+});
+
+describe("a node that is still starting", () => {
+  function handle(body: unknown): Promise<unknown> {
+    return new Promise((end) => {
+      new PeerRequests(startingService()).handle(N2, body, { end, send: end, onCancel: () => undefined });
+    });
+  }
+
+  it("reports on itself, and refuses changes", async () => {
+    expect(await handle({ kind: "report" })).toMatchObject({ status: { id: "n1", state: "forming" } });
+    const change = { kind: "changeMembership", request: { kind: "remove", id: "n3" } };
+    expect(await handle(change)).toMatchObject({ code: "NO_LEADER" });
+  });
+
+  it.each([
+    null,
+    { kind: "newer" },
+    { kind: "changeMembership", request: { kind: "add", member: { id: "n4" } } },
+    { kind: "transferLeadership", to: 2 },
+    { kind: "follow", snapshotsMs: 0 },
+  ])("does nothing for the request %j", async (body) => {
+    expect(await handle(body)).toEqual({ kind: "unsupported" });
+  });
+
+  it("keeps the states of its request connections for a later listener", () => {
+    const requests = new PeerRequests(startingService());
+    for (const [peer, isUp] of [
+      [N2, true],
+      [N3, true],
+      [N2, false],
+    ] as const)
+      requests.setConnection(peer, isUp);
+    const listener = vi.fn();
+    requests.watchConnections(listener);
+    expect(listener.mock.calls).toEqual([[N3, true]]);
+  });
+});
