@@ -12,8 +12,8 @@ import type { Session } from "./session.ts";
 
 /** The maximum number of operations that run as one batch. */
 const BATCH_OPERATIONS_MAX = 10_000;
-/** The maximum number of commands with an idempotency key that are in flight at once. */
-const IDEMPOTENT_IN_FLIGHT_MAX = 256;
+/** The maximum number of commands with an idempotency key that run as one batch. */
+const BATCH_IDEMPOTENT_MAX = 256;
 /** The socket is paused while this many commands are queued. */
 const WAITING_MAX = 20_000;
 /** A client is disconnected once more than this many OVERLOADED replies are queued for it. */
@@ -320,7 +320,7 @@ export class Connection {
         const group = this.#takeBatch();
         const idempotent = group.length === 0 ? this.#takeIdempotent() : [];
         if (group.length > 0) this.#out += await this.#runBatch(group);
-        else if (idempotent.length > 0) this.#out += (await this.#parts.runner.runEach(idempotent)).join("");
+        else if (idempotent.length > 0) this.#out += (await this.#parts.runner.run(idempotent)).join("");
         else this.#out += await this.#runNext();
         this.#flush();
         if (this.#isUnread && !this.#socket.destroyed)
@@ -372,7 +372,7 @@ export class Connection {
     const group: OperationPlan[] = [];
     for (const plan of this.#plans) {
       if (typeof plan === "string" || plan.kind !== "count" || plan.idempotency === undefined) break;
-      if (group.length === IDEMPOTENT_IN_FLIGHT_MAX) break;
+      if (group.length === BATCH_IDEMPOTENT_MAX) break;
       group.push(plan);
       this.#waiting -= weightOf(plan);
     }

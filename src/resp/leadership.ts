@@ -1,6 +1,4 @@
-/**
- * Tracks which node is the leader and what the cluster's clock reads. All connections of one thread share this state.
- */
+/** Waits for a leader, and reads the cluster's clock. All connections of one thread share this state. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeService } from "../service/index.ts";
@@ -23,24 +21,12 @@ export class Leadership {
     this.#service = service;
   }
 
-  /**
-   * Whether writes are submitted to this node instead of being forwarded. That is also true while no leader is known:
-   * this node then either refuses the writes or becomes the leader.
-   */
-  get writesLocally(): boolean {
-    const { isLeader, leader } = this.#service.cluster.view;
-    return isLeader || leader === undefined;
-  }
-
   /** Whether any command is waiting for a leader to be elected. */
   get isAwaited(): boolean {
     return this.#retry !== undefined;
   }
 
-  /**
-   * Resolves when the commands that wait for a leader should be retried. All of those commands share one promise, so
-   * they are retried in their original order.
-   */
+  /** Resolves when the commands that wait for a leader should be retried. All of those commands share one timer. */
   nextRetry(): Promise<void> {
     this.#retry ??= this.#pause();
     return this.#retry;

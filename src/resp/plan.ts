@@ -27,11 +27,6 @@ export interface OperationPlan {
   readonly needsTime?: true;
   /** Makes the command take effect only once, however often it is sent. */
   readonly idempotency?: IdempotencyToken;
-  /**
-   * Resolves when the connection's previous command has finished. This command may start before then, as long as the
-   * two commands are certain to take effect in order.
-   */
-  readonly after?: Promise<unknown>;
   /** Whether the plan is a transaction, whose reply is an array. */
   readonly isTransaction?: true;
   /** The number of identical consecutive increments that this plan stands for; 1 by default. */

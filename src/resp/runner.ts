@@ -1,42 +1,44 @@
 /**
- * Executes the operations of commands, on this node or at the leader.
+ * Executes the operations of commands. Leaders and followers run the same code, because a follower's `writeNow`
+ * forwards writes to the leader.
  *
  * Identical simple increments, including those from HTTP, are merged into one operation with a repeat count.
  * Read-only commands bypass the log. All other commands of a batch become one `list` operation in one log entry, which
  * takes about as long as a single operation.
+ *
+ * A connection has at most one call of `writeNow` in flight, and the node accepts or refuses that call as a whole. A
+ * retry therefore cannot change the order of the connection's commands.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
 import { assert, defined } from "../base/index.ts";
 import {
+  type Command,
   type CounterRow,
   commandProblem,
-  type IdempotencyToken,
   type ItemOutcome,
   isPlain,
   type ListedOperation,
-  type Operation,
   type Outcome,
   outcomeOf,
   type Read,
   type RepeatedCommand,
+  requiredVersion,
   type Ticket,
   type Watched,
 } from "../counter/index.ts";
 import {
+  checkClusterVersion,
   type NodeRefusal,
   type NodeService,
   type ReadResult,
-  resultOf,
-  type WriteResult,
-  withUpgradeGate,
+  type WritesResult,
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
 import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
 import { error, integers } from "./replies.ts";
-import type { ToLeader } from "./to-leader.ts";
 
 type Query = Parameters<NodeService["read"]>[0];
 type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
@@ -47,8 +49,6 @@ const HOLD_MS = 3_000;
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
-/** Increments are submitted to the node in groups of at most this many plans. Each group stays in one log entry. */
-const GROUP_PLANS_MAX = 256;
 
 /** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
 class Inadmissible extends CommandError {}
@@ -62,36 +62,39 @@ interface ListDone {
   readonly time: number;
 }
 
+/** A write that failed before it reached the state machine, or whose outcome is unknown. */
+interface Failure {
+  readonly kind: "failed";
+  readonly code: string;
+  readonly detail: string;
+}
+
+/** Sends a command to the leader's HTTP API. Used only while the cluster has a member of an older release. */
+export type ForwardOverHttp = (command: Command) => Promise<Outcome | Failure>;
+
 export interface RunnerParts {
   readonly service: NodeService;
-  readonly toLeader: ToLeader;
+  readonly forwardOverHttp: ForwardOverHttp;
   readonly leadership: Leadership;
 }
 
 /** Executes the commands of one connection. */
 export class Runner {
   readonly #service: NodeService;
-  readonly #writeLocally: NodeService["write"];
-  readonly #toLeader: ToLeader;
+  readonly #forwardOverHttp: ForwardOverHttp;
   readonly #isGone: () => boolean;
   readonly #leadership: Leadership;
   readonly #identity: Pick<Identity, "restrictions">;
 
   /** @param isGone - returns whether the client has disconnected. */
   constructor(
-    { service, toLeader, leadership }: RunnerParts,
+    { service, forwardOverHttp, leadership }: RunnerParts,
     identity: Pick<Identity, "restrictions">,
     isGone: () => boolean = () => false,
   ) {
     this.#service = service;
     this.#identity = identity;
-    const writeNow: NodeService["write"] = async (command) => {
-      const result = await service.writeNow([command]);
-      if (result.kind !== "applied") return result;
-      return resultOf(result, defined(result.tickets[0], "resp: each command has a ticket"));
-    };
-    this.#writeLocally = withUpgradeGate(service.cluster, writeNow, 0);
-    this.#toLeader = toLeader;
+    this.#forwardOverHttp = forwardOverHttp;
     this.#leadership = leadership;
     this.#isGone = isGone;
   }
@@ -104,6 +107,7 @@ export class Runner {
   /**
    * Runs a batch of commands. Returns one string for each plan. For a repeated command, the string holds the replies to
    * all repetitions.
+   * @param given - either all or none of the plans have an idempotency key.
    */
   async run(given: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
@@ -111,8 +115,7 @@ export class Runner {
       const own = restrictions instanceof Promise ? await restrictions : restrictions;
       return own === undefined ? await this.#runAll(given) : await this.#runAllowed(given, own);
     } catch (refusal) {
-      if (!(refusal instanceof CommandError)) throw refusal;
-      return given.map(({ times = 1 }) => error(refusal.message).repeat(times));
+      return errorReplies(given, refusal);
     }
   }
 
@@ -145,8 +148,11 @@ export class Runner {
     );
   }
 
-  async #runAll(given: readonly OperationPlan[]): Promise<readonly string[]> {
-    if (given.every(isPlainAdd) && this.#leadership.writesLocally) return await this.#add(given);
+  #runAll(given: readonly OperationPlan[]): Promise<readonly string[]> {
+    return given.every(isPlainAdd) ? this.#add(given) : this.#runExpanded(given);
+  }
+
+  async #runExpanded(given: readonly OperationPlan[]): Promise<readonly string[]> {
     return joinRepeats(given, await this.#run(given.flatMap(expandRepeats)));
   }
 
@@ -155,43 +161,35 @@ export class Runner {
     try {
       if (operations.every(isRead)) return await this.#read(plans, operations);
       const [first] = operations;
-      const { idempotency, needsTime, after } = defined(plans[0], "resp: a batch has at least one command");
-      // A single operation is normally written by itself. A command with an idempotency key is always wrapped in a
-      // `list` operation: followers forward commands in that form, and a retry must be identical whichever node
-      // receives it.
-      const isAlone =
-        operations.length === 1 &&
-        first !== undefined &&
-        needsTime === undefined &&
-        idempotency === undefined;
-      if (isAlone) return this.#replies(plans, [await this.#write(first)], 0);
-      const { parts, time } = listResult(await this.#write({ kind: "list", operations }, idempotency, after));
-      return this.#replies(plans, parts, time);
+      const { idempotency, needsTime } = defined(plans[0], "resp: a batch has at least one command");
+      if (idempotency !== undefined) return await this.#runIdempotent(plans);
+      if (operations.length === 1 && first !== undefined && needsTime === undefined)
+        return this.#replies(plans, [await this.#write({ operation: first })], 0);
+      return this.#listReplies(plans, await this.#write({ operation: { kind: "list", operations } }));
     } catch (refusal) {
-      if (!(refusal instanceof CommandError)) throw refusal;
-      if (refusal instanceof Inadmissible && plans.length > 1) {
-        // The batch was refused before it entered the log. Run each half separately, so that only an invalid command
-        // gets the error, and commands that are too large together still run.
-        const half = plans.length >> 1;
-        return [...(await this.#run(plans.slice(0, half))), ...(await this.#run(plans.slice(half)))];
-      }
-      return plans.map(() => error(refusal.message));
+      if (!(refusal instanceof Inadmissible) || plans.length === 1) return errorReplies(plans, refusal);
+      // The batch was refused before it entered the log. Run each half separately, so that only an invalid command
+      // gets the error, and commands that are too large together still run.
+      const half = plans.length >> 1;
+      return [...(await this.#run(plans.slice(0, half))), ...(await this.#run(plans.slice(half)))];
     }
   }
 
-  /**
-   * Runs commands that have idempotency keys. On the leader the commands run concurrently and share log entries, but
-   * keep their order. On a follower each command waits for the previous one.
-   */
-  async runEach(plans: readonly OperationPlan[]): Promise<readonly string[]> {
-    const areAhead = this.#leadership.writesLocally;
-    let before: Promise<readonly string[]> = Promise.resolve([]);
-    const replies = plans.map((plan) => {
-      const after = before;
-      before = areAhead ? this.run([{ ...plan, after }]) : after.then(() => this.run([plan]));
-      return before;
-    });
-    return (await Promise.all(replies)).flat();
+  /** Runs commands that have idempotency keys. The commands share a log entry, but each has its own outcome. */
+  async #runIdempotent(plans: readonly OperationPlan[]): Promise<readonly string[]> {
+    const commands = plans.map(toListCommand);
+    const outcomes = await this.#submit(commands);
+    const replies: string[] = [];
+    for (const [at, plan] of plans.entries()) {
+      try {
+        // Over HTTP each command is a request of its own, which must wait for the previous one to keep the order.
+        const outcome = outcomes?.[at] ?? (await this.#writeOverHttp(toListCommand(plan)));
+        replies.push(...this.#listReplies([plan], outcome));
+      } catch (refusal) {
+        replies.push(...errorReplies([plan], refusal));
+      }
+    }
+    return replies;
   }
 
   /**
@@ -205,7 +203,7 @@ export class Runner {
     if (operations.every(isRead)) return await this.#readWatched(operations, watched);
     const list = { kind: "list", operations, ...(watched.length === 0 ? {} : { watched }) } as const;
     await this.#permit(() => needsOfOperation(list));
-    const outcome = await this.#write(list);
+    const outcome = await this.#write({ operation: list });
     return outcome.kind === "refused" && outcome.code === "REVISION_MISMATCH"
       ? undefined
       : listResult(outcome);
@@ -264,6 +262,12 @@ export class Runner {
     });
   }
 
+  /** @throws {CommandError} if the list was refused as a whole. */
+  #listReplies(plans: readonly OperationPlan[], outcome: Outcome): readonly string[] {
+    const { parts, time } = listResult(outcome);
+    return this.#replies(plans, parts, time);
+  }
+
   async #read(plans: readonly OperationPlan[], reads: readonly Read[]): Promise<readonly string[]> {
     const outcomes = await this.#readCounters(reads.map(({ key }) => key));
     const time = plans.some(({ needsTime }) => needsTime) ? await this.time() : 0;
@@ -282,61 +286,54 @@ export class Runner {
    * Runs simple increments. Identical increments are merged into one operation with a repeat count, which costs as much
    * as one increment. A failed increment does not affect the others.
    */
-  #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
-    if (plans.length <= GROUP_PLANS_MAX) return this.#addGroup(plans);
-    const replies: Promise<readonly string[]>[] = [];
-    for (let from = 0; from < plans.length; from += GROUP_PLANS_MAX)
-      replies.push(this.#addGroup(plans.slice(from, from + GROUP_PLANS_MAX)));
-    return Promise.all(replies).then((groups) => groups.flat());
-  }
-
-  async #addGroup(plans: readonly OperationPlan[]): Promise<readonly string[]> {
-    const result = await this.#service.writeNow(plans.map(toCommand));
-    // Nothing was applied. Retry the increments as a `list` operation, because that path can forward them to the
-    // leader, or wait for a leader or for capacity.
-    if (result.kind === "redirect" || (result.kind === "failed" && TRANSIENT.has(result.code)))
-      return joinRepeats(plans, await this.#list(plans.flatMap(expandRepeats)));
-    if (result.kind === "failed") {
-      const failure = error(toCommandError(result).message);
-      return plans.map(({ times = 1 }) => failure.repeat(times));
-    }
-    return plans.map((plan, at) => {
-      const ticket = defined(result.tickets[at], "resp: each add has a ticket");
-      if (plan.times === undefined) return plan.reply([outcomeOf(result.outcomes, ticket)], 0);
-      return repliesOf(plan, plan.times, result.outcomes, ticket);
-    });
-  }
-
-  /** Runs the commands as one `list` operation, in which each operation succeeds or fails independently. */
-  async #list(plans: readonly OperationPlan[]): Promise<readonly string[]> {
-    const operations = plans.flatMap((plan) => plan.operations);
+  async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
-      return this.#replies(plans, listResult(await this.#write({ kind: "list", operations })).parts, 0);
+      const commands = plans.map(toAddCommand);
+      const result = await this.#withRetries(() => this.#service.writeNow(commands));
+      // Nothing was applied. The HTTP API of an older leader takes the increments only as a `list` operation.
+      if (result.kind === "redirect") return await this.#runExpanded(plans);
+      return plans.map((plan, at) => {
+        const ticket = defined(result.tickets[at], "resp: each add has a ticket");
+        if (plan.times === undefined) return plan.reply([outcomeOf(result.outcomes, ticket)], 0);
+        return repliesOf(plan, plan.times, result.outcomes, ticket);
+      });
     } catch (refusal) {
-      if (!(refusal instanceof CommandError)) throw refusal;
-      return plans.map(() => error(refusal.message));
+      return errorReplies(plans, refusal);
     }
+  }
+
+  /** @throws {CommandError} if the write was not applied or its outcome is unknown. */
+  async #write(command: Command): Promise<Outcome> {
+    return (await this.#submit([command]))?.[0] ?? (await this.#writeOverHttp(command));
   }
 
   /**
-   * @param after - must resolve before the write is retried or forwarded, to keep the commands in order.
-   * @throws {CommandError} if the write was not applied or its outcome is unknown.
+   * Applies commands in one log entry. Returns undefined, with nothing applied, if this node is a follower and the
+   * cluster version is too old for forwarding between peers.
+   * @throws {CommandError} if the commands were not applied or their outcome is unknown.
    */
-  async #write(
-    operation: Operation,
-    idempotency?: IdempotencyToken,
-    after?: Promise<unknown>,
-  ): Promise<Outcome> {
-    const command = idempotency === undefined ? { operation } : { operation, idempotency };
-    const problem = commandProblem(command);
-    if (problem !== undefined) throw new Inadmissible(`ERR ${problem}`);
-    const result = await this.#withRetries(async (): Promise<WriteResult> => {
-      if (!this.#leadership.writesLocally) return { kind: "redirect", leader: this.#service.id, url: "" };
-      return await this.#writeLocally(command);
-    }, after);
-    if (result.kind === "applied") return result.outcome;
-    await after;
-    return await this.#toLeader.write(command);
+  async #submit(commands: readonly Command[]): Promise<readonly Outcome[] | undefined> {
+    for (const command of commands) {
+      const problem = commandProblem(command);
+      if (problem !== undefined) throw new Inadmissible(`ERR ${problem}`);
+    }
+    const required = Math.max(...commands.map(({ operation }) => requiredVersion(operation)));
+    const { cluster } = this.#service;
+    const result = await this.#withRetries(async (): Promise<WritesResult> => {
+      const isSupported = cluster.view.clusterVersion >= required;
+      const refusal = isSupported ? undefined : await checkClusterVersion(cluster, required, 0);
+      return refusal ?? (await this.#service.writeNow(commands));
+    });
+    if (result.kind === "redirect") return undefined;
+    return result.tickets.map((ticket) => outcomeOf(result.outcomes, ticket));
+  }
+
+  /** @throws {CommandError} if the write was not applied or its outcome is unknown. */
+  async #writeOverHttp(command: Command): Promise<Outcome> {
+    const result = await this.#forwardOverHttp(command);
+    if (result.kind !== "failed") return result;
+    const failure = toCommandError(result);
+    throw result.code === "BODY_TOO_LARGE" ? new Inadmissible(failure.message) : failure;
   }
 
   /**
@@ -377,7 +374,6 @@ export class Runner {
    */
   async #withRetries<R extends { readonly kind: string }>(
     attempt: () => Promise<R | NodeRefusal>,
-    after?: Promise<unknown>,
   ): Promise<R> {
     const untilMs = performance.now() + HOLD_MS;
     for (;;) {
@@ -386,7 +382,6 @@ export class Runner {
       if (!TRANSIENT.has(result.code) || performance.now() >= untilMs) throw toCommandError(result);
       if (result.code === "NO_LEADER") await this.#leadership.nextRetry();
       else await sleep(OVERLOAD_RETRY_MS);
-      await after;
       // A disconnected client may resend the command on another connection. A retry here could then apply the command
       // twice.
       if (this.#isGone()) throw toCommandError(result);
@@ -454,8 +449,26 @@ function repliesOf(
 }
 
 /** The command for a plan that {@link isPlainAdd} accepts. */
-function toCommand({ operations, times }: OperationPlan): RepeatedCommand {
+function toAddCommand({ operations, times }: OperationPlan): RepeatedCommand {
   return { operation: defined(operations[0], "resp: an increment has an operation"), times };
+}
+
+/**
+ * The command for a plan that has an idempotency key. The operation is always a `list`, because older releases use
+ * that form, and a retry must be identical whichever node receives it.
+ */
+function toListCommand({ operations, idempotency }: OperationPlan): Command {
+  return {
+    operation: { kind: "list", operations },
+    idempotency: defined(idempotency, "resp: all commands of the batch have an idempotency key"),
+  };
+}
+
+/** Returns the error of a `CommandError` as the reply to each plan. Throws any other error again. */
+function errorReplies(plans: readonly OperationPlan[], refusal: unknown): readonly string[] {
+  if (!(refusal instanceof CommandError)) throw refusal;
+  const reply = error(refusal.message);
+  return plans.map(({ times = 1 }) => reply.repeat(times));
 }
 
 function listResult(outcome: Outcome): ListDone {
@@ -467,7 +480,7 @@ function listResult(outcome: Outcome): ListDone {
  * Converts a refusal to a Redis error. Some clients retry automatically on CLUSTERDOWN, so that code is used only if nothing was
  * changed. No client retries the other codes by itself.
  */
-function toCommandError({ code, detail }: Pick<NodeRefusal, "code" | "detail">): CommandError {
+function toCommandError({ code, detail }: Failure): CommandError {
   if (code === "OUTCOME_UNKNOWN")
     return new CommandError("UNKNOWNOUTCOME It may or may not have been carried out.");
   if (code === "NO_LEADER" || code === "SHUTTING_DOWN" || code === "READ_TIMEOUT")

@@ -3,7 +3,6 @@
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import type { Authenticator } from "../access/index.ts";
 import { ListenError } from "../base/index.ts";
-import { RaftallyClient } from "../client/index.ts";
 import {
   type Certificate,
   type NodeLimits,
@@ -19,9 +18,8 @@ import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
 import { rateLimiter } from "./rate-limit.ts";
 import { error } from "./replies.ts";
-import { Runner } from "./runner.ts";
+import { type ForwardOverHttp, Runner } from "./runner.ts";
 import { Session } from "./session.ts";
-import { ToLeader } from "./to-leader.ts";
 
 export interface RedisOptions {
   readonly host: string;
@@ -61,8 +59,11 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const commands = new Map<string, number>();
   let accepted = 0;
   const use = (): PortUse => ({ connections: open.size, connectionsAccepted: accepted, commands });
-  const toLeader = new ToLeader(service.id, forwardingClient(service, options));
-  const parts = { service, toLeader, leadership: new Leadership(service) };
+  const parts = {
+    service,
+    forwardOverHttp: lazyForwarder(service, options),
+    leadership: new Leadership(service),
+  };
   const keyspace = new Keyspace(service);
   const serve = (socket: Socket): void => {
     accepted += 1;
@@ -152,28 +153,13 @@ function securePort(
   });
 }
 
-/**
- * Returns a getter for the HTTP client that forwards writes to the leader. The client is created on first use. It knows
- * the URLs of all members, so that it can find the next leader after a failure.
- */
-function forwardingClient(
-  service: NodeService,
-  { writeMs: timeoutMs, token }: RedisOptions,
-): () => RaftallyClient {
-  let client: RaftallyClient | undefined;
-  const make = (): RaftallyClient => {
-    const { configuration, apiUrl } = service.cluster.view;
-    const urls = configuration.members.map(({ api }) => api);
-    return new RaftallyClient({
-      urls: urls.length === 0 ? [apiUrl] : urls,
-      exactlyOnce: "sessions",
-      timeoutMs,
-      backoffMsMin: 20,
-      ...(token === undefined ? {} : { token }),
-    });
-  };
-  return () => {
-    client ??= make();
-    return client;
+/** Loads the HTTP client on first use, because only a cluster with an older member needs it. */
+function lazyForwarder(service: NodeService, { writeMs: timeoutMs, token }: RedisOptions): ForwardOverHttp {
+  let forwarder: Promise<{ readonly write: ForwardOverHttp }> | undefined;
+  return async (command) => {
+    forwarder ??= import("./to-leader.ts").then(
+      ({ RedisForwarder }) => new RedisForwarder(service, { timeoutMs, token }),
+    );
+    return await (await forwarder).write(command);
   };
 }

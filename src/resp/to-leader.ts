@@ -1,10 +1,11 @@
 /**
- * Forwards the writes of a follower's Redis clients to the leader. Concurrent writes are sent as one `list` operation.
- * The follower has its own client session, which lets the leader deduplicate retries. A request whose response was lost
- * can thus be resent and still counts only once.
+ * Forwards the writes of a follower's Redis clients to the leader's HTTP API, while the cluster version is below 4.
+ * Concurrent writes are sent as one `list` operation. The follower has its own client session, which lets the leader
+ * deduplicate retries. A request whose response was lost can thus be resent and still counts only once.
  */
 
-import { distrust, OutcomeUnknown, type RaftallyClient, Refused, Unavailable } from "../client/index.ts";
+import { assert, defined } from "../base/index.ts";
+import { distrust, OutcomeUnknown, RaftallyClient, RaftallyError, Refused } from "../client/index.ts";
 import {
   type Command,
   decodeOutcome,
@@ -17,45 +18,75 @@ import {
   type Outcome,
   packOperation,
 } from "../counter/index.ts";
-import { CommandError } from "./plan.ts";
+import type { NodeService } from "../service/index.ts";
+
+/** The longest operation in base64 that fits the 1 MiB request body of the leader's API, in characters. */
+const OPERATION_CHARACTERS_MAX = 1_048_576 - '{"operation":""}'.length;
+
+/** A write that failed before it reached the state machine, or whose outcome is unknown. */
+interface Failure {
+  readonly kind: "failed";
+  readonly code: string;
+  readonly detail: string;
+}
+
+const TOO_LARGE: Failure = {
+  kind: "failed",
+  code: "BODY_TOO_LARGE",
+  detail:
+    "Until all nodes are upgraded, only the leader takes a transaction this large. Nothing was changed.",
+};
 
 interface PendingWrite {
   readonly operations: readonly ListedOperation[];
-  readonly resolve: (outcomes: readonly Outcome[], time: number) => void;
+  /** Receives the result of a list that holds only `operations`. */
+  readonly resolve: (result: Outcome | Failure) => void;
   readonly reject: (error: unknown) => void;
 }
 
-export class ToLeader {
+export interface RedisForwarderOptions {
+  readonly timeoutMs: number;
+  /** Returns the token with which this node forwards writes; undefined in a cluster without a secret. */
+  readonly token: (() => string) | undefined;
+}
+
+export class RedisForwarder {
   readonly #self: string;
-  readonly #client: () => RaftallyClient;
+  readonly #client: RaftallyClient;
   #waiting: PendingWrite[] = [];
 
-  /**
-   * @param self - the ID of this node.
-   * @param client - returns a client that uses sessions and knows all members.
-   */
-  constructor(self: string, client: () => RaftallyClient) {
-    this.#self = self;
-    this.#client = client;
+  constructor(
+    { id, cluster }: Pick<NodeService, "id" | "cluster">,
+    { timeoutMs, token }: RedisForwarderOptions,
+  ) {
+    // The client gets the URLs of all members, so that it can find the next leader after a failure.
+    const { configuration, apiUrl } = cluster.view;
+    const urls = configuration.members.map(({ api }) => api);
+    this.#self = id;
+    this.#client = new RaftallyClient({
+      urls: urls.length === 0 ? [apiUrl] : urls,
+      exactlyOnce: "sessions",
+      timeoutMs,
+      backoffMsMin: 20,
+      ...(token === undefined ? {} : { token }),
+    });
   }
 
-  /** @throws {CommandError} */
-  async write({ operation, idempotency }: Command): Promise<Outcome> {
-    if (operation.kind === "openSession" || operation.kind === "setting")
-      throw new CommandError("ERR not here");
+  /** Concurrent calls may take effect in any order. */
+  async write({ operation, idempotency }: Command): Promise<Outcome | Failure> {
+    assert(
+      operation.kind !== "openSession" && operation.kind !== "setting",
+      "forwarding: Redis commands change only counters",
+    );
     if (idempotency !== undefined || (operation.kind === "list" && operation.watched !== undefined))
       return await this.#send(operation, idempotency?.kind === "key" ? idempotency.key : undefined);
     const operations = operation.kind === "list" ? operation.operations : [operation];
-    return new Promise((resolve, reject) => {
+    const result = await new Promise<Outcome | Failure>((resolve, reject) => {
       if (this.#waiting.length === 0) setImmediate(() => this.#flush());
-      const done = (outcomes: readonly Outcome[], time: number): void => {
-        const [first] = outcomes;
-        if (operation.kind === "list")
-          resolve({ kind: "done", results: [], parts: outcomes, time, replayed: false });
-        else if (first !== undefined) resolve(first);
-      };
-      this.#waiting.push({ operations, resolve: done, reject });
+      this.#waiting.push({ operations, resolve, reject });
     });
+    if (operation.kind === "list" || result.kind !== "done") return result;
+    return defined(result.parts?.[0], "forwarding: each operation has an outcome");
   }
 
   #flush(): void {
@@ -79,11 +110,19 @@ export class ToLeader {
   async #sendGroup(group: readonly PendingWrite[]): Promise<void> {
     try {
       const operations = group.flatMap((one) => one.operations);
-      const outcome = await this.#send({ kind: "list", operations }, undefined);
-      if (outcome.kind === "refused") throw new CommandError(`${outcome.code} ${outcome.detail}`);
+      const result = await this.#send({ kind: "list", operations }, undefined);
+      if (result === TOO_LARGE && group.length > 1) {
+        const half = group.length >> 1;
+        await Promise.all([this.#sendGroup(group.slice(0, half)), this.#sendGroup(group.slice(half))]);
+        return;
+      }
       let at = 0;
       for (const { operations: own, resolve } of group) {
-        resolve((outcome.parts ?? []).slice(at, at + own.length), outcome.time ?? 0);
+        resolve(
+          result.kind === "done"
+            ? { ...result, parts: (result.parts ?? []).slice(at, at + own.length) }
+            : result,
+        );
         at += own.length;
       }
     } catch (error) {
@@ -91,35 +130,35 @@ export class ToLeader {
     }
   }
 
-  async #send(operation: Operation, idempotencyKey: string | undefined): Promise<Outcome> {
-    const bytes = packOperation(operation);
-    const client = this.#client();
+  async #send(operation: Operation, idempotencyKey: string | undefined): Promise<Outcome | Failure> {
+    const encoded = Buffer.from(packOperation(operation)).toString("base64");
+    if (encoded.length > OPERATION_CHARACTERS_MAX) return TOO_LARGE;
     try {
-      const text = await client.passOn(
-        Buffer.from(bytes).toString("base64"),
-        this.#self,
-        idempotencyKey === undefined ? {} : { idempotencyKey },
-      );
+      const options = idempotencyKey === undefined ? {} : { idempotencyKey };
+      const text = await this.#client.passOn(encoded, this.#self, options);
       return decodeOutcome(Buffer.from(text, "base64"), operation);
     } catch (error) {
-      if (error instanceof Refused && error.code === "REVISION_MISMATCH")
-        return { kind: "refused", code: error.code, detail: error.message, position: 0, replayed: false };
-      throw translateError(error);
+      return translateError(error);
     }
   }
 }
 
-function translateError(error: unknown): unknown {
-  if (error instanceof OutcomeUnknown)
-    return new CommandError("UNKNOWNOUTCOME It may or may not have been carried out.");
-  if (error instanceof Refused && error.code === "ROUTE_NOT_FOUND")
-    return new CommandError("UPGRADEPENDING The leader runs an older version. Nothing was changed.");
-  if (error instanceof Refused) return new CommandError(`${error.code.replaceAll("_", "")} ${error.message}`);
-  const problem = error instanceof Unavailable ? distrust(error.cause) : undefined;
-  if (problem !== undefined) {
-    const why = `this node does not trust the leader: ${problem.reason}. To do: ${problem.todo}`;
-    return new CommandError(`CLUSTERDOWN Nothing was changed, because ${why}`);
-  }
-  if (error instanceof Unavailable) return new CommandError("CLUSTERDOWN No leader, nothing was changed");
-  return error;
+/** Converts an error of the HTTP client to the result that the leader's own Redis port would have received. */
+function translateError(error: unknown): Outcome | Failure {
+  if (!(error instanceof RaftallyError)) throw error;
+  const { code, message: detail } = error;
+  if (error instanceof OutcomeUnknown) return { kind: "failed", code: "OUTCOME_UNKNOWN", detail };
+  if (code === "REVISION_MISMATCH" || code === "IDEMPOTENCY_KEY_REUSED" || code === "IDEMPOTENCY_CAPACITY")
+    return { kind: "refused", code, detail, position: 0, replayed: false };
+  if (code === "ROUTE_NOT_FOUND")
+    return {
+      kind: "failed",
+      code: "UPGRADE_PENDING",
+      detail: "The leader runs an older version. Nothing was changed.",
+    };
+  if (error instanceof Refused) return { kind: "failed", code, detail };
+  const problem = distrust(error.cause);
+  if (problem === undefined) return { kind: "failed", code: "NO_LEADER", detail };
+  const why = `this node does not trust the leader: ${problem.reason}. To do: ${problem.todo}`;
+  return { kind: "failed", code: "CLUSTERDOWN", detail: `Nothing was changed, because ${why}` };
 }

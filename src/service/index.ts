@@ -82,5 +82,5 @@ export type {
   WritesResult,
 } from "./types.ts";
 export { FORWARDED_METHODS } from "./types.ts";
-export { withUpgradeGate } from "./upgrade-gate.ts";
+export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
 export { createWriters } from "./writers.ts";

@@ -5,6 +5,8 @@ import { type Command, requiredVersion } from "../counter/index.ts";
 import type { ClusterView, ClusterWatch } from "./cluster-view.ts";
 import type { NodeService, WriteResult } from "./types.ts";
 
+type NotApplied = Exclude<WriteResult, { readonly kind: "applied" }>;
+
 const RETRY_MS = 250;
 /** How long a command waits for a leader, in ms. The value equals the default `holdMs` in src/node/decide/events.ts. */
 const ELECTION_MS = 3_000;
@@ -15,24 +17,15 @@ const UPGRADE_MS = 1_000;
  * Wraps `write` so that a command is refused until the cluster has the version that the command needs. An older node
  * could not decode the command's log entry, and would stop. The version is checked before commands are batched, so a
  * refusal never affects other commands.
- * @param electionMs - how long a command waits for a leader; 0 for callers that do their own waiting.
  */
-export function withUpgradeGate(
-  cluster: ClusterWatch,
-  write: NodeService["write"],
-  electionMs: number = ELECTION_MS,
-): NodeService["write"] {
+export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write"]): NodeService["write"] {
   /** The highest cluster version that this node has seen committed. A cluster's version is never lowered. */
   let version: number = FIRST_VERSION;
   const checkAndWrite = async (command: Command, required: number): Promise<WriteResult> => {
-    let { view } = cluster;
-    if (isLeaderless(view)) view = await cluster.until((next) => !isLeaderless(next), electionMs);
-    if (isUpgrading(view, required))
-      view = await cluster.until((next) => !isUpgrading(next, required), UPGRADE_MS);
-    version = Math.max(version, view.clusterVersion);
-    if (required <= version) return write(command);
-    // Only the leader refuses, because a follower may not have the latest configuration.
-    return view.isLeader ? upgradePending(view) : redirectOrRefuse(view);
+    const refusal = await checkClusterVersion(cluster, required, ELECTION_MS);
+    if (refusal !== undefined) return refusal;
+    version = Math.max(version, required);
+    return write(command);
   };
   // The returned function is deliberately not `async`, because an extra promise for each increment measurably slows
   // writes.
@@ -42,13 +35,31 @@ export function withUpgradeGate(
   };
 }
 
-function redirectOrRefuse({ leader }: ClusterView): WriteResult {
+/**
+ * Returns undefined if the cluster has the `required` version, and otherwise a redirect or refusal.
+ * @param electionMs - how long to wait for a leader; 0 for callers that do their own waiting.
+ */
+export async function checkClusterVersion(
+  cluster: ClusterWatch,
+  required: number,
+  electionMs: number,
+): Promise<NotApplied | undefined> {
+  let { view } = cluster;
+  if (isLeaderless(view)) view = await cluster.until((next) => !isLeaderless(next), electionMs);
+  if (isUpgrading(view, required))
+    view = await cluster.until((next) => !isUpgrading(next, required), UPGRADE_MS);
+  if (required <= view.clusterVersion) return undefined;
+  // Only the leader refuses, because a follower may not have the latest configuration.
+  return view.isLeader ? upgradePending(view) : redirectOrRefuse(view);
+}
+
+function redirectOrRefuse({ leader }: ClusterView): NotApplied {
   if (leader !== undefined) return { kind: "redirect", leader: leader.id, url: leader.url };
   const detail = "no leader is known; an election may be under way";
   return { kind: "failed", code: "NO_LEADER", detail, retryAfterMs: RETRY_MS };
 }
 
-function upgradePending({ upgradeAwaits = [] }: ClusterView): WriteResult {
+function upgradePending({ upgradeAwaits = [] }: ClusterView): NotApplied {
   const missing = upgradeAwaits.length === 0 ? "the leader" : upgradeAwaits.join(", ");
   const detail = `this can be used once every member runs this version; the cluster waits for ${missing}`;
   return { kind: "failed", code: "UPGRADE_PENDING", detail, retryAfterMs: RETRY_MS };

@@ -22,8 +22,10 @@ const NO_LEADER: NodeRefusal = {
 /** Refuses writes as it is told, and takes its time. */
 class MoodyService extends MemoryService {
   refusal: NodeRefusal | undefined;
+  /** If set, only the first write is refused. */
+  refusesOnce = false;
   attempts = 0;
-  /** Writes under way, at most. */
+  /** The largest number of commands that were in flight at once. */
   together = 0;
   #underWay = 0;
 
@@ -31,10 +33,13 @@ class MoodyService extends MemoryService {
     ...args: Parameters<MemoryService["writeNow"]>
   ): ReturnType<MemoryService["writeNow"]> {
     this.attempts++;
-    this.together = Math.max(this.together, ++this.#underWay);
-    const result = this.refusal ?? (await super.writeNow(...args));
+    this.#underWay += args[0].length;
+    this.together = Math.max(this.together, this.#underWay);
+    const { refusal } = this;
+    if (this.refusesOnce) this.refusal = undefined;
+    const result = refusal ?? (await super.writeNow(...args));
     await new Promise((resolve) => setImmediate(resolve));
-    this.#underWay--;
+    this.#underWay -= args[0].length;
     return result;
   }
 }
@@ -98,6 +103,22 @@ it.concurrent("waits for room in a node that is full", async () => {
   await until(() => service.attempts > 2, "it tried again");
   service.refusal = undefined;
   expect([await client.reply(), await client.reply()]).toEqual([":1\r\n", ":2\r\n"]);
+});
+
+describe.concurrent.each(["NO_LEADER", "OVERLOADED"] as const)("a retry after %s", (code) => {
+  it.each<[string, (by: string) => readonly string[]]>([
+    ["increments", (by) => ["INCRBY", "a", by]],
+    ["commands with idempotency keys", (by) => ["INCREX", "a", "BYINT", by, "IDMP", "shop", by]],
+  ])("keeps the order of pipelined %s", async (_, command) => {
+    const { service, client } = await start();
+    service.refusal = { ...NO_LEADER, code };
+    service.refusesOnce = true;
+    const amounts = Array.from({ length: 600 }, (__, at) => at + 1);
+    client.send(...amounts.map((by) => command(String(by))));
+    const values: number[] = [];
+    for (const __ of amounts) values.push(Number(/:(\d+)/.exec(await client.reply())?.[1]));
+    expect(values).toEqual(amounts.map((by) => (by * (by + 1)) / 2));
+  });
 });
 
 it.concurrent("lets commands with identities wait together, and answers them in order", async () => {

@@ -12,7 +12,6 @@ import { Keyspace } from "../../src/resp/keyspace.ts";
 import { Leadership } from "../../src/resp/leadership.ts";
 import { Runner } from "../../src/resp/runner.ts";
 import { Session } from "../../src/resp/session.ts";
-import { ToLeader } from "../../src/resp/to-leader.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { until } from "../support/until.ts";
 import { exchange, serveRestricted, setSetting } from "./restricted.ts";
@@ -24,11 +23,9 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   const stream = new Duplex({ read: () => undefined, write: () => undefined });
   const socket = Object.assign(stream, { setTimeout: () => undefined });
   onTestFinished(() => void socket.destroy());
-  const toLeader = new ToLeader(service.id, () => {
-    throw new Error("it leads");
-  });
+  const forwardOverHttp = () => Promise.reject(new Error("the leader forwards nothing"));
   const identity = new Identity(new Authenticator(service, []));
-  const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
+  const runner = new Runner({ service, forwardOverHttp, leadership: new Leadership(service) }, identity);
   const session = new Session({
     id: 1,
     findCommand,

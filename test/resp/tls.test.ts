@@ -7,10 +7,9 @@ import { Redis } from "ioredis";
 import { expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { serveApi } from "../../src/api/index.ts";
-import { RaftallyClient } from "../../src/client/index.ts";
 import type { RedisServer } from "../../src/resp/index.ts";
-import { ToLeader } from "../../src/resp/to-leader.ts";
 import { makeBench } from "../api/kit.ts";
+import { MemoryService } from "../api/memory-service.ts";
 import { Authority } from "../support/certificates.ts";
 import { serveMemory } from "./service.ts";
 
@@ -68,10 +67,13 @@ it("says that a follower does not trust the certificate of its leader", async ()
   const tls = { certificate: { ...AUTHORITY.issue(), expiresMs: 0 }, only: false };
   const leader = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0, tls });
   onTestFinished(() => leader.close(0));
-  const client = new RaftallyClient({ urls: [`https://localhost:${leader.port}`] });
-  const toLeader = new ToLeader("n1", () => client);
-  const operation = { kind: "add", key: "a", by: 1n } as const;
-  await expect(toLeader.write({ operation })).rejects.toThrow(
-    /^CLUSTERDOWN Nothing was changed, .* not trusted here\. To do: name the file/,
+  const service = new MemoryService();
+  const url = `https://localhost:${leader.port}`;
+  service.about = { apiUrl: url, configuration: { ...service.status().configuration, members: [] } };
+  service.writeNow = async () => ({ kind: "redirect", leader: service.id, url });
+  const follower = await serveMemory({ service });
+  onTestFinished(() => follower.close(0));
+  expect(await plainClient(follower).ask("INCR", "a")).toMatch(
+    /^-CLUSTERDOWN Nothing was changed, .* not trusted here\. To do: name the file/,
   );
 });

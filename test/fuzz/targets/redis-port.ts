@@ -13,7 +13,6 @@ import { Leadership } from "../../../src/resp/leadership.ts";
 import { ProtocolError, RequestParser } from "../../../src/resp/parser.ts";
 import { Runner } from "../../../src/resp/runner.ts";
 import { Session } from "../../../src/resp/session.ts";
-import { ToLeader } from "../../../src/resp/to-leader.ts";
 import { MemoryService } from "../../api/memory-service.ts";
 import { Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
@@ -84,11 +83,9 @@ function requestsIn(pieces: readonly Buffer[]): Understood {
 /** Everything that a connection replies before it ends. */
 function answered(bytes: Buffer): Promise<string> {
   const service = new MemoryService();
-  const toLeader = new ToLeader(service.id, () => {
-    throw new Error("it leads");
-  });
+  const forwardOverHttp = () => Promise.reject(new Error("the leader forwards nothing"));
   const identity = new Identity(new Authenticator(service, []));
-  const runner = new Runner({ service, toLeader, leadership: new Leadership(service) }, identity);
+  const runner = new Runner({ service, forwardOverHttp, leadership: new Leadership(service) }, identity);
   const session = new Session({
     id: 1,
     findCommand,
