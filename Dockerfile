@@ -5,7 +5,7 @@ WORKDIR /app
 COPY package.json package-lock.json ./
 RUN npm ci --omit=dev
 
-# The program is packed with tools that the image itself does without.
+# Bundles the program. The build tools stay out of the final image.
 FROM node:24-slim AS packed
 WORKDIR /app
 COPY package.json package-lock.json ./
@@ -23,24 +23,25 @@ COPY bin ./bin
 COPY docs ./docs
 COPY --from=packed /app/dist ./dist
 
-# Named volumes take over the owner of the directory that they are mounted on.
+# A new named volume inherits the owner of its mount point.
 RUN mkdir /data node_modules/.cache && chown node:node /data node_modules/.cache
 VOLUME /data
 USER node
-# Nothing answers yet, but what this compiles is kept for every health check: they take half the CPU time.
+# Fills the compile cache for the health check. The command itself fails, because no node is running.
 RUN node bin/raftally.js health --live || true
 
-# A container is reached from outside or not at all: which ports are published is said by whoever runs it.
+# HTTP, peer and Redis ports. They listen on all interfaces, so that other containers and published ports reach them.
 ENV RAFTALLY_DATA=/data
 ENV RAFTALLY_LISTEN=0.0.0.0:4000
 ENV RAFTALLY_LISTEN_PEER=0.0.0.0:4100
-EXPOSE 4000 4100
+ENV RAFTALLY_LISTEN_REDIS=0.0.0.0:4300
+EXPOSE 4000 4100 4300
 
 # SIGTERM hands leadership over and finishes what is in flight.
 STOPSIGNAL SIGTERM
-# Whether the process lives, not whether it has a majority: a partition is no reason to restart a node.
+# Checks that the process responds, not that it has a majority. Restarting a node would not repair a partition.
 HEALTHCHECK --interval=5s --timeout=4s --start-period=15s --retries=3 \
   CMD ["node", "bin/raftally.js", "health", "--live", "--timeout", "3s"]
-# Less memory for young objects than V8 takes by itself: src/base/node-flags.ts.
+# The flag limits V8's young generation. See src/base/node-flags.ts.
 ENTRYPOINT ["node", "--max-semi-space-size=32", "bin/raftally.js"]
 CMD ["serve"]

@@ -1,17 +1,21 @@
-# Three nodes on one machine, reached from it at http://127.0.0.1:4000, 4001 and 4002.
+# Three nodes on one machine. The host reaches them on 127.0.0.1: HTTP on ports 4000 to 4002, Redis on 4300 to 4302.
 #
 #     docker compose up --detach --build
-#     curl -L -X POST http://127.0.0.1:4000/v1/counters/visits/increment
+#     curl -X POST http://127.0.0.1:4000/v1/counters/visits/increment
+#     redis-cli -p 4300 INCR visits
 #
-# The nodes talk to each other within the network of this file only. Clients inside that network cannot
-# follow the advertised URLs, which are those of the host.
+# Every node accepts every request. The service "app" below shows how another container connects.
 
 x-node: &node
   build: .
   image: raftally
   restart: unless-stopped
-  # More than RAFTALLY_STOP_TIMEOUT (8s): a node that stops gracefully must not be killed meanwhile.
+  # Longer than RAFTALLY_STOP_TIMEOUT (8s), so that a graceful shutdown can finish.
   stop_grace_period: 15s
+  # One name for all nodes, for clients that accept only one address.
+  networks:
+    default:
+      aliases: [raftally]
 
 x-environment: &environment
   RAFTALLY_CLUSTER_ID: compose
@@ -19,11 +23,13 @@ x-environment: &environment
   RAFTALLY_MEMBERS: "n1=n1:4100@http://127.0.0.1:4000,\
     n2=n2:4100@http://127.0.0.1:4001,\
     n3=n3:4100@http://127.0.0.1:4002"
-  # CHANGE THIS: set RAFTALLY_SECRET in the environment or in a file called .env beside this one. Whoever
-  # knows the secret and reaches a peer port can write anything.
+  # CHANGE THIS: set RAFTALLY_SECRET in the environment or in a file called .env beside this one. Anyone
+  # who knows the secret has full access to the cluster.
   RAFTALLY_SECRET: ${RAFTALLY_SECRET:-change-this-secret-before-use}
-  # true: GET /hit/KEY.svg counts visitors. RAFTALLY_RATE_LIMIT would be of no use here: through published ports all
-  # clients may come from one address.
+  # Followers forward writes to the leader. A redirect would name a URL of the host, which containers cannot reach.
+  RAFTALLY_WRITES: forward
+  # If true, GET /hit/KEY.svg counts visitors. RAFTALLY_RATE_LIMIT cannot tell visitors apart here, because all
+  # connections to a published port may come from one address.
   RAFTALLY_BADGES: ${RAFTALLY_BADGES:-false}
 
 services:
@@ -32,7 +38,7 @@ services:
     environment:
       <<: *environment
       RAFTALLY_ID: n1
-    ports: ["127.0.0.1:4000:4000"]
+    ports: ["127.0.0.1:4000:4000", "127.0.0.1:4300:4300"]
     volumes: ["n1:/data"]
 
   n2:
@@ -40,7 +46,7 @@ services:
     environment:
       <<: *environment
       RAFTALLY_ID: n2
-    ports: ["127.0.0.1:4001:4000"]
+    ports: ["127.0.0.1:4001:4000", "127.0.0.1:4301:4300"]
     volumes: ["n2:/data"]
 
   n3:
@@ -48,28 +54,46 @@ services:
     environment:
       <<: *environment
       RAFTALLY_ID: n3
-    ports: ["127.0.0.1:4002:4000"]
+    ports: ["127.0.0.1:4002:4000", "127.0.0.1:4302:4300"]
     volumes: ["n3:/data"]
 
-  # A fourth node, while the others run: it finds them, copies everything, and gets a vote.
+  # An example application, which increments a counter and exits. Replace the image and the command with your own.
+  #
+  #     docker compose run --rm app
+  #     docker compose run --rm --env RAFTALLY_TOKEN app    (if a token is required)
+  app:
+    image: raftally
+    command: ["incr", "visits"]
+    profiles: ["app"]
+    depends_on:
+      n1: { condition: service_healthy }
+      n2: { condition: service_healthy }
+      n3: { condition: service_healthy }
+    environment:
+      # For the command line, and for the `urls` of the TypeScript client. Other HTTP clients use http://raftally:4000.
+      RAFTALLY_URL: http://n1:4000,http://n2:4000,http://n3:4000
+      # For Redis clients. Once access is required, the API token is the password.
+      REDIS_URL: redis://raftally:4300
+
+  # A fourth node. It joins the running cluster, catches up, and becomes a voter.
   #
   #     docker compose --profile fourth up --detach n4
   #     npx raftally member list
   #
-  # To put it in the place of a node whose volume is lost: npx raftally member replace n2 n4. A node that was removed
-  # never comes back under its id or with its volume; for the next one copy these lines and call it n5.
+  # To replace a node whose volume is lost: npx raftally member replace n2 n4. The ID and the volume of a removed node
+  # cannot be reused. To add another node, copy this service and call it n5.
   n4:
     <<: *node
     profiles: ["fourth"]
     environment:
       <<: *environment
       RAFTALLY_ID: n4
-      # RAFTALLY_MEMBERS does not name it, so it joins instead of waiting for the others to make a cluster.
+      # RAFTALLY_MEMBERS does not name it, so it joins the cluster instead of bootstrapping it.
       RAFTALLY_JOIN: n1:4100,n2:4100,n3:4100
       RAFTALLY_JOIN_AS: voter
       RAFTALLY_ADVERTISE: http://127.0.0.1:4003
       RAFTALLY_ADVERTISE_PEER: n4:4100
-    ports: ["127.0.0.1:4003:4000"]
+    ports: ["127.0.0.1:4003:4000", "127.0.0.1:4303:4300"]
     volumes: ["n4:/data"]
 
 volumes:

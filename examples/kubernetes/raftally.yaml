@@ -15,7 +15,7 @@ spec:
     - { name: peer, port: 4100, targetPort: peer }
     - { name: api, port: 4000, targetPort: api }
 ---
-# The address for clients: http://raftally:4000. Any ready node accepts any request.
+# The address for clients: http://raftally:4000 and redis://raftally:4300. Any ready node accepts any request.
 apiVersion: v1
 kind: Service
 metadata:
@@ -25,6 +25,7 @@ spec:
   selector: { app: raftally }
   ports:
     - { name: api, port: 4000, targetPort: api }
+    - { name: redis, port: 4300, targetPort: redis }
 ---
 # Machines may be drained one pod at a time, because two of three nodes must stay up.
 apiVersion: policy/v1
@@ -117,6 +118,7 @@ spec:
             - { name: RAFTALLY_ADVERTISE_PEER, value: "$(POD_NAME).raftally-peers:4100" }
             - { name: RAFTALLY_LISTEN, value: "0.0.0.0:4000" }
             - { name: RAFTALLY_LISTEN_PEER, value: "0.0.0.0:4100" }
+            - { name: RAFTALLY_LISTEN_REDIS, value: "0.0.0.0:4300" }
             # Only for the probes below: no number of clients can delay their answers.
             - { name: RAFTALLY_LISTEN_PROBES, value: "0.0.0.0:4200" }
             - { name: RAFTALLY_DATA, value: /data }
@@ -127,6 +129,7 @@ spec:
             - { name: api, containerPort: 4000 }
             - { name: peer, containerPort: 4100 }
             - { name: probes, containerPort: 4200 }
+            - { name: redis, containerPort: 4300 }
           # The node answers as soon as it runs, long before it has caught up.
           startupProbe:
             httpGet: { path: /livez, port: probes }

@@ -120,6 +120,7 @@ describe("the image", () => {
       ...Object.fromEntries(textsOf(final, "ENV").map((text) => text.split("="))),
       ...{ RAFTALLY_DATA: join(image, "data"), RAFTALLY_LISTEN: `127.0.0.1:${port}` },
       ...{ RAFTALLY_LISTEN_PEER: `127.0.0.1:${port + 100}`, RAFTALLY_ID: "n1", RAFTALLY_CLUSTER_ID: "image" },
+      RAFTALLY_LISTEN_REDIS: "off",
       RAFTALLY_FOUNDING_WAIT: "0s",
     };
     const [program = "", ...rest] = [

@@ -4,7 +4,6 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { parse } from "yaml";
 import { NODE_FLAGS } from "../../src/base/index.ts";
 import type { Command, ParsedBy } from "../../src/cli/command.ts";
 import { healthCommand } from "../../src/cli/commands/diagnostics.ts";
@@ -14,6 +13,7 @@ import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
 import { parseAs } from "./arguments.ts";
+import { readCompose, type Service } from "./compose.ts";
 import { onlyText, parseDockerfile, textsOf, words } from "./dockerfile.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -34,22 +34,9 @@ const manifest = JSON.parse(read("package.json")) as {
   readonly scripts: Readonly<Record<string, string>>;
 };
 
-interface Service {
-  readonly build: string;
-  readonly restart: string;
-  readonly stop_grace_period: string;
-  readonly environment: Readonly<Record<string, string>>;
-  readonly ports: readonly string[];
-  readonly volumes: readonly string[];
-  /** Started only when asked for. */
-  readonly profiles?: readonly string[];
-}
-
-const compose = parse(read("docker-compose.yml"), { merge: true }) as {
-  readonly services: Readonly<Record<string, Service>>;
-  readonly volumes: Readonly<Record<string, unknown>>;
-};
-const all = Object.entries(compose.services);
+const compose = readCompose();
+const { app, ...nodes } = compose.services;
+const all = Object.entries(nodes);
 /** Those that `docker compose up` starts. */
 const services = all.filter(([, { profiles }]) => profiles === undefined);
 /** Those that can be added later. */
@@ -68,14 +55,8 @@ function understand<C extends Command>(
   return parseAs(command, rest, environment);
 }
 
-/** `${NAME:-default}` with nothing set. */
-function interpolate(text: string): string {
-  return text.replace(/\$\{[A-Z_]+:-([^}]*)\}/g, "$1");
-}
-
 function environmentOf(service: Service): Record<string, string> {
-  const own = Object.entries(service.environment).map(([name, value]) => [name, interpolate(value)] as const);
-  return { ...imageEnvironment, ...Object.fromEntries(own) };
+  return { ...imageEnvironment, ...service.environment };
 }
 
 function parsedOf(service: Service): ParsedBy<typeof SERVE_OPTIONS> {
@@ -136,10 +117,9 @@ describe("the Dockerfile", () => {
   });
 
   it("exposes the ports on which the node listens", () => {
-    const ports = ["RAFTALLY_LISTEN", "RAFTALLY_LISTEN_PEER"].map((name) =>
-      imageEnvironment[name]?.split(":").at(-1),
-    );
-    expect(onlyText(final, "EXPOSE").split(" ")).toEqual(ports);
+    const addresses = ["", "_PEER", "_REDIS"].map((suffix) => imageEnvironment[`RAFTALLY_LISTEN${suffix}`]);
+    const exposed = onlyText(final, "EXPOSE").split(" ");
+    expect(addresses).toEqual(exposed.map((port) => `0.0.0.0:${port}`));
   });
 
   it("asks the program itself for its health, where it listens, and gives it the time to answer", () => {
@@ -180,12 +160,32 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  it("publishes each node where its advertised URL says, on 4000 to 4002, and no peer port", () => {
+  it("publishes the advertised HTTP port and the Redis port on the host's loopback, and no peer port", () => {
     for (const [at, [name, service]] of services.entries()) {
       const { members, listen } = configOf(service);
-      expect(service.ports).toEqual([`127.0.0.1:${4000 + at}:${listen.port}`]);
+      expect(service.ports).toEqual([`127.0.0.1:${4000 + at}:${listen.port}`, `127.0.0.1:${4300 + at}:4300`]);
       expect(members.find(({ id }) => id === name)?.api).toBe(`http://127.0.0.1:${4000 + at}`);
     }
+  });
+
+  it("makes every node forward writes and accept Redis clients from other containers", () => {
+    for (const [, service] of all) {
+      const { writes, listenRedis } = parsedOf(service).values;
+      expect({ writes, listenRedis }).toEqual({
+        writes: "forward",
+        listenRedis: { host: "0.0.0.0", port: 4300 },
+      });
+    }
+  });
+
+  it("has an example application that connects by service name", () => {
+    const { command = [], environment = {} } = app ?? {};
+    const request = parseCommandLine(command, environment);
+    const urls = services.map(([name, service]) => `http://${name}:${configOf(service).listen.port}`);
+    expect(request.kind === "run" && request.parsed.values["url"]).toEqual(urls);
+    const redis = new URL(environment["REDIS_URL"] ?? "");
+    expect(redis.port).toBe("4300");
+    for (const [, service] of all) expect(service.networks?.default.aliases).toContain(redis.hostname);
   });
 
   it("gives each node a named volume of its own where it keeps its data", () => {
@@ -203,7 +203,10 @@ describe("docker-compose.yml", () => {
       expect(id).toBe(name);
       const api = `http://127.0.0.1:${4000 + services.length + at}`;
       expect(members).toEqual([{ id, peer: `${name}:${listenPeer.port}`, api }]);
-      expect(service.ports).toEqual([`127.0.0.1:${4000 + services.length + at}:${listen.port}`]);
+      expect(service.ports).toEqual([
+        `127.0.0.1:${4000 + services.length + at}:${listen.port}`,
+        `127.0.0.1:${4300 + services.length + at}:4300`,
+      ]);
       expect(await join?.seeds()).toEqual(first?.members.map(({ peer }) => peer));
       expect(secret).toBe(first?.secret);
       expect(strayVariables(environmentOf(service))).toEqual([]);
@@ -224,7 +227,7 @@ describe("docker-compose.yml", () => {
   it("starts nodes again, and lets them stop in their own time", () => {
     for (const [, service] of all) {
       expect(service.restart).toBe("unless-stopped");
-      const graceMs = Number(/^(\d+)s$/.exec(service.stop_grace_period)?.[1]) * 1_000;
+      const graceMs = Number(/^(\d+)s$/.exec(service.stop_grace_period ?? "")?.[1]) * 1_000;
       expect(graceMs).toBeGreaterThan(parsedOf(service).values.stopTimeout);
     }
   });

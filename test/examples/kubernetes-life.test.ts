@@ -63,6 +63,7 @@ function environmentOf(ordinal: number): Record<string, string> {
     RAFTALLY_LISTEN: new URL(url(ordinal)).host,
     RAFTALLY_LISTEN_PEER: peer(ordinal),
     RAFTALLY_LISTEN_PROBES: probes(ordinal),
+    RAFTALLY_LISTEN_REDIS: "off",
     RAFTALLY_DATA: join(volumes, String(ordinal)),
     RAFTALLY_SECRET: "only-for-this-test-and-its-pods",
   };

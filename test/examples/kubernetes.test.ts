@@ -158,13 +158,23 @@ describe("the nodes of examples/kubernetes", () => {
 
 describe("the objects of examples/kubernetes", () => {
   it("lead to the ports on which a node listens", () => {
-    const { listen, listenPeer, listenProbes } = parsedOf(podName(0)).values;
+    const { listen, listenPeer, listenProbes, listenRedis } = parsedOf(podName(0)).values;
     const named = Object.fromEntries(container.ports.map(({ name, containerPort }) => [name, containerPort]));
-    expect(named).toEqual({ api: listen.port, peer: listenPeer.port, probes: listenProbes?.port });
+    expect(named).toEqual({
+      api: listen.port,
+      peer: listenPeer.port,
+      probes: listenProbes?.port,
+      redis: 4300,
+    });
+    expect(listenRedis).toEqual({ host: "0.0.0.0", port: named["redis"] });
     expect([listen.host, listenPeer.host]).toEqual(["0.0.0.0", "0.0.0.0"]);
     for (const { port, targetPort } of [...peers.spec.ports, ...clients.spec.ports])
       expect(named[targetPort]).toBe(port);
-    expect(clients.spec.ports.map(({ targetPort }) => targetPort)).toEqual(["api"]);
+    expect(clients.spec.ports.map(({ targetPort }) => targetPort)).toEqual(["api", "redis"]);
+  });
+
+  it("make followers forward writes", () => {
+    expect(parsedOf(podName(0)).values.writes).toBe("forward");
   });
 
   it("mount a volume of its own where a node keeps its data, and the ConfigMap where its id is looked up", () => {

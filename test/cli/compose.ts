@@ -1,0 +1,33 @@
+/** Reads docker-compose.yml. Variables in it take their default values. */
+
+import { readFileSync } from "node:fs";
+import { parse } from "yaml";
+
+export interface Service {
+  readonly image: string;
+  readonly build?: string;
+  readonly command?: readonly string[];
+  readonly user?: string;
+  readonly restart?: string;
+  readonly stop_grace_period?: string;
+  readonly environment: Readonly<Record<string, string>>;
+  /** HOST_ADDRESS:HOST_PORT:CONTAINER_PORT */
+  readonly ports?: readonly string[];
+  /** NAME:MOUNT_POINT */
+  readonly volumes?: readonly string[];
+  readonly networks?: { readonly default: { readonly aliases: readonly string[] } };
+  /** `docker compose up` skips a service that has a profile. */
+  readonly profiles?: readonly string[];
+}
+
+export interface Compose {
+  readonly services: Readonly<Record<string, Service>>;
+  readonly volumes: Readonly<Record<string, unknown>>;
+}
+
+export function readCompose(): Compose {
+  const text = readFileSync(new URL("../../docker-compose.yml", import.meta.url), "utf8");
+  const interpolate = (_key: unknown, value: unknown): unknown =>
+    typeof value === "string" ? value.replace(/\$\{[A-Z_]+:-([^}]*)\}/g, "$1") : value;
+  return parse(text, interpolate, { merge: true }) as Compose;
+}
