@@ -8,6 +8,7 @@ export type { Call } from "./history-reader.ts";
 export { HistoryRecorder } from "./history-recorder.ts";
 export { Load } from "./load.ts";
 export { LocalCluster } from "./local-cluster.ts";
+export { NamespaceNetwork } from "./network/namespaces.ts";
 export type { Network, Place } from "./network/types.ts";
 export type { Launch } from "./node-process.ts";
 export type { Played } from "./play.ts";

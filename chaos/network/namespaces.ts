@@ -78,7 +78,7 @@ export class NamespaceNetwork implements TroubledNetwork {
   async place(id: string): Promise<Place> {
     const number = this.#numbers.size + 1;
     this.#numbers.set(id, number);
-    const namespace = this.#namespace(id);
+    const namespace = this.namespace(id);
     const outside = `${this.#bridge}v${number}`;
     await run("ip", ["netns", "add", namespace]);
     await run("ip", ["link", "add", outside, "type", "veth", "peer", "name", "eth0", "netns", namespace]);
@@ -99,7 +99,7 @@ export class NamespaceNetwork implements TroubledNetwork {
 
   launch(id: string): Launch {
     return {
-      under: ["ip", "netns", "exec", this.#namespace(id)],
+      under: ["ip", "netns", "exec", this.namespace(id)],
       // These are not loopback addresses, so the nodes need a secret.
       env: { RAFTALLY_SECRET: this.#secret },
     };
@@ -110,11 +110,12 @@ export class NamespaceNetwork implements TroubledNetwork {
   async close(): Promise<void> {
     const ids = [...this.#numbers.keys()];
     this.#numbers.clear();
-    for (const id of ids) await run("ip", ["netns", "delete", this.#namespace(id)]);
+    for (const id of ids) await run("ip", ["netns", "delete", this.namespace(id)]);
     await run("ip", ["link", "delete", this.#bridge]).catch(() => undefined);
   }
 
-  #namespace(id: string): string {
+  /** The name of the network namespace of a node. */
+  namespace(id: string): string {
     return `${this.#bridge}-${id}`;
   }
 
@@ -150,11 +151,11 @@ export class NamespaceNetwork implements TroubledNetwork {
   }
 
   async #filter(id: string, commands: string): Promise<void> {
-    await run("ip", ["netns", "exec", this.#namespace(id), "nft", commands]);
+    await run("ip", ["netns", "exec", this.namespace(id), "nft", commands]);
   }
 
   async #passed(from: string, to: string): Promise<Passed> {
-    const args = ["netns", "exec", this.#namespace(to), "nft", "--json", "list", "counters"];
+    const args = ["netns", "exec", this.namespace(to), "nft", "--json", "list", "counters"];
     const { stdout } = await run("ip", args);
     const listed = JSON.parse(stdout) as { readonly nftables: readonly { readonly counter?: Counter }[] };
     const counterOf = (name: string): Counter | undefined =>

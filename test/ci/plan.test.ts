@@ -3,10 +3,12 @@ import { expect, it } from "vitest";
 import { LONG, NOT_QUICK, QUICK, TEST_FILES } from "../support/projects.ts";
 import { ALWAYS_FILES, allCommands, balance, jobsOfPart, PARTS } from "./plan.ts";
 
-it("runs every test file and every command of a full run in the course of one rotation", () => {
+it("runs every job in the course of one rotation, except the commands reserved for a full run", () => {
   const jobs = Array.from({ length: PARTS }, (_, at) => jobsOfPart(at + 1)).flat();
   const unsharded = jobs.map((job) => job.replace(/ --shard .*/, ""));
-  expect(new Set(unsharded)).toEqual(new Set([...globSync(TEST_FILES), ...allCommands()]));
+  const rotating = allCommands().filter((command) => command !== "npm run containers");
+  expect(new Set(unsharded)).toEqual(new Set([...globSync(TEST_FILES), ...rotating]));
+  expect(allCommands()).toContain("npm run containers");
   expect(new Set(jobs.filter((job) => job.includes("--shard"))).size).toBe(PARTS);
 });
 

@@ -34,6 +34,9 @@ const ROTATING_COMMANDS = [
   "npm run chaos -- back-up",
 ];
 
+/** Only `.ci/run --all` runs these, and installs the packages that they need. */
+const FULL_RUN_COMMANDS = ["npm run containers"];
+
 /** The mutants take too long for one part, so each part runs a shard of them. */
 const MUTANTS = "npm run mutants -- --quick --trusted --seconds 120";
 
@@ -57,7 +60,7 @@ export function balance(
 
 /** The commands of a run of everything. */
 export function allCommands(): readonly string[] {
-  return [...ROTATING_COMMANDS, MUTANTS, ...ALWAYS_COMMANDS];
+  return [...ROTATING_COMMANDS, MUTANTS, ...ALWAYS_COMMANDS, ...FULL_RUN_COMMANDS];
 }
 
 /**

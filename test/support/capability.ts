@@ -32,6 +32,9 @@ interface CapabilityInfo {
 export type Capability =
   | "root"
   | "tmpfs"
+  | "namespaces"
+  | "buildah"
+  | "debootstrap"
   | "strace"
   | "compiler"
   | "busybox"
@@ -59,6 +62,17 @@ export const CHROMIUM: string = "/usr/bin/chromium";
 export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
   root: { lack: "root", package: undefined, probe: () => (isRoot() ? "present" : "refused") },
   tmpfs: { lack: "root and the right to mount a tmpfs", package: undefined, probe: probeTmpfs },
+  namespaces: {
+    lack: "root and the permission to create mount, PID and network namespaces",
+    package: undefined,
+    probe: () => probeCommand("unshare", ["--mount", "--pid", "--net", "--fork", "--mount-proc", "true"]),
+  },
+  buildah: { lack: "buildah", package: "buildah", probe: () => probeCommand("buildah", ["--version"]) },
+  debootstrap: {
+    lack: "debootstrap",
+    package: "debootstrap",
+    probe: () => probeCommand("debootstrap", ["--version"]),
+  },
   strace: {
     lack: "strace and the right to trace a child",
     package: "strace",
