@@ -3,7 +3,7 @@
 import { type CertificateProblem, certificateProblem } from "../base/index.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
 import { type Json, tryParse } from "./json.ts";
-import { lenient, object, pick } from "./readers.ts";
+import { lenient, lenientFields, object, pick, string } from "./readers.ts";
 import * as wire from "./wire.ts";
 
 export interface HttpRequest {
@@ -14,6 +14,17 @@ export interface HttpRequest {
   readonly body?: string;
   /** If set, the body of a 2xx response is returned as a stream. */
   readonly streamed?: true;
+}
+
+/** The server did not act on the request, and named another base URL. */
+export interface Redirect {
+  readonly kind: "redirect";
+  readonly to: string;
+  /**
+   * Set if the redirect comes from a minimal stand-in for a node, which does not identify the leader beyond its URL.
+   * There is then no member to verify the target against.
+   */
+  readonly isBare: boolean;
 }
 
 /** The result of one HTTP request. */
@@ -29,7 +40,7 @@ export type AttemptResult =
       /** The body of a streamed response. */
       readonly stream?: ReadableStream<Uint8Array>;
     }
-  | { readonly kind: "redirect"; readonly to: string }
+  | Redirect
   /** The node redirected the request without acting on it, and the client could not find the leader. */
   | { readonly kind: "leaderUnknown"; readonly reason: string }
   /** The request cannot have reached the node. */
@@ -51,6 +62,8 @@ interface AttemptOptions {
   readonly signal: AbortSignal | undefined;
   /** The `performance.now()` time of the first unanswered attempt at this node. Defaults to now. */
   readonly silentSinceMs?: number;
+  /** Asks a follower to forward the request to the leader instead of redirecting it. */
+  readonly forward?: boolean;
 }
 
 /** Sends `request` to the node at `base`. Never rejects: failures are reported in the result. */
@@ -67,7 +80,8 @@ export async function attempt(
   let isStreaming = false;
   try {
     if (options.signal?.aborted === true) return { kind: "notSent", reason: "aborted", cause: undefined };
-    const result = await send(base, request, options.fetch, controller.signal);
+    const sent = options.forward === true ? preferForwarding(base, request) : request;
+    const result = await send(base, sent, options.fetch, controller.signal);
     isStreaming = result.kind === "response" && result.stream !== undefined;
     return result;
   } catch (cause) {
@@ -86,6 +100,16 @@ export async function attempt(
     // A streamed response keeps the listener, so that the signal can still abort the stream.
     if (!isStreaming) options.signal?.removeEventListener("abort", stop);
   }
+}
+
+/**
+ * Adds `Prefer: forward`, except to a web page's cross-origin request. Nodes forward such a request anyway, and the CORS
+ * policy of older nodes does not allow the header.
+ */
+function preferForwarding(base: string, request: HttpRequest): HttpRequest {
+  const { location } = globalThis as { readonly location?: { readonly origin: string } };
+  if (location !== undefined && location.origin !== new URL(base).origin) return request;
+  return { ...request, headers: { ...request.headers, prefer: "forward" } };
 }
 
 async function send(
@@ -111,7 +135,7 @@ async function send(
   const location = headers.get("location");
   if (status === 307 && location !== null) {
     const to = redirectBase(location, base, request.path);
-    if (to !== undefined) return { kind: "redirect", to };
+    if (to !== undefined) return { kind: "redirect", to, isBare: isBareRedirect(tryParse(text)) };
   }
   return { kind: "response", status, headers, json: tryParse(text), base: respondingBase };
 }
@@ -125,18 +149,28 @@ async function findLeader(base: string, fetchFn: typeof fetch, signal: AbortSign
   try {
     const headers = { accept: "application/json" };
     const response = await fetchFn(`${base}/v1/cluster`, { headers, signal });
-    const to = response.ok ? findLeaderUrl(tryParse(await response.text())) : undefined;
-    return to === undefined ? { kind: "leaderUnknown", reason } : { kind: "redirect", to };
+    const redirect = response.ok ? decodeLeaderRedirect(tryParse(await response.text())) : undefined;
+    return redirect ?? { kind: "leaderUnknown", reason };
   } catch {
     return { kind: "leaderUnknown", reason };
   }
 }
 
-const readLeader = lenient(object({ leader: object(pick(wire.Leader, "url")) }));
+const readRedirect = lenient(object(lenientFields(pick(wire.Problem, "code", "leader"))));
 
-function findLeaderUrl(json: Json | undefined): string | undefined {
+function isBareRedirect(json: Json | undefined): boolean {
+  const problem = readRedirect(json, "problem");
+  return problem?.code === "NOT_LEADER" && problem.leader === undefined;
+}
+
+const readLeader = lenient(
+  object({ leader: object(pick(wire.Leader, "url")), incarnation: lenient(string) }),
+);
+
+function decodeLeaderRedirect(json: Json | undefined): Redirect | undefined {
   const status = readLeader(json, "status");
-  return status && normalizeBaseUrl(status.leader.url);
+  const to = status && normalizeBaseUrl(status.leader.url);
+  return to === undefined ? undefined : { kind: "redirect", to, isBare: status?.incarnation === undefined };
 }
 
 /** Returns the base URL of a redirect's target, or undefined if the redirect leads to a different path. */

@@ -1,8 +1,15 @@
 /** Carries out one call: picks nodes, follows redirects to the leader, retries, and stops at the deadline. */
 
 import { ERRORS, type ErrorCode } from "../base/index.ts";
-import { type AttemptResult, attempt, distrust, type HttpRequest, type HttpResponse } from "./attempt.ts";
-import { decodeMembers } from "./decode.ts";
+import {
+  type AttemptResult,
+  attempt,
+  distrust,
+  type HttpRequest,
+  type HttpResponse,
+  type Redirect,
+} from "./attempt.ts";
+import { Discovery, type DiscoveryOptions } from "./discovery.ts";
 import {
   type Attempt,
   type FailureCode,
@@ -16,15 +23,12 @@ import {
 import type { Json } from "./json.ts";
 import { Nodes } from "./nodes.ts";
 import { lenient, lenientFields, Malformed, object } from "./readers.ts";
+import { sleep } from "./sleep.ts";
 import * as wire from "./wire.ts";
 
-export interface CallerOptions {
+export interface CallerOptions extends DiscoveryOptions {
   readonly urls: readonly string[];
-  /** How often the member list is refreshed while calls are made, in ms. 0 turns discovery off. */
-  readonly discoverMs: number;
-  readonly fetch: typeof fetch;
   readonly timeoutMs: number;
-  readonly attemptTimeoutMs: number;
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
 }
@@ -75,7 +79,7 @@ const KEY_MS_MAX = 540_000;
 /** What the call should do after one attempt. */
 type Verdict<T> =
   | { readonly kind: "done"; readonly value: T; readonly base: string }
-  | { readonly kind: "redirect"; readonly to: string }
+  | Redirect
   /** The cluster refused. Nothing has changed. */
   | {
       readonly kind: "refused";
@@ -116,19 +120,16 @@ interface CallProgress {
 /** The result of trying every node once. */
 type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; readonly retryable: boolean };
 
-/** After a failure the member list is refreshed early, but at most once in this many ms. */
-const REDISCOVER_MS = 1_000;
-
 /** Runs the calls of one client. Each call starts at the node that responded last or was named as the leader. */
 export class Caller {
   readonly #options: CallerOptions;
   readonly #nodes: Nodes;
-  #discoveredMs = performance.now();
-  #hadFailure = false;
+  readonly #discovery: Discovery;
 
   constructor(options: CallerOptions) {
     this.#options = options;
-    this.#nodes = new Nodes(options.urls);
+    this.#nodes = new Nodes(options.urls, options.discoverMs > 0);
+    this.#discovery = new Discovery(this.#nodes, options);
   }
 
   /**
@@ -151,6 +152,7 @@ export class Caller {
       const attemptMs = call.attemptTimeoutMs ?? this.#options.attemptTimeoutMs;
       const ended = await this.#round(call, progress, attemptMs * 2 ** Math.min(round, 8));
       if ("done" in ended) return ended.done;
+      this.#discovery.probeMembers();
       const backoff = Math.min(backoffMsMin * 2 ** Math.min(round, 20), backoffMsMax);
       // Add jitter, so that clients that failed together do not retry together.
       const pause = Math.max(backoff * (0.5 + Math.random() / 2), ended.retryAfterMs);
@@ -164,90 +166,111 @@ export class Caller {
   /** Records that a stream from the node at `base` broke, so that the next call starts at another node. */
   streamFailed(base: string): void {
     this.#nodes.failed(base, true);
-    this.#hadFailure = true;
+    this.#discovery.noteFailure();
   }
 
   /** Tries each node once, starting with the likely leader, until one gives a definite response. */
   async #round<T>(call: Call<T>, progress: CallProgress, attemptMs: number): Promise<RoundResult<T>> {
     const queue = this.#nodes.candidates();
     const failed = new Set<string>();
+    const redirectedBy = new Set<string>();
     let redirects = 0;
     let retryAfterMs = 0;
     let retryable = false;
     for (let base = queue.shift(); base !== undefined; base = queue.shift()) {
       if (failed.has(base)) continue;
       const left = Math.ceil(progress.deadline - performance.now());
-      if (left <= 0 || isAborted(call.signal)) break;
-      const { attempts, unknownSinceMs } = progress;
-      const risky = call.effect.kind !== "none" && unknownSinceMs === undefined && attempts.length > 0;
-      if (risky && left < LAST_ATTEMPT_MS_MIN) break;
-      const sentMs = performance.now();
-      if (isKeyed(call) && sentMs - (unknownSinceMs ?? sentMs) > KEY_MS_MAX) {
-        throw unknown(
-          call,
-          `${summary(attempts, progress.last)}; sent again now, it might count twice`,
-          progress,
-        );
-      }
-      const timeoutMs = Math.min(left, attemptMs);
-      const silentSinceMs = progress.silentSinceMs.get(base) ?? sentMs;
-      const options = { fetch: this.#options.fetch, timeoutMs, signal: call.signal, silentSinceMs };
-      const result = await attempt(base, call.request, options);
-      if (result.kind === "lost") progress.silentSinceMs.set(base, silentSinceMs);
-      else progress.silentSinceMs.delete(base);
-      const verdict = classify(result, call.decode);
-      progress.attempts.push({ url: base, result: describe(verdict) });
-      if (progress.attempts.length > ATTEMPTS_KEPT) progress.attempts.shift();
+      if (!mayAttempt(call, progress, left)) break;
+      const forward = this.#discovery.prefersForwarding;
+      const verdict = await this.#attempt(base, call, progress, {
+        timeoutMs: Math.min(left, attemptMs),
+        forward,
+      });
       if (verdict.kind === "done") {
-        this.#nodes.responded(base);
-        this.#nodes.prefer(verdict.base);
-        this.#discover(verdict.base);
+        const server = this.#nodes.isUsable(verdict.base) ? verdict.base : base;
+        if (this.#nodes.isUsable(server)) this.#nodes.prefer(server);
+        this.#discovery.refreshIfDue(server);
         return { done: verdict.value };
       }
-      if (verdict.kind === "refused") {
-        this.#nodes.responded(base);
-        throw refusal(call, progress, verdict);
-      }
-      if (verdict.kind === "redirect") {
-        this.#hadFailure ||= !this.#nodes.knows(verdict.to);
-        this.#nodes.responded(base);
-        this.#nodes.prefer(verdict.to);
-        retryable = true;
-        if (++redirects <= REDIRECTS_MAX && !failed.has(verdict.to)) queue.unshift(verdict.to);
+      if (verdict.kind === "refused") throw refusal(call, progress, verdict);
+      if (verdict.kind === "retry") {
+        failed.add(base);
+        retryable ||= verdict.retryable;
+        retryAfterMs = Math.max(retryAfterMs, verdict.retryAfterMs);
         continue;
       }
-      failed.add(base);
-      this.#nodes.failed(base, verdict.code === "UNREACHABLE");
-      this.#hadFailure = true;
-      if (verdict.unknown) progress.unknownSinceMs ??= sentMs;
-      progress.last = verdict;
-      retryable ||= verdict.retryable;
-      retryAfterMs = Math.max(retryAfterMs, verdict.retryAfterMs);
+      retryable = true;
+      redirectedBy.add(base);
+      if (++redirects > REDIRECTS_MAX) continue;
+      const route = await this.#discovery.route({
+        ...verdict,
+        from: base,
+        askedToForward: forward,
+        isLoop: redirectedBy.has(verdict.to),
+        leftMs: progress.deadline - performance.now(),
+        signal: call.signal,
+      });
+      if (route === "follow") queue.unshift(verdict.to);
+      else if (route === "forward") queue.unshift(base);
+      else record(progress, verdict.to, classify({ kind: "notSent", ...route.unusable }, call.decode));
     }
     return { retryAfterMs, retryable };
   }
 
-  /** Refreshes the member list from `base` in the background, if a refresh is due. Only later calls use the result. */
-  #discover(base: string): void {
-    const { discoverMs, fetch: fetchFn, attemptTimeoutMs: timeoutMs } = this.#options;
-    const passedMs = performance.now() - this.#discoveredMs;
-    const isDue = passedMs >= discoverMs || (this.#hadFailure && passedMs >= REDISCOVER_MS);
-    if (discoverMs === 0 || !isDue) return;
-    this.#discoveredMs = performance.now();
-    this.#hadFailure = false;
-    const request: HttpRequest = {
-      method: "GET",
-      path: "/v1/cluster",
-      headers: { accept: "application/json" },
-    };
-    const poll = async (): Promise<void> => {
-      const result = await attempt(base, request, { fetch: fetchFn, timeoutMs, signal: undefined });
-      const members =
-        result.kind === "response" && result.status === 200 ? decodeMembers(result.json) : undefined;
-      if (members !== undefined) this.#nodes.learn(base, members);
-    };
-    void poll();
+  /** Sends the call's request to `base`, and records the result for the call and for the node. */
+  async #attempt<T>(
+    base: string,
+    call: Call<T>,
+    progress: CallProgress,
+    options: { readonly timeoutMs: number; readonly forward: boolean },
+  ): Promise<Verdict<T>> {
+    const sentMs = performance.now();
+    const silentSinceMs = progress.silentSinceMs.get(base) ?? sentMs;
+    const { fetch: fetchFn } = this.#options;
+    const result = await attempt(base, call.request, {
+      ...options,
+      fetch: fetchFn,
+      signal: call.signal,
+      silentSinceMs,
+    });
+    if (result.kind === "lost") progress.silentSinceMs.set(base, silentSinceMs);
+    else progress.silentSinceMs.delete(base);
+    const verdict = classify(result, call.decode);
+    record(progress, base, verdict);
+    if (verdict.kind !== "retry") {
+      this.#nodes.responded(base);
+      return verdict;
+    }
+    // At a configured URL, a response that is not Raftally's may come from a load balancer. Elsewhere it means that the
+    // URL does not lead to the node.
+    const isForeign = verdict.code === "UNEXPECTED_ANSWER" && !this.#nodes.isConfigured(base);
+    this.#nodes.failed(base, verdict.code === "UNREACHABLE" || isForeign);
+    this.#discovery.noteFailure();
+    if (verdict.unknown) progress.unknownSinceMs ??= sentMs;
+    return verdict;
   }
+}
+
+/**
+ * Whether the call may make another attempt with `leftMs` until its deadline.
+ * @throws {OutcomeUnknown} if the cluster may have forgotten the write's idempotency key.
+ */
+function mayAttempt(call: Call<unknown>, progress: CallProgress, leftMs: number): boolean {
+  if (leftMs <= 0 || isAborted(call.signal)) return false;
+  const { attempts, unknownSinceMs, last } = progress;
+  if (unknownSinceMs === undefined) {
+    return call.effect.kind === "none" || attempts.length === 0 || leftMs >= LAST_ATTEMPT_MS_MIN;
+  }
+  if (isKeyed(call) && performance.now() - unknownSinceMs > KEY_MS_MAX) {
+    throw unknown(call, `${summary(attempts, last)}; sent again now, it might count twice`, progress);
+  }
+  return true;
+}
+
+function record(progress: CallProgress, url: string, verdict: Verdict<unknown>): void {
+  progress.attempts.push({ url, result: describe(verdict) });
+  if (progress.attempts.length > ATTEMPTS_KEPT) progress.attempts.shift();
+  if (verdict.kind === "retry") progress.last = verdict;
 }
 
 /**
@@ -416,18 +439,4 @@ function describe(verdict: Verdict<unknown>): string {
 /** This is a function because TypeScript would otherwise narrow `aborted` and assume that it cannot change. */
 function isAborted(signal: AbortSignal | undefined): boolean {
   return signal?.aborted === true;
-}
-
-/** Resolves early, without an error, when the signal aborts. */
-function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    signal?.addEventListener("abort", end);
-    if (isAborted(signal)) end();
-  });
 }

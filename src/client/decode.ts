@@ -200,7 +200,9 @@ export function decodeStatusReport(json: Json | undefined): StatusReport | undef
 const readDiscovery = lenient(
   object({
     ...pick(STATUS, "clusterId", "commit"),
-    configuration: object({ members: list(object(pick(wire.Member, "api"))) }),
+    apiUrl: lenient(string),
+    incarnation: lenient(string),
+    configuration: object({ members: list(object({ api: string, incarnation: lenient(string) })) }),
   }),
 );
 
@@ -208,8 +210,9 @@ const readDiscovery = lenient(
 export function decodeMembers(json: Json | undefined): Members | undefined {
   const status = readDiscovery(json, BODY);
   if (status === undefined) return undefined;
-  const { clusterId, commit, configuration } = status;
-  return { clusterId, commit, apis: configuration.members.map(({ api }) => api) };
+  const { configuration, ...node } = status;
+  const apis = configuration.members.map(({ api }) => api);
+  return { ...node, apis, incarnations: configuration.members.map(({ incarnation }) => incarnation) };
 }
 
 const readMembership = explicitObject<Membership>({

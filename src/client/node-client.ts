@@ -96,11 +96,11 @@ export class NodeClient {
 
   /**
    * Tells the cluster when the next backup is due, so that an alert fires if that backup is missed. This is a write, so
-   * it follows a redirect to the leader.
+   * it asks for forwarding, and follows the redirect of an older node.
    * @param next - a duration such as `90m`.
    */
   async announceBackup(next: string, options: NodeRequestOptions = {}): Promise<void> {
-    const headers = { ...this.#authorization(), "content-type": "application/json" };
+    const headers = { ...this.#authorization(), "content-type": "application/json", prefer: "forward" };
     const init: RequestInit = { method: "PUT", headers, body: printExact({ next }), redirect: "follow" };
     await this.#readText(await this.#expectOk(await this.#send("/v1/backup", options, init)));
   }

@@ -12,6 +12,7 @@ import { checkKey, formatCount, formatQuery } from "./checks.ts";
 import { Refused, Unavailable } from "./errors.ts";
 import { type Json, parseExact } from "./json.ts";
 import { anyObject, type JsonObject, lenient, Malformed, object, pick, withDefault } from "./readers.ts";
+import { sleep } from "./sleep.ts";
 import type {
   ClusterEvent,
   ClusterEventOptions,
@@ -169,7 +170,8 @@ async function* follow<T>(
     } finally {
       connection.close();
     }
-    await connection.pause(pauseMs, signal);
+    // Add jitter, so that clients that were disconnected together do not reconnect together.
+    await sleep(pauseMs * (0.5 + Math.random() / 2), signal);
     pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX);
   }
 }
@@ -239,20 +241,6 @@ class StreamConnection {
       if (done) return;
       yield* parser.push(decoder.decode(value, { stream: true }));
     }
-  }
-
-  pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        clearTimeout(timer);
-        signal?.removeEventListener("abort", end);
-        resolve();
-      };
-      // Add jitter, so that clients that were disconnected together do not reconnect together.
-      const timer = setTimeout(end, ms * (0.5 + Math.random() / 2));
-      signal?.addEventListener("abort", end);
-      if (isAborted(signal)) end();
-    });
   }
 
   close(): void {

@@ -22,7 +22,7 @@ export function withToken(fetchFn: typeof fetch, token: ClientOptions["token"]):
   const send = (text: string, input: string | URL | Request, init?: RequestInit): Promise<Response> => {
     const headers = new Headers(init?.headers);
     headers.set("authorization", `Bearer ${text}`);
-    if (FOLLOWS_REDIRECTS) headers.set("prefer", "redirect");
+    if (FOLLOWS_REDIRECTS && !headers.has("prefer")) headers.set("prefer", "redirect");
     return fetchFn(input, { ...init, headers });
   };
   if (typeof token === "string") {

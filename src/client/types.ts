@@ -11,8 +11,9 @@ type RequiredOnly<T, Name extends keyof T> = Pick<T, Name> & Partial<T>;
 
 export interface ClientOptions {
   /**
-   * Base URLs of the nodes, such as `http://127.0.0.1:4000`. One reachable node is enough: the client discovers the
-   * leader and the other members while it runs.
+   * Base URLs of the nodes, such as `http://127.0.0.1:4000`. One reachable node is enough. If one of these is the URL
+   * that a member advertises, the client also uses the other members that it can reach. Otherwise the URLs may belong
+   * to a sharding proxy, so the client keeps to them.
    */
   readonly urls: readonly string[];
   /** Defaults to the global `fetch`. */
@@ -46,8 +47,7 @@ export interface ClientOptions {
   readonly backoffMsMax?: number;
   /**
    * How often the client refreshes the member list while it makes calls, in ms; 1,000 by default. It then uses added
-   * nodes and stops using removed ones. 0 restricts the client to `urls`, for example behind a load balancer whose
-   * nodes are not directly reachable.
+   * nodes and stops using removed ones. 0 restricts the client to `urls` and to the leader that they redirect to.
    */
   readonly discoverMs?: number;
   /**
