@@ -1,21 +1,24 @@
 /** The route that streams this node's events, and optionally a status snapshot at intervals. */
 
 import { z } from "zod";
-import { type MemberUpdate, nodeId, type TelemetryUpdate } from "../../service/index.ts";
+import { isNodeId, type MemberUpdate, nodeId, type TelemetryUpdate } from "../../service/index.ts";
 import { mayReadAll } from "../access.ts";
+import { NODE_ID_FORM } from "../address.ts";
 import { Call } from "../call.ts";
+import { followOtherMembers } from "../member-feeds.ts";
 import { ProblemError } from "../problem.ts";
 import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { route } from "../route.ts";
 import { eventText, SseStream } from "../sse.ts";
 import { EVENTS_TEXT } from "./content.ts";
-import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
+import { fetchReport, NODE_ERRORS } from "./other-member.ts";
 
 /** The maximum number of concurrent event streams on a node. */
 const STREAMS_MAX = 256;
 /** The allowed range of the query parameter `pictures`, which sets the interval between status snapshots. */
 const SNAPSHOT_INTERVAL_MS = { min: 50, max: 5_000 };
+const ALL_MEMBERS = "*";
 
 export const watchCluster = route({
   method: "GET",
@@ -27,7 +30,7 @@ export const watchCluster = route({
   description:
     "Server-sent events of the node that you ask, each with a sentence for people. The stream starts with the events that " +
     "the node remembers. `Last-Event-ID` resumes after that event. After a restart of the node it cannot, and the stream " +
-    "starts with `resync`. With `node`, the stream ends when the connection to that member breaks.",
+    "starts with `resync`. If `node` names a member, the stream ends when the connection to that member breaks.",
   help: "elections, links and faults of this node as they happen; ?pictures=250",
   query: query({
     pictures: wholeNumber(
@@ -46,7 +49,15 @@ export const watchCluster = route({
       .string()
       .optional()
       .meta({ example: "3f2a-17", description: "The same, for pages that cannot set the header." }),
-    node: NODE,
+    node: z
+      .string()
+      .refine((text) => text === ALL_MEMBERS || isNodeId(text), `must be * or ${NODE_ID_FORM}`)
+      .optional()
+      .meta({
+        description:
+          "The ID of the member to report on, or `*` for all members in one stream. `*` leaves out a member while it is " +
+          "unreachable or runs an older release. Events of other members then have no ID, and a new stream repeats them.",
+      }),
   }),
   headers: header({
     name: "Last-Event-ID",
@@ -78,7 +89,8 @@ export const watchCluster = route({
     { service, limits },
   ) {
     // Check that the member responds, because an error can no longer be sent once the stream has begun.
-    if (node !== undefined) await fetchReport(new Call(context), service, node);
+    const member = node === ALL_MEMBERS ? undefined : node;
+    if (member !== undefined) await fetchReport(new Call(context), service, member);
     if (!(await limits.enter("events", STREAMS_MAX))) {
       throw new ProblemError("OVERLOADED", `${STREAMS_MAX} callers watch this node already`);
     }
@@ -96,11 +108,16 @@ export const watchCluster = route({
       if (update.kind === "failed") stream.end();
       else stream.send(formatUpdate(update, mayReadAll(new Call(context))));
     };
-    stop = service.followMember(
-      node === undefined ? service.id : nodeId(node),
-      { lastId, snapshotsMs },
-      send,
-    );
+    const relay = (update: TelemetryUpdate): void =>
+      void stream.send(formatUpdate(update, mayReadAll(new Call(context)), service.id));
+    const isAllowed = (): boolean => isIdentified(new Call(context));
+    const stopFirst = service.followMember(nodeId(member ?? service.id), { lastId, snapshotsMs }, send);
+    const stopOthers =
+      node === ALL_MEMBERS ? followOtherMembers(service, { snapshotsMs, isAllowed }, relay) : undefined;
+    stop = () => {
+      stopFirst();
+      stopOthers?.();
+    };
     // `follow` replays past events synchronously. They may have overflowed the buffer and closed the stream before
     // `stop` was assigned, so unsubscribe now.
     if (stream.isOver) stop();
@@ -108,16 +125,26 @@ export const watchCluster = route({
   },
 });
 
-function formatUpdate(update: TelemetryUpdate, withDigests: boolean): string {
+/** Whether the node knows the access settings, and has therefore checked the caller's token. */
+function isIdentified({ caller }: Call): boolean {
+  return caller === undefined || !("kind" in caller);
+}
+
+/**
+ * @param via - this node's ID, if the update is another member's part of a stream of all members. Such an update gets no
+ * event ID, because `Last-Event-ID` can resume only one node's events.
+ */
+function formatUpdate(update: TelemetryUpdate, withDigests: boolean, via?: string): string {
+  const id = via === undefined && update.kind !== "picture" ? { id: update.id } : {};
   switch (update.kind) {
     case "event":
-      return eventText({ event: "event", id: update.id, data: JSON.stringify(update.event) });
+      return eventText({ event: "event", ...id, data: JSON.stringify(update.event) });
     case "resync":
-      return eventText({ event: "resync", id: update.id, data: JSON.stringify({ reason: update.reason }) });
+      return eventText({ event: "resync", ...id, data: JSON.stringify({ reason: update.reason }) });
     case "picture": {
       const { picture } = update;
       const hidden = withDigests ? {} : { status: { ...picture.status, digest: undefined }, digests: [] };
-      return eventText({ event: "picture", data: JSON.stringify({ ...picture, ...hidden }) });
+      return eventText({ event: "picture", data: JSON.stringify({ ...picture, ...hidden, via }) });
     }
   }
 }
