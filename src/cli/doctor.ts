@@ -7,6 +7,7 @@ import type { DOCTOR_OPTIONS } from "./commands/lazy-options.ts";
 import { judgeCluster, summary } from "./doctor/cluster.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
 import { type NodePoll, pollCluster } from "./doctor/poll.ts";
+import { describeUrlProblems } from "./doctor/urls.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { printable, wrap } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
@@ -40,7 +41,7 @@ function examineCluster(nodes: readonly NodePoll[], urls: readonly string[]): Ex
     return { ...NOTHING, blind: [`${subject} (${reasons}). With --data its directory can be looked at.`] };
   }
   const isHidden = nodes.some(({ status }) => status?.state === "running" && status.digest === undefined);
-  const seen = isHidden ? [summary(nodes), DIGESTS_HIDDEN] : [summary(nodes)];
+  const seen = [summary(nodes), ...describeUrlProblems(nodes), ...(isHidden ? [DIGESTS_HIDDEN] : [])];
   return { findings: judgeCluster(nodes, urls), seen, blind: [] };
 }
 

@@ -12,6 +12,7 @@ import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
 import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
+import { locateNodes, type Reply, type Target } from "./locate.ts";
 import { formatCatchUp, formatChangeWithAdvice } from "./membership.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { type Column, printExplanation, silenceAdvice, table } from "./output.ts";
@@ -20,7 +21,12 @@ import type { Terminal } from "./terminal.ts";
 
 /** The status of one node, or the reason why it is not available. */
 export type SurveyedNode =
-  | { readonly url: string; readonly view: NodeView }
+  | {
+      readonly url: string;
+      readonly view: NodeView;
+      /** Whether the status came through another node, which responded at `url`. */
+      readonly relayed: boolean;
+    }
   | {
       readonly url: string;
       readonly view: undefined;
@@ -35,66 +41,33 @@ export async function survey(
   timeoutMs: number,
   token: string | undefined,
 ): Promise<readonly SurveyedNode[]> {
-  const found = await askOnwards(urls, timeoutMs, {
-    ask: (url, ms) => queryNode(url, ms, token),
-    named: ({ view }) => view?.peers.map((peer) => peer.api) ?? [],
+  const found = await locateNodes<NodeView>(urls, {
+    timeoutMs,
+    graceMs: 0,
+    query: (target, ms, signal) => queryNode(target, { timeoutMs: ms, signal, token }),
+    identify: ({ id, clusterId, apiUrl = "", peers }) => ({
+      id,
+      clusterId,
+      incarnation: undefined,
+      members: [{ id, api: apiUrl }, ...peers],
+    }),
   });
-  const own = new Set(found.flatMap(({ view }) => (view === undefined ? [] : ownUrl(view))));
-  // The same node may have been reached under two URLs, so remove duplicates.
-  const ids = new Set<string>();
-  return found.filter(({ url, view }) => {
-    if (view === undefined) return !own.has(url);
-    const first = !ids.has(`${view.clusterId}/${view.id}`);
-    ids.add(`${view.clusterId}/${view.id}`);
-    return first;
+  return found.map((node): SurveyedNode => {
+    const { url } = node;
+    if (!("reason" in node)) return { url, view: node.status, relayed: node.relayed === true };
+    const refusal = node.cause instanceof Refused ? node.cause : undefined;
+    return { url, view: undefined, reason: node.reason, refusal };
   });
 }
 
-/**
- * A node whose URL is learned from another node's response gets at least this long to respond, even if the overall
- * deadline is closer.
- */
-const DISCOVERED_TIMEOUT_MS_MIN = 1_000;
-
-/**
- * Queries all `urls` in parallel, and also every further URL that `how.named` finds in a response. Each further URL is
- * queried immediately, so an unresponsive node does not delay the others.
- * @returns the responses, starting with those of `urls`.
- */
-export async function askOnwards<T>(
-  urls: readonly string[],
-  timeoutMs: number,
-  how: {
-    readonly ask: (url: string, timeoutMs: number) => Promise<T>;
-    readonly named: (answer: T) => readonly string[];
-  },
-): Promise<readonly T[]> {
-  const deadline = performance.now() + timeoutMs;
-  const asked = new Map<string, Promise<T>>();
-  const begin = (url: string): void => {
-    if (asked.has(url)) return;
-    const leftMs = Math.max(deadline - performance.now(), Math.min(timeoutMs, DISCOVERED_TIMEOUT_MS_MIN));
-    const answer = how.ask(url, Math.ceil(leftMs)).then((got) => {
-      for (const other of how.named(got)) begin(other);
-      return got;
-    });
-    asked.set(url, answer);
-  };
-  for (const url of urls) begin(url);
-  let responses: readonly T[] = [];
-  while (responses.length < asked.size) responses = await Promise.all(asked.values());
-  return responses;
-}
-
-/**
- * Returns the node's advertised URL if the node is the leader. For other nodes the advertised URL is not known, so the
- * URL that was queried is returned.
- */
-function ownUrl(view: NodeView): string {
-  return view.leader?.id === view.id ? view.leader.url : view.url;
-}
-
-async function queryNode(url: string, timeoutMs: number, token: string | undefined): Promise<SurveyedNode> {
+async function queryNode(
+  { url, node }: Target,
+  {
+    timeoutMs,
+    signal,
+    token,
+  }: { readonly timeoutMs: number; readonly signal: AbortSignal; readonly token: string | undefined },
+): Promise<Reply<NodeView>> {
   try {
     // Make exactly one attempt with the full timeout: the backoff is longer than the timeout, so there is no retry.
     const once = { attemptTimeoutMs: timeoutMs, backoffMsMin: 2 * timeoutMs, backoffMsMax: 2 * timeoutMs };
@@ -105,12 +78,12 @@ async function queryNode(url: string, timeoutMs: number, token: string | undefin
       ...once,
       ...omitUndefined({ token }),
     });
-    return { url, view: await client.status() };
+    return { status: await client.status({ signal, ...omitUndefined({ node }) }) };
   } catch (error) {
     if (!(error instanceof RaftallyError)) throw error;
-    const refusal = error instanceof Refused ? error : undefined;
-    const reason = refusal?.message ?? error.attempts.at(-1)?.result ?? error.message;
-    return { url, view: undefined, reason, refusal };
+    const reason =
+      error instanceof Refused ? error.message : (error.attempts.at(-1)?.result ?? error.message);
+    return { status: undefined, reason, cause: error };
   }
 }
 
@@ -185,7 +158,7 @@ function printStatus(seen: readonly SurveyedNode[], views: readonly NodeView[], 
     const { id, state, term, applied, counters, uptimeMs } = node.view;
     const role = state === "running" ? node.view.role : state;
     const numbers = [term, applied, Math.max(0, commit - applied), counters].map(String);
-    return [id, role, node.url, ...numbers, formatUptime(uptimeMs)];
+    return [id, role, node.relayed ? `via ${node.url}` : node.url, ...numbers, formatUptime(uptimeMs)];
   });
   for (const line of table(COLUMNS, rows.toSorted(byFirstCell))) terminal.out(line);
   if (views.every((view) => view.leader === undefined)) {
@@ -214,5 +187,10 @@ function asJson(seen: SurveyedNode): Json {
   if (seen.view === undefined) return { url: seen.url, error: seen.reason };
   const { peers, leader, ...rest } = seen.view;
   const shown = peers.map((peer) => ({ ...peer }));
-  return { ...rest, leader: leader === undefined ? null : { ...leader }, peers: shown };
+  return {
+    ...rest,
+    leader: leader === undefined ? null : { ...leader },
+    peers: shown,
+    ...(seen.relayed && { relayed: true }),
+  };
 }

@@ -60,6 +60,9 @@ export const EXCEPTIONS: readonly Exception[] = [
     "needs a bug; test/e2e/skip-entry.test.ts injects one and follows the runbook",
     ["log entry 5120", "raftally skip-entry"],
   ),
+  ...all("docs/operations.md", "needs URLs that do not work; test/cli/one-address.test.ts runs it", [
+    "$ raftally status --url http://127.0.0.1:4000",
+  ]),
   ...all("docs/operations.md", "has no end; test/cli/scheduled-backups.test.ts runs it", [
     "raftally backup /var/backups/raftally --every",
   ]),

@@ -9,7 +9,9 @@ import { DOCTOR_OPTIONS } from "./lazy-options.ts";
 const statusCommand = command({
   name: "status",
   summary: "show the nodes of a cluster: who leads, who is behind, who is down",
-  about: ["Asks the given nodes and those that they name. Exits with 1 if there is no leader."],
+  about: [
+    "Asks every member, at its own URL or else through a given URL. Exits with 1 if there is no leader.",
+  ],
   positionals: [],
   unflagged: ["url"],
   options: CLIENT_OPTIONS,

@@ -7,6 +7,7 @@ import { lagFindings } from "./lag.ts";
 import { absentMembers, configurationFindings, links, quorum, silentUrls } from "./members.ts";
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
 import { roundTrips } from "./round-trips.ts";
+import { urlFindings } from "./urls.ts";
 
 /**
  * The largest clock offset that `raftally doctor` tolerates without a warning, in ms. A wrong clock affects log
@@ -32,6 +33,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...digests(seen),
     ...(reference === undefined ? [] : quorum(judgeHealth(seen, reference), reference, polls)),
     ...(reference === undefined ? [] : absentMembers(seen, polls, reference)),
+    ...urlFindings(own, urls),
     ...(reference === undefined ? [] : silentUrls(polls, urls, reference)),
     ...(reference === undefined ? [] : links(seen, reference)),
     ...own.flatMap((node) => lagFindings(node, own)),

@@ -13,6 +13,7 @@ type Section =
   | "Remove a node"
   | "Replace a lost disk"
   | "Move to a new address"
+  | "Use one address"
   | "Lost majority"
   | "Skip a log entry"
   | "Back up and restore"

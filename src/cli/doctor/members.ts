@@ -56,6 +56,10 @@ export function quorum(
     ];
   }
   const gone = lacking.filter((id) => !up.includes(id)).map((id) => describeMember(id, reference, polls));
+  // If advertised URLs do not work from here, the silence of the other nodes says nothing about them.
+  const caveat = polls.some(({ urlProblem }) => urlProblem !== undefined)
+    ? `The other nodes may have a majority and only be cut off from ${listed(responding)}: first run the doctor at each of them. `
+    : "";
   return [
     {
       code: "no-quorum",
@@ -65,7 +69,7 @@ export function quorum(
         `There is no majority: ${up.length} of ${lacking.length} voters answer, and ${needed} are needed. ` +
         `Unreachable: ${listed(gone)}. ${effect}`,
       todo:
-        "Start the nodes that are down, with their own data directories: then nothing is lost. Only if a majority is " +
+        `${caveat}Start the nodes that are down, with their own data directories: then nothing is lost. Only if a majority is ` +
         "lost for good, continue from one survivor with raftally recover.",
       section: "Lost majority",
     },
@@ -74,8 +78,12 @@ export function quorum(
 
 function describeMember(id: string, { members }: PolledStatus, polls: readonly NodePoll[]): string {
   const api = members.find((member) => member.id === id)?.api;
-  const reason = polls.find(({ url }) => url === api)?.reason;
+  const reason = failureReason(polls, api);
   return reason === undefined ? id : `${id} (${reason})`;
+}
+
+function failureReason(polls: readonly NodePoll[], api: string | undefined): string | undefined {
+  return polls.find(({ url, status }) => url === api && status === undefined)?.reason;
 }
 
 /** Reports the members that did not respond to `raftally doctor`. */
@@ -87,7 +95,7 @@ export function absentMembers(
   const missing = seen.filter(({ report }) => report === undefined);
   return missing.map(({ id, reachedBy }): Finding => {
     const api = members.find((member) => member.id === id)?.api;
-    const reason = polls.find(({ url }) => url === api)?.reason ?? "it does not answer";
+    const reason = failureReason(polls, api) ?? "it does not answer";
     if (reachedBy.length > 0) {
       return {
         code: "unreachable-from-here",

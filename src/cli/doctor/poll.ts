@@ -1,7 +1,12 @@
 /** Polls every node of a cluster for the data that `raftally doctor` needs. All requests are read-only. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
+import {
+  type ConfigurationFields,
+  FORWARDING_VERSION,
+  type MemberFields,
+  type ObservedNode,
+} from "../../base/index.ts";
 import {
   BadResponse,
   NodeClient,
@@ -10,8 +15,8 @@ import {
   RaftallyError,
   type StatusReport,
 } from "../../client/index.ts";
+import { type Located, locateNodes, type Reply, type Target, type UrlProblem } from "../locate.ts";
 import { systemReason } from "../output.ts";
-import { askOnwards } from "../status.ts";
 
 /** The fields of a status that get a default if the node omits them. */
 type Defaulted =
@@ -28,6 +33,8 @@ export interface NodePoll {
   /** Undefined if the node did not respond, in which case `reason` says why. */
   readonly status: PolledStatus | undefined;
   readonly reason: string | undefined;
+  /** Set if the node responded, but not at its advertised URL. */
+  readonly urlProblem: UrlProblem | undefined;
   /** The node's status at the first of two polls, about half a second before `status`. */
   readonly before: PolledStatus | undefined;
   /** How far the node's clock is ahead of the local clock, and the margin of error, in ms. */
@@ -52,6 +59,10 @@ export interface RespondingNode extends NodePoll {
 const POLL_INTERVAL_MS = 600;
 /** If no node knows a leader, an election may be in progress, so polling continues for up to this many ms. */
 const ELECTION_MS = 3_000;
+/** An advertised URL counts as unreachable if it responds this many ms later than the same node did at another URL. */
+const URL_GRACE_MS = 2_000;
+/** A load balancer may pick a node that cannot reach the member, so a repeated poll is tried this many times. */
+const POLL_ATTEMPTS = 3;
 
 /** Polls the nodes at these URLs, and all members that they list. */
 export async function pollCluster(
@@ -61,12 +72,8 @@ export async function pollCluster(
 ): Promise<readonly NodePoll[]> {
   const first = await fetchStatuses(urls, timeoutMs, token);
   if (first.every(({ status }) => status === undefined)) return first.map(withoutDetails);
-  // A node that timed out is not polled again.
-  const pollAgain = (): Promise<readonly StatusResult[]> => {
-    return Promise.all(
-      first.map((asked) => (asked.isSilent ? asked : fetchStatus(asked.url, timeoutMs, token))),
-    );
-  };
+  const pollAgain = (): Promise<readonly StatusResult[]> =>
+    Promise.all(first.map((earlier) => refetchStatus(earlier, timeoutMs, token)));
   await sleep(POLL_INTERVAL_MS);
   const deadline = performance.now() + ELECTION_MS;
   let second = await pollAgain();
@@ -74,18 +81,22 @@ export async function pollCluster(
     await sleep(200);
     second = await pollAgain();
   }
-  const polls = second.map(async (asked): Promise<NodePoll> => {
-    const { url, status, reason, clock } = asked;
-    const before = first.find((one) => one.url === url)?.status;
-    if (status === undefined) return { ...withoutDetails(asked), reason, before };
+  const polls = second.map(async (result, index): Promise<NodePoll> => {
+    const { url, node, status, urlProblem } = result;
+    const poll = { ...withoutDetails(result), before: first[index]?.status };
+    if (status === undefined) return poll;
+    const client = new NodeClient(url, { token, node });
+    // A URL that the node does not advertise may lead to another node next time, and neither the readiness probe nor the
+    // metrics say which node they describe.
+    const isCertain = urlProblem === undefined || node !== undefined;
     const [failing = [], snapshot, measured] = await Promise.all([
-      failingChecks(url, timeoutMs),
-      fetchSnapshot(url, timeoutMs, token),
-      fetchMetrics(url, timeoutMs, token),
+      isCertain ? failingChecks(client, timeoutMs) : undefined,
+      fetchSnapshot(client, status.id, timeoutMs),
+      isCertain ? fetchMetrics(client, timeoutMs) : UNMEASURED,
     ]);
-    return { url, status, reason, before, clock, failing, snapshot, ...measured };
+    return { ...poll, failing, snapshot, ...measured };
   });
-  return onePerNode(await Promise.all(polls));
+  return Promise.all(polls);
 }
 
 /** Returns the status with the most reliable member list: the leader's, or else that of the most up-to-date node. */
@@ -121,17 +132,18 @@ export function observe(
   });
 }
 
-interface StatusResult extends Pick<NodePoll, "url" | "status" | "reason" | "clock"> {
-  /** True if the request timed out. */
-  readonly isSilent: boolean;
+interface StatusResult extends Target, Pick<NodePoll, "status" | "reason" | "clock" | "urlProblem"> {
+  /** True if the request timed out or reached the wrong node, so that repeating it is pointless. */
+  readonly isFinal: boolean;
 }
 
-function withoutDetails({ url, status, reason, clock }: StatusResult): NodePoll {
+function withoutDetails({ url, status, reason, clock, urlProblem }: StatusResult): NodePoll {
   return {
     url,
     status,
     reason,
     clock,
+    urlProblem,
     before: undefined,
     failing: [],
     snapshot: undefined,
@@ -139,16 +151,10 @@ function withoutDetails({ url, status, reason, clock }: StatusResult): NodePoll 
   };
 }
 
-/** Removes duplicates. A node is polled twice if its peers know it by a different URL than the user gave. */
-function onePerNode(polls: readonly NodePoll[]): readonly NodePoll[] {
-  const seen = new Set<string>();
-  return polls.filter(({ status }) => {
-    if (status === undefined) return true;
-    const name = `${status.clusterId}/${status.id}/${status.incarnation}`;
-    const isNew = !seen.has(name);
-    seen.add(name);
-    return isNew;
-  });
+/** A node's status, and its clock at that time. */
+interface Sample {
+  readonly status: PolledStatus;
+  readonly clock: NodePoll["clock"];
 }
 
 /** Fetches the status once from the nodes at these URLs, and from all members that they list. */
@@ -157,30 +163,67 @@ export async function fetchStatuses(
   timeoutMs: number,
   token: string | undefined,
 ): Promise<readonly StatusResult[]> {
-  const asked = await askOnwards(urls, timeoutMs, {
-    ask: (url, ms) => fetchStatus(url, ms, token),
-    named: ({ status }) => status?.members.map(({ api }) => api) ?? [],
+  const found = await locateNodes<Sample>(urls, {
+    timeoutMs,
+    graceMs: Math.min(URL_GRACE_MS, timeoutMs),
+    query: ({ url, node }, ms, signal) => fetchStatus(new NodeClient(url, { token, node }), ms, signal),
+    identify: ({ status: { id, clusterId, incarnation, apiUrl, members } }) => {
+      const others = members.filter((member) => member.id !== id);
+      return { id, clusterId, incarnation, members: [{ id, api: apiUrl }, ...others] };
+    },
   });
-  // A node may have responded at a URL that differs from the URL that it advertises. Drop the result for the advertised
-  // URL then, unless the user gave that URL, so that the node is not also reported as unreachable.
-  const aliasedUrls = new Set(
-    asked.flatMap(({ url, status }) => (status && status.apiUrl !== url ? status.apiUrl : [])),
-  );
-  return asked.filter(({ url }) => urls.includes(url) || !aliasedUrls.has(url));
+  return found.map((located) => {
+    const status = located.status?.status;
+    // A URL that the node does not advertise may be a load balancer, so later requests name the node if they can.
+    const mayName = located.relayed === true || (status?.clusterVersion ?? 0) >= FORWARDING_VERSION;
+    const node = located.urlProblem !== undefined && mayName ? status?.id : undefined;
+    return { ...toResult(located), ...(node !== undefined && { node }) };
+  });
+}
+
+function toResult(located: Located<Sample>): StatusResult {
+  const { url, urlProblem } = located;
+  if (!("reason" in located))
+    return { url, urlProblem, ...located.status, reason: undefined, isFinal: false };
+  const { reason, cause } = located;
+  const isFinal = cause === undefined || (cause instanceof NoResponse && cause.timedOut);
+  return { url, urlProblem, status: undefined, clock: undefined, reason, isFinal };
+}
+
+/** Polls a node again. A response from any other node is discarded. */
+async function refetchStatus(
+  earlier: StatusResult,
+  timeoutMs: number,
+  token: string | undefined,
+): Promise<StatusResult> {
+  if (earlier.isFinal) return earlier;
+  const { url, node } = earlier;
+  const expected = earlier.status?.id;
+  let result = earlier;
+  for (let attempt = 0; attempt < POLL_ATTEMPTS; attempt++) {
+    const reply = await fetchStatus(new NodeClient(url, { token, node }), timeoutMs);
+    const id = reply.status?.status.id;
+    if (id !== undefined && expected !== undefined && id !== expected) continue;
+    result = { ...earlier, ...toResult({ ...reply, url }), urlProblem: earlier.urlProblem };
+    if (id !== undefined || node === undefined || result.isFinal) break;
+  }
+  return result;
 }
 
 /** What to do about nodes that answer with 401 or 403. */
 const TOKEN_ADVICE = "give --secret-file with the secret of the cluster, or --token";
 
-async function fetchStatus(url: string, timeoutMs: number, token: string | undefined): Promise<StatusResult> {
+async function fetchStatus(
+  client: NodeClient,
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<Reply<Sample>> {
   const sentMs = Date.now();
   try {
-    const { status, date } = await new NodeClient(url, { token }).status({ timeoutMs });
-    const clock = estimateClock(date, sentMs, Date.now());
-    return { url, status: withDefaults(status), reason: undefined, clock, isSilent: false };
+    const { status, date } = await client.status({ timeoutMs, ...(signal && { signal }) });
+    return { status: { status: withDefaults(status), clock: estimateClock(date, sentMs, Date.now()) } };
   } catch (error) {
-    const isSilent = error instanceof NoResponse && error.timedOut;
-    return { url, status: undefined, reason: describeFailure(error, timeoutMs), clock: undefined, isSilent };
+    return { status: undefined, reason: describeFailure(error, timeoutMs), cause: error };
   }
 }
 
@@ -227,8 +270,11 @@ function estimateClock(date: string | undefined, sentMs: number, receivedMs: num
 }
 
 /** Returns the text of each failed check in a node's /readyz response, or undefined if the node does not respond. */
-export async function failingChecks(url: string, timeoutMs: number): Promise<readonly string[] | undefined> {
-  const response = await new NodeClient(url).probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
+export async function failingChecks(
+  client: NodeClient,
+  timeoutMs: number,
+): Promise<readonly string[] | undefined> {
+  const response = await client.probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
   if (response === undefined) return undefined;
   const failed = response.text.split("\n").flatMap((line) => /^\[-\](.*)$/.exec(line)?.[1] ?? []);
   return response.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${response.status}`];
@@ -239,15 +285,16 @@ export async function failingChecks(url: string, timeoutMs: number): Promise<rea
  * measured between snapshots, so the first snapshot has none. Returns undefined if the node sends no snapshot.
  */
 async function fetchSnapshot(
-  url: string,
+  client: NodeClient,
+  id: string,
   timeoutMs: number,
-  token: string | undefined,
 ): Promise<NodePicture | undefined> {
   let latest: NodePicture | undefined;
   try {
     const signal = AbortSignal.timeout(timeoutMs);
     let snapshots = 0;
-    for await (const snapshot of new NodeClient(url, { token }).statusSnapshots(400, { signal, timeoutMs })) {
+    for await (const snapshot of client.statusSnapshots(400, { signal, timeoutMs })) {
+      if (snapshot.status.id !== id) break;
       latest = snapshot;
       if (++snapshots >= 2) break;
     }
@@ -262,8 +309,8 @@ type Measured = Pick<NodePoll, "diskSpace" | "certificateMs">;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
 /** Reads the disk space and the certificate's expiry from the node's Prometheus metrics. */
-async function fetchMetrics(url: string, timeoutMs: number, token: string | undefined): Promise<Measured> {
-  const metrics = await new NodeClient(url, { token }).metrics({ timeoutMs }).catch(ignoreFailure);
+async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Measured> {
+  const metrics = await client.metrics({ timeoutMs }).catch(ignoreFailure);
   if (metrics === undefined) return UNMEASURED;
   const value = (name: string): number =>
     Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);

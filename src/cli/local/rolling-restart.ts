@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { judgeHealth } from "../../base/index.ts";
+import { NodeClient } from "../../client/index.ts";
 import type { MemberAddress } from "../../node/index.ts";
 import { bestInformed, failingChecks, fetchStatuses, observe, type PolledStatus } from "../doctor/poll.ts";
 import { type ChildNode, failedByItself } from "./child-node.ts";
@@ -240,7 +241,7 @@ async function unreadiness(
   { url, status: { id } }: { readonly url: string; readonly status: PolledStatus },
   pollMs: number,
 ): Promise<string | undefined> {
-  const failing = await failingChecks(url, pollMs);
+  const failing = await failingChecks(new NodeClient(url), pollMs);
   if (failing === undefined) return `${id} does not answer.`;
   return failing.length === 0 ? undefined : `${id} is not ready (${failing.join("; ")}).`;
 }

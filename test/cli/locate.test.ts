@@ -1,0 +1,71 @@
+import { expect, it } from "vitest";
+import { locateNodes, type Reply, type Target } from "../../src/cli/locate.ts";
+
+type Network = (target: Target) => string | "refused" | "hangs";
+
+/** Searches a cluster of n1 and n2. The network returns the responding node as "ID" or "ID CLUSTER". */
+async function locate(
+  urls: readonly string[],
+  network: Network,
+  apis = ["a1", "a2"],
+): Promise<readonly string[]> {
+  const members = apis.map((api, index) => ({ id: `n${index + 1}`, api }));
+  const found = await locateNodes<string>(urls, {
+    timeoutMs: 60_000,
+    graceMs: 0,
+    query: async (target): Promise<Reply<string>> => {
+      const status = network(target);
+      if (status === "hangs") return new Promise(() => undefined);
+      return status === "refused" ? { status: undefined, reason: status } : { status };
+    },
+    identify: (status) => {
+      const [id = "", clusterId = "c"] = status.split(" ");
+      return { id, clusterId, incarnation: undefined, members };
+    },
+  });
+  return found.map((node) => {
+    const problem = "reason" in node ? node.reason : node.urlProblem?.reason;
+    return `${node.status ?? "?"} ${node.relayed ? "via" : "at"} ${node.url}${problem ? `: ${problem}` : ""}`;
+  });
+}
+
+it("asks no node to relay while the advertised URLs work", async () => {
+  const network: Network = ({ url, node }) => {
+    expect(node).toBeUndefined();
+    return url.replace("a", "n");
+  };
+  expect(await locate(["a2"], network)).toEqual(["n2 at a2", "n1 at a1"]);
+});
+
+it("does not wait for an advertised URL that hangs", async () => {
+  expect(await locate(["lb"], ({ url, node = "n1" }) => (url === "lb" ? node : "hangs"))).toEqual([
+    "n1 at lb: no answer in 0.0 s",
+    "n2 via lb: no answer in 0.0 s",
+  ]);
+});
+
+it("does not take a node of another cluster for the member of the same name", async () => {
+  const network: Network = ({ url, node }) =>
+    url === "a2" ? "n2 other" : node === undefined ? "n1" : "refused";
+  expect(await locate(["a1"], network)).toEqual(["n1 at a1", '? at a2: it leads to n2 of cluster "other"']);
+});
+
+it("does not trust a URL that all members advertise", async () => {
+  expect(await locate(["lb"], ({ node = "n2" }) => node, ["lb", "lb"])).toEqual([
+    "n2 at lb: other members advertise the same URL",
+    "n1 via lb: other members advertise the same URL",
+  ]);
+});
+
+it("retries if the balancer picks a node that cannot reach the member", async () => {
+  const relays = ["refused", "n2"];
+  const network: Network = ({ url, node }) =>
+    url !== "lb" ? "refused" : node ? (relays.shift() ?? "") : "n1";
+  expect(await locate(["lb"], network)).toEqual(["n1 at lb: refused", "n2 via lb: refused"]);
+});
+
+it("finds older nodes, which do not relay, at the given URLs", async () => {
+  const network: Network = ({ url, node }) =>
+    node || url.startsWith("a") ? "refused" : url.replace("p", "n");
+  expect(await locate(["p1", "p2"], network)).toEqual(["n1 at p1: refused", "n2 at p2: refused"]);
+});

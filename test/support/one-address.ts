@@ -1,0 +1,100 @@
+/** Real nodes with Kubernetes names whose advertised URLs do not work, and a TCP load balancer in front of them. */
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { onTestFinished } from "vitest";
+import { freePorts, type Running, startProgram } from "../../chaos/index.ts";
+import { until } from "./until.ts";
+
+export interface Balancer {
+  readonly url: string;
+  /** Sends new connections to these URLs in turn. Open connections stay where they are. */
+  route(urls: readonly string[]): void;
+}
+
+/** Starts a round-robin balancer, which is closed when the test ends. */
+export async function startBalancer(urls: readonly string[]): Promise<Balancer> {
+  let backends = urls;
+  let next = 0;
+  const sockets = new Set<Socket>();
+  const server = createServer((client) => {
+    const node = connect(Number(new URL(backends[next++ % backends.length] ?? "").port), "127.0.0.1");
+    for (const [from, to] of [
+      [client, node],
+      [node, client],
+    ] as const) {
+      sockets.add(from);
+      from.on("error", () => undefined).on("close", () => to.destroy());
+      from.pipe(to);
+    }
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });
+  const route = (others: readonly string[]): void => {
+    backends = others;
+  };
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, route };
+}
+
+export interface HiddenNode {
+  readonly id: string;
+  /** The URL at which the node really listens. */
+  readonly url: string;
+  readonly process: Running;
+}
+
+export interface HiddenOptions {
+  readonly size: number;
+  /** `closed`: nothing listens at a node's advertised URL. `rotated`: the next node listens there. */
+  readonly advertised: "closed" | "rotated";
+  readonly writes: "redirect" | "forward";
+}
+
+export const SECRET = "a-secret-for-one-address-tests";
+
+/** Starts the nodes, which are killed when the test ends, and waits until each can report on all the others. */
+export async function startHiddenNodes({
+  size,
+  advertised,
+  writes,
+}: HiddenOptions): Promise<readonly HiddenNode[]> {
+  const directory = mkdtempSync(join(tmpdir(), "raftally-one-address-"));
+  const ports = await freePorts(3 * size);
+  const address = (group: number, index: number): string =>
+    `127.0.0.1:${ports[group * size + (index % size)]}`;
+  const ids = Array.from({ length: size }, (_, index) => `raftally-${index}`);
+  const members = ids.map((id, index) => {
+    const api = advertised === "closed" ? address(2, index) : address(0, index + 1);
+    return `${id}=${address(1, index)}@http://${api}`;
+  });
+  const nodes = ids.map((id, index): HiddenNode => {
+    const flags = {
+      ...{ id, data: join(directory, id), "cluster-id": "hidden", members: members.join(","), writes },
+      ...{ listen: address(0, index), "listen-peer": address(1, index), "listen-redis": "off" },
+      // The long election timeout keeps the leader in place on a busy machine.
+      ...{ "founding-wait": "0s", "election-timeout": "1500ms" },
+    };
+    const argv = ["serve", ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])];
+    const process = startProgram(argv, { env: { RAFTALLY_SECRET: SECRET } });
+    return { id, url: `http://${address(0, index)}`, process };
+  });
+  onTestFinished(async () => {
+    for (const { process } of nodes) process.child.kill("SIGKILL");
+    await Promise.all(nodes.map(({ process }) => process.ended));
+    rmSync(directory, { recursive: true, maxRetries: 5 });
+  });
+  const isReady = async (url: string): Promise<boolean> => {
+    const response = await fetch(url).catch(() => undefined);
+    await response?.text();
+    return response?.ok === true;
+  };
+  for (const { url } of nodes) {
+    for (const id of ids) await until(() => isReady(`${url}/readyz?node=${id}`), `${url} reports on ${id}`);
+  }
+  return nodes;
+}
