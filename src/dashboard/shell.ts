@@ -2,6 +2,7 @@
 
 import { h, setAttribute, setText } from "./dom.ts";
 import { formatTimeSpan } from "./format.ts";
+import { hasWorkingUrl } from "./model/view.ts";
 import type { CounterPanel } from "./panels/counter.ts";
 import type { ClusterStore } from "./store.ts";
 import { currentTheme, onThemeChange, toggleTheme } from "./theme.ts";
@@ -85,7 +86,7 @@ function focusField(selector: string): void {
 /** Points the API link at a node that responds, because the node that served the page may be down. */
 export function mountApiLink(link: HTMLElement, store: ClusterStore): () => void {
   return store.subscribe(({ home, nodes }) => {
-    const other = home.responds ? undefined : nodes.find(({ fresh }) => fresh);
+    const other = home.responds ? undefined : nodes.find((node) => node.fresh && hasWorkingUrl(node));
     setAttribute(link, "href", `${other?.url ?? ""}/docs`);
   });
 }

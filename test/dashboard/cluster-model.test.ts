@@ -9,7 +9,7 @@ describe("the model of the page", () => {
   it("follows who belongs to the cluster, and asks its own origin first", () => {
     const model = new ClusterModel("http://localhost:4000", START);
     model.addSnapshot("http://localhost:4000", pictureOf("n2", THREE, LEADS), START);
-    expect(model.streamUrls()).toEqual(["http://localhost:4000", urlOf("n1"), urlOf("n3")]);
+    expect(model.streamUrls(START)).toEqual(["http://localhost:4000", urlOf("n1"), urlOf("n3")]);
   });
 
   it("believes the leader about who belongs to it, not a node that was left behind", () => {

@@ -25,7 +25,7 @@ export class Stage {
 
   /** The real cluster. Skips the test if Chromium or anything else that is named is missing. */
   async real(context: Pick<TestContext, "skip">, ...needed: readonly Capability[]): Promise<LocalCluster> {
-    await this.#begin(context, needed);
+    await this.begin(context, needed);
     this.#real ??= await npmStart();
     return this.#real;
   }
@@ -36,14 +36,15 @@ export class Stage {
     count: number,
     ...needed: readonly Capability[]
   ): Promise<FakeCluster> {
-    await this.#begin(context, needed);
+    await this.begin(context, needed);
     const kept = this.#recorded.get(count) ?? (await FakeCluster.start(count));
     this.#recorded.set(count, kept);
     await kept.heal();
     return kept;
   }
 
-  async #begin(context: Pick<TestContext, "skip">, needed: readonly Capability[]): Promise<void> {
+  /** Starts only the browser, for a test that brings its own cluster. Skips like {@link real}. */
+  async begin(context: Pick<TestContext, "skip">, needed: readonly Capability[]): Promise<void> {
     requires(context, ...(this.#browser === undefined ? (["chromium"] as const) : []), ...needed);
     buildPage();
     this.#browser ??= await launch();

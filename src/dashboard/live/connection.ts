@@ -1,7 +1,12 @@
-/** Subscribes to the events of all nodes, with one stream per node. Streams open and close as members come and go. */
+/**
+ * Subscribes to the events of all nodes. The stream from the page's own origin carries the events of every member, so
+ * one address is enough. The page also opens a stream to each member's URL, so that it can show a node that is cut off
+ * or runs an older version, and survives the failure of the node that served it.
+ */
 
-import { type ClusterStreamEvent, RaftallyClient } from "../../client/index.ts";
+import { type ClusterEvent, type ClusterStreamEvent, RaftallyClient, Refused } from "../../client/index.ts";
 import { ClusterModel } from "../model/cluster.ts";
+import { type ClusterView, soleRelay } from "../model/view.ts";
 import { type ClusterStore, ViewStore } from "../store.ts";
 import { onHiddenChange } from "../visibility.ts";
 import { type Access, isDenied } from "./access.ts";
@@ -23,24 +28,34 @@ const RECONNECT_MS_MAX = 2_000;
  * events reveals the pause.
  */
 const SILENT_MS = 5_000;
+/** While the page's only node has no majority, the stream is reopened at this interval, ms. */
+const REBALANCE_MS = 3_000;
 
-/** The event stream of one node. It reconnects until it is closed. */
+interface StreamParts {
+  readonly model: ClusterModel;
+  readonly access: Access;
+  readonly changed: () => void;
+  /** Whether to request the events of all members, instead of only those of the node that responds. */
+  readonly allMembers: boolean;
+}
+
+/** The event stream from one URL. It reconnects until it is closed. */
 class NodeStream {
   readonly #url: string;
   readonly #model: ClusterModel;
   readonly #changed: () => void;
   readonly #access: Access;
   readonly #closed = new AbortController();
+  readonly #allMembers: boolean;
+  #attempt = new AbortController();
   #lastEventAtMs = 0;
+  /**
+   * Holds back events until a status snapshot has shown that the URL leads to the page's cluster. Undefined after that.
+   */
+  #unverified: ClusterEvent[] | undefined = [];
 
-  constructor(
-    url: string,
-    {
-      model,
-      access,
-      changed,
-    }: { readonly model: ClusterModel; readonly access: Access; readonly changed: () => void },
-  ) {
+  constructor(url: string, { model, access, changed, allMembers }: StreamParts) {
+    this.#allMembers = allMembers;
     this.#url = url;
     this.#model = model;
     this.#access = access;
@@ -50,7 +65,6 @@ class NodeStream {
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#closed;
     const client = new RaftallyClient({
       urls: [this.#url],
       fetch: (input, init) => this.#fetch(input, init),
@@ -59,11 +73,16 @@ class NodeStream {
       backoffMsMin: RECONNECT_MS_MIN,
       backoffMsMax: RECONNECT_MS_MAX,
     });
-    while (!signal.aborted) {
+    let isOlderNode = false;
+    while (!this.#closed.signal.aborted) {
+      const allMembers: boolean = this.#allMembers && !isOlderNode;
+      isOlderNode = false;
+      this.#attempt = new AbortController();
       try {
         const events = client.clusterEvents({
           pictures: SNAPSHOT_INTERVAL_MS,
-          signal,
+          ...(allMembers && { node: "*" }),
+          signal: AbortSignal.any([this.#closed.signal, this.#attempt.signal]),
           silenceMs: SILENT_MS,
           // The client doubles its timeout with each attempt to connect. Make it give up, so that the enclosing loop
           // starts over with a short timeout.
@@ -71,12 +90,18 @@ class NodeStream {
           // The client also drops a stream that has been silent for SILENT_MS. Such a node may only be paused, so report
           // a disconnect only if it comes sooner than that.
           onConnection: ({ kind }) => {
-            if (kind === "lost" && Date.now() - this.#lastEventAtMs < SILENT_MS) this.#onDisconnect();
+            this.#unverified = [];
+            if (kind !== "lost") return;
+            if (Date.now() - this.#lastEventAtMs < SILENT_MS) this.#onDisconnect();
+            // The older node may have been upgraded, so request all members again.
+            if (allMembers !== this.#allMembers) this.reopen();
           },
         });
         for await (const event of events) this.#onEvent(event);
       } catch (error) {
-        if (isDenied(error)) {
+        // A load balancer may lead to an older node, which does not know the parameter `node`.
+        if (allMembers && error instanceof Refused && error.code === "INVALID_QUERY") isOlderNode = true;
+        else if (isDenied(error)) {
           this.#access.markStatusDenied();
           await this.#access.afterRefusal(error);
         } else await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS_MAX));
@@ -95,8 +120,14 @@ class NodeStream {
 
   #onEvent(event: ClusterStreamEvent): void {
     this.#lastEventAtMs = Date.now();
-    if (event.kind === "picture") this.#model.addSnapshot(this.#url, event.picture, Date.now());
-    else if (event.kind === "event") this.#model.addEvent(event.event, Date.now());
+    if (event.kind === "picture") {
+      const isOwnCluster = this.#model.addSnapshot(this.#url, event.picture, Date.now());
+      if (isOwnCluster) for (const held of this.#unverified ?? []) this.#model.addEvent(held, Date.now());
+      this.#unverified = isOwnCluster ? undefined : [];
+    } else if (event.kind === "event") {
+      if (this.#unverified === undefined) this.#model.addEvent(event.event, Date.now());
+      else this.#unverified.push(event.event);
+    }
     this.#changed();
   }
 
@@ -104,6 +135,11 @@ class NodeStream {
     if (this.#closed.signal.aborted) return;
     this.#model.setLinkState(this.#url, "connecting", Date.now());
     this.#changed();
+  }
+
+  /** Replaces the connection without reporting a failure. */
+  reopen(): void {
+    this.#attempt.abort();
   }
 
   /**
@@ -120,6 +156,11 @@ class NodeStream {
     this.#closed.abort();
     this.#model.setLinkState(this.#url, "connecting", Date.now());
   }
+}
+
+/** Whether the page's only node has no majority. A load balancer may send a new connection to a node that has one. */
+function mayFindBetterNode({ nodes, health }: ClusterView): boolean {
+  return health.state !== "led" && soleRelay(nodes) !== undefined;
 }
 
 /**
@@ -143,7 +184,7 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
     if (timer === undefined) timer = setTimeout(update, BATCH_DELAY_MS);
   };
   const syncStreams = (): void => {
-    const wanted = paused ? [] : model.streamUrls();
+    const wanted = paused ? [] : model.streamUrls(Date.now());
     for (const [url, stream] of streams) {
       if (wanted.includes(url)) continue;
       stream.close();
@@ -151,9 +192,13 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
       if (!paused) model.forget(url);
     }
     for (const url of wanted)
-      if (!streams.has(url)) streams.set(url, new NodeStream(url, { model, access, changed }));
+      if (!streams.has(url))
+        streams.set(url, new NodeStream(url, { model, access, changed, allMembers: url === homeUrl }));
   };
   setInterval(changed, REFRESH_MS);
+  setInterval(() => {
+    if (mayFindBetterNode(store.get())) streams.get(homeUrl)?.reopen();
+  }, REBALANCE_MS);
   document.addEventListener("securitypolicyviolation", ({ effectiveDirective, blockedURI }) => {
     if (effectiveDirective !== "connect-src" || !URL.canParse(blockedURI)) return;
     const { origin } = new URL(blockedURI);

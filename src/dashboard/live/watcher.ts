@@ -1,7 +1,7 @@
 /** Keeps a watch on counters open through elections and failures, moving it to a node that has current data. */
 
 import type { RaftallyClient, Refused, WatchEvent, WatchOptions } from "../../client/index.ts";
-import type { ClusterView } from "../model/view.ts";
+import { type ClusterView, hasWorkingUrl, soleRelay } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 import { onHiddenChange } from "../visibility.ts";
 import { isDenied } from "./access.ts";
@@ -54,6 +54,7 @@ export function keepWatching(
   let unusableSinceMs: number | undefined;
   let wake: () => void = () => undefined;
   let isHidden = false;
+  let suspects = "";
   const reportState = (): void => {
     const live = nodeUrl !== undefined && upToDate && isUsable(store.get(), nodeUrl, prefer);
     const state = live ? "live" : "waiting";
@@ -67,12 +68,9 @@ export function keepWatching(
         nodeUrl === undefined
           ? client === undefined || client === writer.client(prefer)
           : isUsable(view, nodeUrl, prefer) || !hasUsableNode(view, prefer);
-      if (stays) {
-        unusableSinceMs = undefined;
-        return;
-      }
-      unusableSinceMs ??= view.nowMs;
-      if (view.nowMs - unusableSinceMs < SWITCH_NODE_MS) return;
+      const isFine = stays && suspects === suspectedNodes(view);
+      unusableSinceMs = isFine ? undefined : (unusableSinceMs ?? view.nowMs);
+      if (unusableSinceMs === undefined || view.nowMs - unusableSinceMs < SWITCH_NODE_MS) return;
       unusableSinceMs = undefined;
       current.abort();
     }),
@@ -91,15 +89,16 @@ export function keepWatching(
       const signal = AbortSignal.any([stopped.signal, current.signal]);
       try {
         client = writer.client(prefer);
+        suspects = suspectedNodes(store.get());
+        const start = startOptions(after, suspects);
         const events = client.watch({
           ...target,
-          ...(after === undefined ? {} : { after }),
-          consistency: "stale",
+          ...start,
           signal,
           onConnection: (connection) => {
             nodeUrl = connection.kind === "connected" ? connection.url : undefined;
             // A resumed watch gets no event until something changes, so it counts as caught up once it is connected.
-            upToDate = nodeUrl !== undefined && after !== undefined;
+            upToDate = nodeUrl !== undefined && start.after !== undefined;
             reportState();
           },
         });
@@ -137,15 +136,35 @@ async function waitForToken(error: unknown, listener: WatchListener, writer: Wri
   await writer.access.afterRefusal(error);
 }
 
+/**
+ * Lists the members that the leader cannot reach, if the page has only one address. A load balancer may have sent the
+ * watch to such a member. The watch is therefore reopened when the list changes, with a linearizable read, which a
+ * partitioned node cannot serve.
+ */
+function suspectedNodes({ nodes, leader, health }: ClusterView): string {
+  if (health.state !== "led" || soleRelay(nodes) === undefined) return "";
+  const peers = leader?.report?.peers ?? [];
+  return peers.flatMap(({ id, reachable }) => (reachable ? [] : id)).join();
+}
+
+/** A resumed watch reads nothing, so a watch that must avoid the `suspects` starts afresh. */
+function startOptions(
+  after: number | undefined,
+  suspects: string,
+): Pick<WatchOptions, "after" | "consistency"> {
+  if (suspects !== "") return { consistency: "linearizable" };
+  return { ...(after !== undefined && { after }), consistency: "stale" };
+}
+
 function hasUsableNode(view: ClusterView, prefer: Preference): boolean {
-  return view.nodes.some(({ url, fresh }) => fresh && isUsable(view, url, prefer));
+  return view.nodes.some((node) => node.fresh && hasWorkingUrl(node) && isUsable(view, node.url, prefer));
 }
 
 /** Whether the node at `url` has current data. A node that the page knows nothing about counts as usable. */
 function isUsable({ nodes, leader }: ClusterView, url: string, prefer: Preference): boolean {
-  const node = nodes.find((candidate) => candidate.url === url);
+  const node = nodes.find((candidate) => hasWorkingUrl(candidate) && candidate.url === url);
   if (node === undefined) return true;
   if (!node.fresh) return false;
-  if (prefer === "leader" && leader?.fresh === true) return node.leads;
+  if (prefer === "leader" && leader?.fresh === true && hasWorkingUrl(leader)) return node.leads;
   return node.leads || node.reachedBy.length > 0 || nodes.filter(({ fresh }) => fresh).length === 1;
 }

@@ -1,7 +1,7 @@
 /** Sends the increments of this page. Each click counts once, even if it is sent several times. */
 
 import { type Incremented, OutcomeUnknown, RaftallyClient, RaftallyError } from "../../client/index.ts";
-import { type ClusterView, currentClusterId } from "../model/view.ts";
+import { type ClusterView, currentClusterId, hasWorkingUrl } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 import type { Access } from "./access.ts";
 
@@ -19,7 +19,7 @@ export type ClickResult =
       readonly retries: number;
       /** Whether an earlier attempt had already counted. */
       readonly replayed: boolean;
-      /** The ID of the node that responded, if its URL is known. */
+      /** The ID of the node that responded, if the request went to the URL that it advertises. */
       readonly node: string | undefined;
     }
   | { readonly kind: "failed"; readonly key: string; readonly text: string; readonly unknown: boolean };
@@ -111,7 +111,8 @@ export class Writer {
     const known = this.#clients.get(prefer);
     if (known?.order === order) return known.client;
     const counting: typeof fetch = (input, init) => this.#fetch(input, init);
-    const client = new RaftallyClient({ urls, fetch: counting, timeoutMs: CLICK_TIMEOUT_MS });
+    // Discovery is off, because an advertised URL may be unreachable from the page or lead to another cluster.
+    const client = new RaftallyClient({ urls, fetch: counting, timeoutMs: CLICK_TIMEOUT_MS, discoverMs: 0 });
     this.#clients.set(prefer, { order, client });
     return client;
   }
@@ -179,7 +180,7 @@ export class Writer {
       sameRevision: sameRevision + (isDuplicate ? 1 : 0),
     };
     const { nodes } = this.#store.get();
-    const node = nodes.find(({ url }) => url === attempts.responderUrl)?.id;
+    const node = nodes.find(({ url, route }) => route === "advertised" && url === attempts.responderUrl)?.id;
     const { value, revision } = done;
     return { kind: "counted", key, by, value, revision, ms, retries, replayed: done.replayed, node };
   }
@@ -213,7 +214,7 @@ export class Writer {
  */
 export type Preference = "leader" | "follower";
 
-/** The URLs of all nodes: first the preferred kind of node, then other live nodes, then silent nodes. */
+/** The URLs at which nodes have responded: first the preferred kind of node, then other live nodes, then silent nodes. */
 export function rankUrls({ nodes, home }: ClusterView, prefer: Preference): readonly string[] {
   const rank = (node: ClusterView["nodes"][number]): number => {
     const alone = node.reachedBy.length === 0;
@@ -222,7 +223,7 @@ export function rankUrls({ nodes, home }: ClusterView, prefer: Preference): read
     return alone ? 2 : prefer === "leader" ? 1 : 0;
   };
   const known = nodes
-    .filter(({ url, link }) => url !== "" && link !== "blocked")
+    .filter(hasWorkingUrl)
     .toSorted((a, b) => rank(a) - rank(b))
     .map(({ url }) => url);
   return [...new Set([...known, home.url])];

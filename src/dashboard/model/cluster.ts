@@ -2,6 +2,7 @@
 
 import { judgeHealth } from "../../base/index.ts";
 import type { ClusterEvent, NodePicture, PictureConfiguration } from "../../client/index.ts";
+import { Connections, isAdvertisedUrl } from "./connections.ts";
 import { PromiseTracker } from "./promises.ts";
 import { judge } from "./verdict.ts";
 import {
@@ -10,6 +11,7 @@ import {
   type FeedEvent,
   type LinkState,
   type MemberRole,
+  type Route,
   STALE_MS,
   type ViewedNode,
 } from "./view.ts";
@@ -17,21 +19,15 @@ import {
 /** The latest data received from one node. */
 interface KnownNode {
   readonly id: string;
+  /** The URL of the stream that delivered the status snapshot. */
   readonly url: string;
+  /** Since when the node's snapshots have arrived through another node, Unix ms. Undefined if they arrive directly. */
+  readonly relayedSinceMs: number | undefined;
   readonly statusSnapshot: NodePicture;
   readonly receivedAtMs: number;
   readonly snapshotCount: number;
   /** The p99 fsync durations of recent status snapshots. */
   readonly fsync: readonly { readonly atMs: number; readonly ms: number }[];
-}
-
-/** The state of the page's connection to one URL. */
-interface Connection {
-  readonly state: LinkState;
-  /** When the page first tried to connect, Unix ms. */
-  readonly firstAttemptAtMs: number;
-  /** When the connection broke, Unix ms. Undefined if it is open or was never established. */
-  readonly brokeAtMs: number | undefined;
 }
 
 /** An fsync duration is kept for this many ms, so a warning about a slow fsync stays visible for that long. */
@@ -40,6 +36,10 @@ const FSYNC_MEMORY_MS = 5_000;
 const FORMER_NODE_MS = 60_000;
 /** A node counts as lagging if it has not applied the entries that were committed this many ms ago. */
 const BEHIND_MS = 1_000;
+/** If a node's stream has delivered no snapshot for this many ms, snapshots from another stream are used instead. */
+const SWITCH_STREAM_MS = 600;
+/** The page stops trying a URL that has never worked once the node's status has been relayed for this many ms. */
+const GIVE_UP_URL_MS = 10_000;
 
 /** Accumulates the status snapshots and events of all nodes. `nowMs` is always the browser's time, Unix ms. */
 export class ClusterModel {
@@ -49,7 +49,7 @@ export class ClusterModel {
   #homeId: string | undefined;
   #clusterId: string | undefined;
   readonly #known = new Map<string, KnownNode>();
-  readonly #connections = new Map<string, Connection>();
+  readonly #connections = new Connections();
   #configuration: PictureConfiguration | undefined;
   /** The commit indexes seen within the last {@link BEHIND_MS}, plus the last index seen before that. Oldest first. */
   #commits: { readonly atMs: number; readonly commit: number }[] = [];
@@ -63,18 +63,22 @@ export class ClusterModel {
   }
 
   /** The URLs to subscribe to. The page's own origin comes first. */
-  streamUrls(): readonly string[] {
+  streamUrls(nowMs: number): readonly string[] {
+    const isFutile = (id: string, url: string): boolean => {
+      const known = this.#known.get(id);
+      if (known?.relayedSinceMs === undefined || !this.#isFresh(known, nowMs)) return false;
+      return (
+        nowMs - known.relayedSinceMs > GIVE_UP_URL_MS && this.#connections.get(url)?.responder === undefined
+      );
+    };
     const others = (this.#configuration?.members ?? [])
-      .filter(({ id }) => id !== this.#homeId)
+      .filter(({ id, api }) => id !== this.#homeId && !isFutile(id, api))
       .map(({ api }) => api);
     return [...new Set([this.#homeUrl, ...others])];
   }
 
   setLinkState(url: string, state: LinkState, nowMs: number): void {
-    const before = this.#connections.get(url);
-    const broke = before?.state === "live" ? nowMs : before?.brokeAtMs;
-    const brokeAtMs = state === "live" ? undefined : broke;
-    this.#connections.set(url, { state, firstAttemptAtMs: before?.firstAttemptAtMs ?? nowMs, brokeAtMs });
+    this.#connections.setState(url, state, nowMs);
   }
 
   /**
@@ -87,23 +91,65 @@ export class ClusterModel {
 
   /** Drops a URL that is no longer used. */
   forget(url: string): void {
-    this.#connections.delete(url);
+    this.#connections.forget(url);
   }
 
-  addSnapshot(url: string, statusSnapshot: NodePicture, nowMs: number): void {
+  /**
+   * Records a status snapshot under the ID that it contains, whichever URL it came from.
+   * @returns false if the snapshot was ignored because a member's URL leads to another cluster.
+   */
+  addSnapshot(url: string, statusSnapshot: NodePicture, nowMs: number): boolean {
     const { id, clusterId } = statusSnapshot.status;
-    if (clusterId !== "" && clusterId !== this.#clusterId) this.#switchCluster(clusterId);
+    if (clusterId !== "" && clusterId !== this.#clusterId) {
+      if (url !== this.#homeUrl && this.#clusterId !== undefined) return false;
+      this.#switchCluster(clusterId);
+    }
+    if (statusSnapshot.via === undefined) {
+      if (url === this.#homeUrl) this.#homeId = id;
+      this.#connections.setState(url, "live", nowMs, { id, atMs: nowMs });
+    }
+    if (this.#isFromBestStream(url, statusSnapshot, nowMs)) this.#record(url, statusSnapshot, nowMs);
+    return true;
+  }
+
+  /**
+   * A node's snapshots may arrive on several streams. Each snapshot counts what happened since the previous one on its
+   * stream, so only one stream is used at a time, preferably a direct one.
+   */
+  #isFromBestStream(url: string, { status, via }: NodePicture, nowMs: number): boolean {
+    const known = this.#known.get(status.id);
+    if (known === undefined || (known.url === url && known.statusSnapshot.via === via)) return true;
+    const ageMs = nowMs - known.receivedAtMs;
+    // One stream can overtake another. An older snapshot would look like a restart of the node.
+    if (ageMs < STALE_MS && status.uptimeMs < known.statusSnapshot.status.uptimeMs) return false;
+    if (known.url === url || ageMs > SWITCH_STREAM_MS || !this.#isFresh(known, nowMs)) return true;
+    return via === undefined && known.relayedSinceMs !== undefined;
+  }
+
+  #record(url: string, statusSnapshot: NodePicture, nowMs: number): void {
+    const { id } = statusSnapshot.status;
     this.#promiseTracker.addSnapshot(statusSnapshot);
-    if (url === this.#homeUrl) this.#homeId = id;
-    this.setLinkState(url, "live", nowMs);
     const before = this.#known.get(id);
+    const wasFresh = before !== undefined && this.#isFresh(before, nowMs);
+    const relayedSinceMs =
+      statusSnapshot.via === undefined
+        ? undefined
+        : ((wasFresh ? before.relayedSinceMs : undefined) ?? nowMs);
     const recent = (before?.fsync ?? []).filter(({ atMs }) => nowMs - atMs < FSYNC_MEMORY_MS);
     const fsync =
       statusSnapshot.fsync === undefined
         ? recent
         : [...recent, { atMs: nowMs, ms: statusSnapshot.fsync.p99 }];
     const snapshotCount = (before?.snapshotCount ?? 0) + 1;
-    this.#known.set(id, { id, url, statusSnapshot, receivedAtMs: nowMs, snapshotCount, fsync });
+    this.#known.set(id, {
+      id,
+      url,
+      relayedSinceMs,
+      statusSnapshot,
+      receivedAtMs: nowMs,
+      snapshotCount,
+      fsync,
+    });
     this.#configuration = this.#newestConfiguration(nowMs) ?? this.#configuration;
     this.#forgetFormer(nowMs);
     this.#recordCommit(statusSnapshot.status.commit, nowMs);
@@ -160,8 +206,8 @@ export class ClusterModel {
   /** @param present - the nodes with current data. */
   #nodeView(id: string, nowMs: number, present: readonly KnownNode[]): ViewedNode {
     const known = this.#known.get(id);
-    const url = this.#nodeUrl(id) ?? known?.url ?? "";
     const fresh = known !== undefined && this.#isFresh(known, nowMs);
+    const { url, route } = this.#route(id, fresh, nowMs);
     const others = present.filter((other) => other.id !== id);
     const connection = this.#connections.get(url);
     // If the page has lost its connection to this node, ignore earlier reports from peers that the node is reachable,
@@ -178,8 +224,9 @@ export class ClusterModel {
     return {
       id,
       url,
+      route,
       membership: memberRole(id, this.#configuration),
-      link: this.#linkState(url, fresh),
+      link: fresh ? "live" : this.#staleLinkState(id, url, route),
       statusSnapshot: known?.statusSnapshot,
       snapshotCount: known?.snapshotCount ?? 0,
       sinceFirstAttemptMs: connection === undefined ? 0 : nowMs - connection.firstAttemptAtMs,
@@ -198,15 +245,20 @@ export class ClusterModel {
     };
   }
 
-  #linkState(url: string, fresh: boolean): LinkState {
-    if (fresh) return "live";
-    const state = this.#connections.get(url)?.state ?? "connecting";
-    return state === "live" ? "silent" : state;
+  #staleLinkState(id: string, url: string, route: Route): LinkState {
+    const state = this.#connections.get(route === "relayed" ? this.#homeUrl : url)?.state ?? "connecting";
+    if (state !== "live") return state;
+    return route === "relayed" && this.#isLostByHome(id) ? "connecting" : "silent";
   }
 
-  #nodeUrl(id: string): string | undefined {
-    if (id === this.#homeId) return this.#homeUrl;
-    return this.#configuration?.members.find((member) => member.id === id)?.api;
+  #route(id: string, fresh: boolean, nowMs: number): Pick<ViewedNode, "url" | "route"> {
+    const members = this.#configuration?.members ?? [];
+    const advertised = members.find((member) => member.id === id)?.api ?? "";
+    const url = this.#connections.findUrl(id, [this.#homeUrl, advertised]);
+    if (url === undefined) return { url: advertised, route: this.#known.has(id) ? "relayed" : "none" };
+    const respondedAtMs = this.#connections.get(url)?.responder?.atMs ?? 0;
+    if (fresh && nowMs - respondedAtMs >= STALE_MS) return { url, route: "relayed" };
+    return { url, route: isAdvertisedUrl(url, id, members) ? "advertised" : "other" };
   }
 
   /**
@@ -221,8 +273,21 @@ export class ClusterModel {
     return [...new Set([...members, ...unknownPeers])].sort();
   }
 
-  #isFresh({ url, receivedAtMs }: KnownNode, nowMs: number): boolean {
-    return nowMs - receivedAtMs < STALE_MS && this.#connections.get(url)?.state === "live";
+  /**
+   * Relayed data stays fresh for a short time after its stream has broken, so that the page does not report a failure of
+   * all nodes while a load balancer connects it to another node.
+   */
+  #isFresh({ id, url, receivedAtMs, relayedSinceMs }: KnownNode, nowMs: number): boolean {
+    if (nowMs - receivedAtMs >= STALE_MS) return false;
+    const connection = this.#connections.get(url);
+    const isDirect = relayedSinceMs === undefined && connection?.responder?.id === id;
+    return isDirect ? connection.state === "live" : !this.#isLostByHome(id);
+  }
+
+  /** Whether the node that relays the other nodes' snapshots reports that it cannot reach the node `id`. */
+  #isLostByHome(id: string): boolean {
+    const peers = this.#known.get(this.#homeId ?? "")?.statusSnapshot.status.peers ?? [];
+    return peers.some((peer) => peer.id === id && !peer.reachable);
   }
 
   /**

@@ -2,7 +2,7 @@
 
 import { areLinked, isUp, reaches } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
-import type { ClusterView, ViewedNode } from "./view.ts";
+import { type ClusterView, soleRelay, type ViewedNode } from "./view.ts";
 
 export interface Note {
   readonly text: string;
@@ -48,10 +48,12 @@ function absenceNotes(node: ViewedNode, nodes: readonly ViewedNode[]): readonly 
   }
   const since = ageMs === undefined ? "" : `; it last answered ${formatAgo(ageMs)}`;
   const rest = nodes.filter((other) => other.fresh).map((other) => other.id);
+  const relay = soleRelay(nodes);
+  const cause = relay === undefined ? "" : ` It is down, or cut off from ${relay}.`;
   const text =
     servedPage && rest.length > 0
       ? `${id}, which served this page, does not answer${since}. The page continues with ${formatList(rest)}.`
-      : `${id} does not answer${since}.`;
+      : `${id} does not answer${since}.${cause}`;
   // A node may shut down as soon as it learns that it is being removed, so its absence is not serious.
   return [{ text, serious: membership !== "leaving", concerns }];
 }

@@ -3,7 +3,14 @@
 import { compareDigests } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
 import { collectNotes, type Note } from "./notes.ts";
-import type { ClusterView, Tone, Verdict, VerdictKind, ViewedNode } from "./view.ts";
+import {
+  type ClusterView,
+  soleRelay,
+  type Tone,
+  type Verdict,
+  type VerdictKind,
+  type ViewedNode,
+} from "./view.ts";
 
 export interface Facts extends Omit<ClusterView, "verdict"> {
   /** How long the page has been listening to the nodes, ms. */
@@ -111,11 +118,14 @@ function withoutQuorum(facts: Facts): Verdict {
           ? `${best[0]} reaches none of the other ${voters.length - 1}`
           : `${best.length} of ${voters.length} nodes reach each other`;
   const both = halves.length > 1 ? ", of the old voters and of the new ones" : "";
+  const relay = soleRelay(facts.nodes);
+  const caveat = `This page sees the cluster only through ${relay}. The nodes that ${relay} cannot reach may still have a majority.`;
   return verdict({
     kind: "noQuorum",
     tone: "bad",
-    sentence: `No majority: ${together}, and ${needed} are needed${both}`,
+    sentence: `No majority${relay === undefined ? "" : ` at ${relay}`}: ${together}, and ${needed} are needed${both}`,
     notes: [
+      ...(relay === undefined ? [] : [advice(caveat)]),
       advice("Writes and linearizable reads wait. Nothing that was acknowledged is lost."),
       ...collectNotes(facts),
     ],

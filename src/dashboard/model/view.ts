@@ -18,14 +18,26 @@ export type LinkState =
 /** A status snapshot is stale after this many ms. Nodes send one every 250 ms. */
 export const STALE_MS = 1_500;
 
+/** How the page reaches a node. */
+export type Route =
+  /** The node has responded at the URL that it advertises. */
+  | "advertised"
+  /** The node has responded at another URL. That may be a load balancer, which sends the next request elsewhere. */
+  | "other"
+  /** The node's status arrives only through the node that serves the page. */
+  | "relayed"
+  /** Nothing has arrived from the node. */
+  | "none";
+
 export type MemberRole = "voter" | "learner" | "joining" | "leaving" | "outside";
 
 /** One node, as reported by itself and by the other nodes. */
 export interface ViewedNode extends ObservedNode {
   /** The node's status from its last snapshot. Undefined if that snapshot is stale. */
   readonly report: PictureStatus | undefined;
-  /** The URL that the page uses for this node, without a trailing slash. */
+  /** The URL at which the node has responded, or else the URL that it advertises. It has no trailing slash. */
   readonly url: string;
+  readonly route: Route;
   /**
    * The node's role in the configuration. During a membership change, a `joining` node is only among the new voters,
    * and a `leaving` node only among the old voters. An `outside` node is not a member.
@@ -84,6 +96,21 @@ export interface ClusterView {
   readonly events: readonly FeedEvent[];
   /** The node that served the page, and whether it still responds. */
   readonly home: { readonly id: string | undefined; readonly url: string; readonly responds: boolean };
+}
+
+/** Whether the node has responded at {@link ViewedNode.url}, so that the page may send requests there. */
+export function hasWorkingUrl({ route }: ViewedNode): boolean {
+  return route === "advertised" || route === "other";
+}
+
+/**
+ * Returns the ID of the node at the page's origin, if the page sees the rest of the cluster only through that node. The
+ * page then cannot distinguish a node that is down from a node that is cut off from that node.
+ */
+export function soleRelay(nodes: readonly ViewedNode[]): string | undefined {
+  const [only, ...others] = nodes.filter(hasWorkingUrl);
+  if (only === undefined || others.length > 0 || !only.fresh || !only.servedPage) return undefined;
+  return only.route === "other" || nodes.some(({ route }) => route === "relayed") ? only.id : undefined;
 }
 
 export const EVENTS_MAX = 500;

@@ -9,7 +9,7 @@ import { h, setAttribute, setCssVariables, setText, updateKeyedChildren } from "
 import { formatInteger, formatTimeSpan } from "../format.ts";
 import { isDenied } from "../live/access.ts";
 import { keepWatching } from "../live/watcher.ts";
-import type { Writer } from "../live/writer.ts";
+import { rankUrls, type Writer } from "../live/writer.ts";
 import { type Level, type TreeRow, toSearchPattern, treeRows } from "../model/tree.ts";
 import type { ClusterStore } from "../store.ts";
 import { saveButton } from "./csv-export.ts";
@@ -32,7 +32,13 @@ export function mountExplorer(
     choose,
   }: { readonly store: ClusterStore; readonly writer: Writer; readonly choose: (key: string) => void },
 ): () => void {
-  const explorer = new Explorer(root, { writer, choose, watch });
+  const explorer = new Explorer(root, { writer, choose, watch, mayWatch });
+  // A browser opens at most six connections to one address, for all tabs together. If one address serves the whole
+  // cluster, a third stream per tab would leave two tabs with no connection for their requests.
+  function mayWatch(): boolean {
+    const view = store.get();
+    return view.nodes.length === 1 || rankUrls(view, "follower").length > 1;
+  }
   function watch(prefix: string): () => void {
     return keepWatching(
       { store, writer, prefer: "follower" },
@@ -63,12 +69,15 @@ interface ExplorerParts {
   readonly choose: (key: string) => void;
   /** Watches the counters with this key prefix, until the returned function is called. */
   readonly watch: (prefix: string) => () => void;
+  /** Whether the page can spare a connection for a watch. Otherwise the panel polls. */
+  readonly mayWatch: () => boolean;
 }
 
 class Explorer {
   readonly #writer: Writer;
   readonly #choose: (key: string) => void;
   readonly #watch: (prefix: string) => () => void;
+  readonly #mayWatch: () => boolean;
   #stopWatch: (() => void) | undefined;
   /** The key prefixes that the page may read. */
   #roots: readonly string[] = [""];
@@ -90,10 +99,11 @@ class Explorer {
   #requestNumber = 0;
   #problem = "";
 
-  constructor(root: HTMLElement, { writer, choose, watch }: ExplorerParts) {
+  constructor(root: HTMLElement, { writer, choose, watch, mayWatch }: ExplorerParts) {
     this.#writer = writer;
     this.#choose = choose;
     this.#watch = watch;
+    this.#mayWatch = mayWatch;
     this.#search = h("input", {
       class: "field",
       type: "search",
@@ -238,7 +248,7 @@ class Explorer {
     const [only = "", ...others] = this.#roots;
     if (!this.#awake) return;
     // With several prefixes, poll instead of watching: a browser has too few connections for one stream per prefix.
-    if (others.length > 0) this.scheduleRead(REFRESH_MS);
+    if (others.length > 0 || !this.#mayWatch()) this.scheduleRead(REFRESH_MS);
     else this.#stopWatch ??= this.#watch(only);
   }
 

@@ -140,7 +140,9 @@ function showRow(row: HTMLTableRowElement, node: ViewedNode): void {
   const link = row.querySelector("a");
   if (link === null) return;
   const failed = (node.statusSnapshot?.checks ?? []).filter(({ ok }) => !ok).map(({ name }) => name);
-  setAttribute(link, "href", `${node.url}/readyz?verbose`);
+  // Any URL other than the advertised one may lead to another node, so the link then names the node.
+  const isDirect = node.route === "advertised" || node.route === "none";
+  setAttribute(link, "href", isDirect ? `${node.url}/readyz?verbose` : `/readyz?verbose&node=${node.id}`);
   setAttribute(link, "data-failed", node.fresh && failed.length > 0);
   const state = failed.length === 0 ? "ready" : `not ready: ${failed.join(", ")}`;
   const label = state + describeClockSkew(node.statusSnapshot?.status.clockAheadMs);
