@@ -147,6 +147,8 @@ async function createContainer(
     // Docker initializes a named volume from the image, including its owner.
     const [directory = "", mountPoint = ""] = volumePath(volume).split(":");
     await run(["cp", "--archive", join(root, mountPoint), directory]);
+    // Otherwise buildah also mounts an anonymous volume there, and either mount may hide the other.
+    await buildah("config", "--volume", `${mountPoint}-`, id);
   }
   for (const mapping of service.ports ?? []) await publish(mapping, address);
   return { name, service, image, id, root, address, namespace: network.namespace(name) };
