@@ -12,9 +12,9 @@ import {
   unmet,
 } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
+import { isRelayed } from "../legacy-forwarding/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
 import { type ApiContext, type ApiHandler, Call, type Route, type RoutePermission } from "./call.ts";
-import { FORWARDED_BY } from "./forward.ts";
 import { ProblemError } from "./problem.ts";
 import { endStreamOf } from "./sse.ts";
 import { pathOf } from "./target.ts";
@@ -103,12 +103,7 @@ export class AccessGate {
     }: { readonly route: Route; readonly handler: ApiHandler; readonly token: string | undefined },
     caller: Identified,
   ): Response | Promise<Response> {
-    if (caller === "unknown") {
-      throw new ProblemError(
-        "TOKEN_REQUIRED",
-        "the cluster does not know this token; it may have ended or been revoked",
-      );
-    }
+    if (caller === "unknown") throw unknownTokenError();
     if ("kind" in caller) {
       // The node cannot identify the caller at the moment. Operator routes fail right here. Other routes fail later, in
       // `requirePermissions`, so that they can report the error in their own format.
@@ -126,8 +121,8 @@ export class AccessGate {
       const response = await handler(context);
       this.#authenticator.renew();
       const { headers } = response;
-      // Only successful requests are logged, and only by the leader, not by the node that forwarded them.
-      if (response.status >= 300 || headers.has(FORWARDED_BY)) return response;
+      // Only successful requests are logged, by the node that authorized them, because only that node knows the caller.
+      if (response.status >= 300 || isRelayed(response)) return response;
       const call = new Call(context);
       const request = `${call.method} ${headers.get("location") ?? pathOf(call.target)}`;
       const { caller } = call;
@@ -191,6 +186,13 @@ function toProblemError({ code, detail, retryAfterMs }: NodeRefusal): ProblemErr
   return new ProblemError(code, detail, { retryAfterMs });
 }
 
+export function unknownTokenError(): ProblemError {
+  return new ProblemError(
+    "TOKEN_REQUIRED",
+    "the cluster does not know this token; it may have ended or been revoked",
+  );
+}
+
 function areEqual(a: Caller, b: Caller): boolean {
   return a === b || JSON.stringify([a.permissions, a.token]) === JSON.stringify([b.permissions, b.token]);
 }
@@ -207,7 +209,12 @@ export function tokenOf(context: ApiContext): string | undefined {
   const incoming = context.env?.incoming;
   const header =
     incoming === undefined ? context.req.raw.headers.get("authorization") : incoming.headers.authorization;
-  if (header === undefined || header === null) return undefined;
+  return parseBearer(header ?? undefined);
+}
+
+/** Extracts the token from the value of an Authorization header. */
+export function parseBearer(header: string | undefined): string | undefined {
+  if (header === undefined) return undefined;
   // Fast path for the usual form, "Bearer TOKEN". Matching the `BEARER` regular expression would take 10% of the time
   // that the whole token check may take.
   if (header.startsWith("Bearer ") && header[7] !== " " && !header.endsWith(" "))
@@ -243,7 +250,11 @@ export function checkRoutePermission(caller: Caller, need: RoutePermission): voi
  * refused operation.
  * @throws {ProblemError} NOT_ALLOWED, TOKEN_REQUIRED, or the reason why the node cannot identify the caller.
  */
-export function requirePermissions({ caller }: Call, needs: () => readonly Need[], positions = false): void {
+export function requirePermissions(
+  { caller }: Pick<Call, "caller">,
+  needs: () => readonly Need[],
+  positions = false,
+): void {
   if (caller === undefined) return;
   if ("kind" in caller) throw toProblemError(caller);
   if (caller.permissions === EVERYTHING) return;
@@ -258,8 +269,9 @@ export function requirePermissions({ caller }: Call, needs: () => readonly Need[
  * retries, and a session id can be guessed. A client that uses someone else's session could make the cluster forget or
  * refuse the owner's retries.
  */
-export function requireSessionToken({ caller }: Call): void {
+export function requireSessionToken({ caller }: Pick<Call, "caller">): void {
   if (caller === undefined || "kind" in caller || caller.token !== undefined) return;
+  if (caller.permissions === EVERYTHING) return;
   throw new ProblemError(
     "TOKEN_REQUIRED",
     "a client session needs a token; without one, send Idempotency-Key",

@@ -3,13 +3,13 @@
 import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
 import { InvariantViolation } from "../base/index.ts";
+import { MemberAddresses } from "../legacy-forwarding/index.ts";
 import { type NodeLimits, type NodeService, OwnLimits, type RateLimit } from "../service/index.ts";
 import { AccessGate, type OperatorRequest } from "./access.ts";
 import { type BackupWriter, writeBackupFile } from "./backup.ts";
 import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./call.ts";
-import { forwarding, passOnForPages, redirectWithinScheme } from "./forward.ts";
+import { type ForwardOptions, LeaderRouter } from "./forward.ts";
 import { Gate, Origins, preflightResponse } from "./gate.ts";
-import { MemberAddresses } from "./member-addresses.ts";
 import { Metrics } from "./metrics.ts";
 import type { PageOptions } from "./page.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
@@ -22,7 +22,7 @@ import { READ_ROUTES } from "./routes/reads.ts";
 import { pathOf } from "./target.ts";
 import type { WatchLimits } from "./watch.ts";
 
-export interface ApiOptions {
+export interface ApiOptions extends ForwardOptions {
   /** Called when an invariant is violated. The process must then stop. */
   readonly onFatal: (error: InvariantViolation) => void;
   /**
@@ -30,21 +30,6 @@ export interface ApiOptions {
    * request took effect.
    */
   readonly onError?: (error: unknown, requestId: string) => void;
-  /**
-   * What followers do with writes and membership changes: redirect the client to the leader (307, the default), or forward
-   * the request.
-   */
-  readonly writes?: "redirect" | "forward";
-  /**
-   * The timeout for the leader's response to a forwarded request, in ms; 6,000 by default. The value must exceed the
-   * node's write timeout.
-   */
-  readonly forwardAnswerMs?: number;
-  /**
-   * How long a follower waits for a leader to forward a request to, in ms. The default is 3,000, which is also how long
-   * a write that is not forwarded waits for a leader.
-   */
-  readonly forwardHoldMs?: number;
   /** Enables `GET /hit/{key}.svg`. */
   readonly badges?: boolean;
   /** The origins of web pages that may use the whole API. The origins of the cluster's members are always allowed. */
@@ -91,14 +76,12 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     router: new PathRouter(),
     getPath: (request, from) => pathOf(targetOf(request, from?.env)),
   });
-  const forwards = options.writes === "forward";
-  const forward = forwarding(service, options, !forwards);
-  const toLeader = forwards ? forward : passOnForPages(forward, redirectWithinScheme(forward));
   const onError = options.onError ?? ((): void => undefined);
   const metrics = options.metrics ?? new Metrics(service, options);
   const { rateLimit, limits = new OwnLimits(rateLimit) } = options;
   const authenticator = options.access ?? new Authenticator(service, []);
   const access = new AccessGate(authenticator, options.onOperated);
+  const { toLeader, forward } = new LeaderRouter(service, authenticator, options);
   const services: RouteServices = {
     service,
     toLeader,

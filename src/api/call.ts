@@ -141,7 +141,7 @@ export class Call {
     return bytes;
   }
 
-  /** The body once it has been read, kept so that the request can be forwarded. */
+  /** The body once it has been read, kept so that the request can be forwarded over HTTP. */
   get bytesRead(): Buffer | undefined {
     return this.#body;
   }

@@ -33,7 +33,7 @@ export function withErrorFormat(format: ErrorFormat, serve: Serve): Serve {
       if (!(error instanceof ProblemError) || isAccessError(error.code)) throw error;
       response = problemResponse(error.code, error.particulars, call.requestId());
     }
-    // Only problem documents are rewritten. If the request was forwarded, the leader has already rewritten the error.
+    // Only problem documents are rewritten. If the request was forwarded over HTTP, the leader has already rewritten the error.
     if (response.status < 400 || response.headers.get("content-type") !== "application/problem+json") {
       return response;
     }

@@ -84,6 +84,7 @@ const REQUEST_HEADERS = [
   "If-Match",
   "If-None-Match",
   "Last-Event-ID",
+  "Prefer",
   "Raftally-Session",
   "X-Request-Id",
 ].join(", ");

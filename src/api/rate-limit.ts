@@ -2,16 +2,15 @@
  * Implements `--rate-limit`, which limits the requests of each client. A client is identified by its token, or by its
  * address if it has no valid token. Each node counts separately, in bounded memory.
  *
- * This does not protect against insiders: any program on a member's machine has that member's address, and can claim
- * that its requests were forwarded. Behind a proxy, all clients without a token share the proxy's address.
+ * A forwarded request is counted once, by the node that received it from the client. Behind a proxy, all clients
+ * without a token share the proxy's address.
  */
 
 import { type Authenticator, validTokenName } from "../access/index.ts";
+import type { MemberAddresses } from "../legacy-forwarding/index.ts";
 import { type Charge, type NodeLimits, networkOf, type RateLimit } from "../service/index.ts";
 import { tokenOf } from "./access.ts";
 import type { ApiContext } from "./call.ts";
-import { FORWARDED_BY } from "./forward.ts";
-import type { MemberAddresses } from "./member-addresses.ts";
 import { ProblemError } from "./problem.ts";
 
 export class RateLimiter {
@@ -41,10 +40,7 @@ export class RateLimiter {
   async admit(context: ApiContext): Promise<void> {
     const incoming = context.env?.incoming;
     const address = incoming?.socket.remoteAddress;
-    const headers = incoming?.headers;
-    // A request that a member has forwarded is not counted again, because that member has already counted it.
-    const isForwarded = headers?.[FORWARDED_BY.toLowerCase()] !== undefined;
-    if (isForwarded && address !== undefined && (await this.#peers.has(address))) return;
+    if (incoming !== undefined && (await this.#peers.isForwarded(incoming))) return;
     const token = tokenOf(context);
     const name =
       token === undefined ? undefined : validTokenName(await this.#access.identify(token, "latest"));

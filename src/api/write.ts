@@ -1,6 +1,6 @@
 /** The steps that all writes share: check the permission, apply the command at the leader, and build the response. */
 
-import { needsOfOperation } from "../access/index.ts";
+import { type Caller, needsOfOperation } from "../access/index.ts";
 import { assertNever, defined } from "../base/index.ts";
 import {
   type Change,
@@ -10,8 +10,8 @@ import {
   type Operation,
   type Outcome,
 } from "../counter/index.ts";
-import type { NodeRefusal, NodeService, WriteResult } from "../service/index.ts";
-import { requirePermissions, requireSessionToken } from "./access.ts";
+import type { WriteResult } from "../service/index.ts";
+import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
 import type { Call } from "./call.ts";
 import type { LeaderRedirect, NodeAccess } from "./forward.ts";
 import { prefersText } from "./headers.ts";
@@ -23,6 +23,8 @@ export interface WriteResponder {
   /** Whether an error reports the position of the refused operation in the batch. */
   readonly positions: boolean;
   done(call: Call, outcome: DoneOutcome, at: Position): Response;
+  /** Replaces the usual response to a refusal by the state machine, unless it returns undefined. */
+  refused?(outcome: RefusedOutcome): Response | undefined;
 }
 
 interface Write {
@@ -31,45 +33,28 @@ interface Write {
   readonly responder: WriteResponder;
 }
 
-/** The parts of the node that a write uses. */
-export interface WriteAccess extends Pick<NodeAccess, "toLeader"> {
-  readonly service: Pick<NodeService, "write" | "status">;
-}
-
 /**
  * Checks the caller's permissions and applies the write. On a follower, the request is redirected or forwarded to the
  * leader.
  */
-export function performWrite(
-  { call, command, responder }: Write,
-  { service, toLeader }: WriteAccess,
-): Promise<Response> {
-  const { caller } = call;
-  const accessUnknown = caller !== undefined && "kind" in caller ? caller : undefined;
-  if (accessUnknown === undefined)
-    requirePermissions(call, () => needsOfOperation(command.operation), responder.positions);
-  if (command.idempotency?.kind === "session" || command.operation.kind === "openSession")
-    requireSessionToken(call);
-  return toLeader({
+export function performWrite(write: Write, { service, toLeader }: NodeAccess): Promise<Response> {
+  const { call, command } = write;
+  // `toLeader` submits nothing for a caller whom the node cannot identify.
+  if (call.caller !== undefined && !("kind" in call.caller)) authorizeWrite(write, call.caller);
+  return toLeader<Exclude<WriteResult, LeaderRedirect>>({
     call,
-    // If this node cannot determine the caller's permissions, it does not submit the write. The request goes to the
-    // leader, which checks the permissions itself.
-    ask: () =>
-      accessUnknown === undefined ? service.write(command) : redirectOrRefuse(accessUnknown, service),
-    answer: (result) => respondToWrite({ call, command, responder }, result),
+    authorize: (caller) => authorizeWrite(write, caller),
+    submit: () => service.write(command),
+    respond: (result) => respondToWrite(write, result),
     repeatable: command.idempotency !== undefined,
   });
 }
 
-async function redirectOrRefuse(
-  refusal: NodeRefusal,
-  service: WriteAccess["service"],
-): Promise<LeaderRedirect | NodeRefusal> {
-  const { id, leader } = await service.status();
-  // A node whose state has diverged from the other replicas returns the error instead of a redirect, so that the client
-  // stops sending writes to this node.
-  const isElsewhere = refusal.code !== "STATE_DIVERGED" && leader !== undefined && leader.id !== id;
-  return isElsewhere ? { kind: "redirect", leader: leader.id, url: leader.url } : refusal;
+/** @throws {ProblemError} NOT_ALLOWED or TOKEN_REQUIRED. */
+function authorizeWrite({ command: { operation, idempotency }, responder }: Write, caller: Caller): void {
+  if (operation.kind === "setting") checkRoutePermission(caller, "operator");
+  requirePermissions({ caller }, () => needsOfOperation(operation), responder.positions);
+  if (idempotency?.kind === "session" || operation.kind === "openSession") requireSessionToken({ caller });
 }
 
 export function toCommand(operation: Operation, idempotency: IdempotencyToken | undefined): Command {
@@ -93,7 +78,9 @@ function respondToWrite(
   switch (result.kind) {
     case "applied":
       if (result.outcome.kind === "done") return responder.done(call, result.outcome, result);
-      return respondToRefusal(result.outcome, { call, command, responder });
+      return (
+        responder.refused?.(result.outcome) ?? respondToRefusal(result.outcome, { call, command, responder })
+      );
     case "failed":
       return problemResponse(result.code, result, call.requestId());
     default:

@@ -131,21 +131,31 @@ describe("a bearer token", () => {
 describe("what a member passes on", () => {
   const passedOn = { "Raftally-Forwarded-By": "n2" };
 
-  async function withMemberAt(peer: string): Promise<string> {
+  async function withMemberAt(peer: string, clusterVersion = 3): Promise<string> {
     const bench = makeBench({ rateLimit: { requests: 1, seconds: 60 } });
     const member = { id: nodeId("n2"), incarnation: "1".repeat(32), peer, api: "http://10.0.0.9:4000" };
     bench.service.about = {
+      clusterVersion,
       configuration: { voters: [], outgoing: [], learners: [], members: [member], removed: [] },
     };
     return serve(bench);
   }
 
-  it.each(["127.0.0.1:4100", "localhost:4100"])("from %s is not counted", async (peer) => {
-    const url = await withMemberAt(peer);
-    for (let n = 0; n < 3; n++) {
-      const response = await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
-      expect([response.status, ...told(response)]).toEqual([200, null, null]);
-    }
+  it.each(["127.0.0.1:4100", "localhost:4100"])(
+    "from %s is not counted below cluster version 4",
+    async (peer) => {
+      const url = await withMemberAt(peer);
+      for (let n = 0; n < 3; n++) {
+        const response = await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
+        expect([response.status, ...told(response)]).toEqual([200, null, null]);
+      }
+    },
+  );
+
+  it("is counted from cluster version 4 on, when no member forwards over HTTP", async () => {
+    const url = await withMemberAt("127.0.0.1:4100", 4);
+    await fetch(url + INCREMENT, { method: "POST", headers: passedOn });
+    expect((await fetch(url + INCREMENT, { method: "POST", headers: passedOn })).status).toBe(429);
   });
 
   it("is counted when anybody else says so", async () => {

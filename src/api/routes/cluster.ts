@@ -1,8 +1,10 @@
 /** The routes for operators: node status, members, membership changes and leadership transfer. */
 
 import { z } from "zod";
+import type { Caller } from "../../access/index.ts";
 import { assertNever, type ErrorCode } from "../../base/index.ts";
 import {
+  type ClusterView,
   isNodeId,
   type Member,
   type MemberStatus,
@@ -14,7 +16,7 @@ import {
   type PlanResult,
   type TransferResult,
 } from "../../service/index.ts";
-import { mayReadAll } from "../access.ts";
+import { checkRoutePermission, mayReadAll } from "../access.ts";
 import { NODE_ID_FORM, parseBaseUrl, parsePeerAddress } from "../address.ts";
 import type { Call } from "../call.ts";
 import type { LeaderRedirect, NodeAccess } from "../forward.ts";
@@ -197,6 +199,11 @@ const readCluster = route({
   },
 });
 
+interface MemberList {
+  readonly kind: "members";
+  readonly text: string;
+}
+
 const listMembers = route({
   method: "GET",
   path: "/v1/cluster/members",
@@ -219,16 +226,26 @@ const listMembers = route({
   },
   errors: ["NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN"],
   curl: { target: "/v1/cluster/members?from=leader" },
-  handle({ call, query: { from } }, { service, toLeader }) {
-    const ask = async (): Promise<LeaderRedirect | { readonly kind: "own"; readonly text: string }> => {
+  async handle({ call, query: { from } }, { service, toLeader }) {
+    const list = async (): Promise<MemberList> => {
       const status = await service.status();
-      const { id, leader: known } = status;
-      if (from === undefined || known === undefined || known.id === id) {
-        return { kind: "own", text: membersText(await service.members(), status) };
-      }
-      return { kind: "redirect", leader: known.id, url: known.url };
+      return { kind: "members", text: membersText(await service.members(), status) };
     };
-    return toLeader({ call, ask, answer: ({ text }) => uncached(call, text), repeatable: true });
+    const otherLeader = (): ClusterView["leader"] => {
+      const known = service.cluster.view.leader;
+      return known?.id === service.id ? undefined : known;
+    };
+    if (from === undefined || otherLeader() === undefined) return uncached(call, (await list()).text);
+    return await toLeader<MemberList>({
+      call,
+      authorize: (caller) => checkRoutePermission(caller, "known"),
+      submit: async () => {
+        const known = otherLeader();
+        return known === undefined ? await list() : { kind: "redirect", leader: known.id, url: known.url };
+      },
+      respond: (result) => (result.kind === "failed" ? failed(call, result) : uncached(call, result.text)),
+      repeatable: true,
+    });
   },
 });
 
@@ -412,8 +429,9 @@ const transferLeadership = route({
     const named = (id: string | undefined): NodeId | undefined => (id === undefined ? undefined : nodeId(id));
     return toLeader<Exclude<TransferResult, LeaderRedirect>>({
       call,
-      ask: () => service.transferLeadership(named(to), named(from)),
-      answer: (result) =>
+      authorize: requireOperate,
+      submit: () => service.transferLeadership(named(to), named(from)),
+      respond: (result) =>
         result.kind === "failed"
           ? failed(call, result)
           : uncached(call, transferText(result.leader, result.url)),
@@ -444,16 +462,18 @@ function changeMembership(
   if (dryRun === "true") {
     return toLeader<Exclude<PlanResult, LeaderRedirect>>({
       call,
-      ask: async () => (await elsewhere()) ?? service.planMembership(await request()),
-      answer: (result) =>
+      authorize: requireOperate,
+      submit: async () => (await elsewhere()) ?? service.planMembership(await request()),
+      respond: (result) =>
         result.kind === "failed" ? failed(call, result) : uncached(call, planText(result.plan)),
       repeatable: true,
     });
   }
   return toLeader<Exclude<MembershipResult, LeaderRedirect>>({
     call,
-    ask: async () => (await elsewhere()) ?? service.changeMembership(await request()),
-    answer: (result) => respondToChange(call, result),
+    authorize: requireOperate,
+    submit: async () => (await elsewhere()) ?? service.changeMembership(await request()),
+    respond: (result) => respondToChange(call, result),
     repeatable: false,
   });
 }
@@ -471,6 +491,10 @@ function redirectToLeader({
     return { kind: "failed", code: "NO_LEADER", detail, retryAfterMs: 500 };
   }
   return known.id === id ? undefined : { kind: "redirect", leader: known.id, url: known.url };
+}
+
+function requireOperate(caller: Caller): void {
+  checkRoutePermission(caller, "operate");
 }
 
 function knownMember(members: readonly MemberStatus[], id: NodeId): Member {

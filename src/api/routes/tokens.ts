@@ -13,10 +13,11 @@ import {
   TOKEN_SETTING,
   tokenNameProblem,
 } from "../../access/index.ts";
-import { KEY_BYTES_MAX } from "../../counter/index.ts";
+import { KEY_BYTES_MAX, type Operation } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import type { Call } from "../call.ts";
-import { ProblemError } from "../problem.ts";
+import type { NodeAccess } from "../forward.ts";
+import { ProblemError, problemResponse } from "../problem.ts";
 import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { checkedString, expiry } from "../request/fields.ts";
@@ -53,6 +54,28 @@ const permissions = z
 async function readAccessList(service: NodeService): Promise<AccessList> {
   const { answer } = await readState(service, { kind: "settings" }, LINEARIZABLE);
   return accessOf(answer.settings);
+}
+
+/**
+ * Writes a setting, and waits until this node has applied it. A follower may get the leader's response before it has
+ * applied the change, and would then still accept a revoked token from the operator's next request.
+ */
+async function changeSetting(
+  call: Call,
+  operation: Extract<Operation, { readonly kind: "setting" }>,
+  responses: Omit<WriteResponder, "positions">,
+  node: NodeAccess,
+): Promise<Response> {
+  let index: number | undefined;
+  const done: WriteResponder["done"] = (from, outcome, at) => {
+    index = at.index;
+    return responses.done(from, outcome, at);
+  };
+  const responder = { ...responses, positions: false, done };
+  const response = await performWrite({ call, command: { operation }, responder }, node);
+  // The change is committed, so a failure of this read does not change the response.
+  if (index !== undefined) await node.service.read({ kind: "settings" }, "stale", index);
+  return response;
 }
 
 const listTokens = route({
@@ -175,17 +198,13 @@ const createToken = route({
       };
       return new Response(JSON.stringify(body), { status: 201, headers });
     };
-    const response = await performWrite(
-      { call, command: { operation }, responder: { positions: false, done } },
-      node,
-    );
-    // If the token's setting already exists, the write fails with a revision mismatch (412). Report that to the client
-    // as a name that is already taken.
-    if (response.status !== 412) return response;
-    throw new ProblemError(
-      "TOKEN_EXISTS",
-      `there is a token named ${name}; revoke it first, or choose another name`,
-    );
+    // If the token's setting already exists, the write fails with a revision mismatch.
+    const refused: WriteResponder["refused"] = ({ code }) => {
+      if (code !== "REVISION_MISMATCH") return undefined;
+      const detail = `there is a token named ${name}; revoke it first, or choose another name`;
+      return problemResponse("TOKEN_EXISTS", { detail }, call.requestId());
+    };
+    return await changeSetting(call, operation, { done, refused }, node);
   },
 });
 
@@ -232,7 +251,7 @@ const revokeToken = route({
     }
     const operation = { kind: "setting", name: TOKEN_SETTING + name, value: undefined } as const;
     const done = (from: Call): Response => uncached(from, JSON.stringify({ revoked: name }));
-    return performWrite({ call, command: { operation }, responder: { positions: false, done } }, node);
+    return changeSetting(call, operation, { done }, node);
   },
 });
 
@@ -278,7 +297,7 @@ const setAccess = route({
     const value = anyone === "everything" ? undefined : encodePermissions(anyone);
     const operation = { kind: "setting", name: ACCESS_SETTING, value } as const;
     const done = (from: Call): Response => uncached(from, JSON.stringify({ anyone }));
-    return performWrite({ call, command: { operation }, responder: { positions: false, done } }, node);
+    return changeSetting(call, operation, { done }, node);
   },
 });
 

@@ -1,8 +1,10 @@
-/** The network addresses of the members. */
+/** Recognises requests that a member has forwarded over HTTP. That member has already counted them against its rate limit. */
 
 import { lookup } from "node:dns/promises";
+import type { IncomingMessage } from "node:http";
 import { isIP } from "node:net";
 import type { NodeService } from "../service/index.ts";
+import { usesLegacyForwarding } from "./version.ts";
 
 /** The host names of the members are resolved again after this many ms. */
 const LOOKUP_MS = 10_000;
@@ -16,8 +18,16 @@ export class MemberAddresses {
     this.#service = service;
   }
 
-  /** Whether `address`, a socket's remote address, belongs to a member. */
-  async has(address: string): Promise<boolean> {
+  /**
+   * Whether `request` claims to be forwarded and comes from a member's address. Any program on a member's machine can
+   * make that claim, so it is accepted only while members forward over HTTP.
+   */
+  isForwarded({ headers, socket }: IncomingMessage): false | Promise<boolean> {
+    if (headers["raftally-forwarded-by"] === undefined || !usesLegacyForwarding(this.#service)) return false;
+    return socket.remoteAddress !== undefined && this.#has(socket.remoteAddress);
+  }
+
+  async #has(address: string): Promise<boolean> {
     const now = performance.now();
     if (now - this.#readMs >= LOOKUP_MS) {
       this.#readMs = now;
