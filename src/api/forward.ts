@@ -9,18 +9,11 @@
 import type { Authenticator, Caller } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
 import { HttpForwarder, usesLegacyForwarding } from "../legacy-forwarding/index.ts";
-import type { NodeId, NodeRefusal, NodeService } from "../service/index.ts";
+import type { LeaderOptions, NodeRefusal, NodeService, Redirect } from "../service/index.ts";
 import { parseBearer, unknownTokenError } from "./access.ts";
 import type { Call } from "./call.ts";
 import { prefers } from "./prefer.ts";
 import { problemResponse } from "./problem.ts";
-
-/** The node did not execute the request, because another node is the leader. */
-export interface LeaderRedirect {
-  readonly kind: "redirect";
-  readonly leader: NodeId;
-  readonly url: string;
-}
 
 interface LeaderResult {
   readonly kind: string;
@@ -36,7 +29,7 @@ interface LeaderRequest<T extends LeaderResult> {
    */
   authorize(caller: Caller): void;
   /** Submits the request to this node. If no leader is known, the node waits a limited time for an election. */
-  submit(options: { readonly forward: boolean }): Promise<T | LeaderRedirect>;
+  submit(options: LeaderOptions): Promise<T | Redirect>;
   respond(result: T | NodeRefusal): Response;
   /** Whether forwarding over HTTP may send the request twice, for example because it has an idempotency key. */
   readonly repeatable: boolean;
@@ -144,9 +137,7 @@ export class LeaderRouter {
   }
 
   /** Authorizes and submits a request. Returns a redirect only while the cluster version is below 4. */
-  async #submitForwarded<T extends LeaderResult>(
-    request: LeaderRequest<T>,
-  ): Promise<Response | LeaderRedirect> {
+  async #submitForwarded<T extends LeaderResult>(request: LeaderRequest<T>): Promise<Response | Redirect> {
     // A node that believes it leads also checks: it may have been deposed without knowing it, and would then forward the request.
     const caller = await this.#authenticator.identify(
       parseBearer(request.call.header("authorization")),
@@ -172,7 +163,7 @@ export class LeaderRouter {
   }
 
   /** Decides what happens to a request whose caller this node cannot identify. The leader may be able to. */
-  #redirectOrRefuse(refusal: NodeRefusal): LeaderRedirect | NodeRefusal {
+  #redirectOrRefuse(refusal: NodeRefusal): Redirect | NodeRefusal {
     const { leader } = this.#service.cluster.view;
     // A node whose state has diverged from the other replicas returns the error instead of a redirect, so that the client
     // stops sending writes to this node.
@@ -206,11 +197,11 @@ function staleTokensRefusal(refusal: NodeRefusal): NodeRefusal {
   return { ...refusal, code: "NO_LEADER", detail };
 }
 
-function isRedirect<T extends LeaderResult>(result: T | LeaderRedirect): result is LeaderRedirect {
+function isRedirect<T extends LeaderResult>(result: T | Redirect): result is Redirect {
   return result.kind === "redirect";
 }
 
-function redirectResponse(call: Call, { leader: id, url }: LeaderRedirect): Response {
+function redirectResponse(call: Call, { leader: id, url }: Redirect): Response {
   const detail = `${id} is the leader and takes writes at ${url}`;
   const location = url + call.target;
   return problemResponse("NOT_LEADER", { detail, leader: { id, url }, location }, call.requestId());

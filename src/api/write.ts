@@ -10,10 +10,10 @@ import {
   type Operation,
   type Outcome,
 } from "../counter/index.ts";
-import type { WriteResult } from "../service/index.ts";
+import type { Redirect, WriteResult } from "../service/index.ts";
 import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
 import type { Call } from "./call.ts";
-import type { LeaderRedirect, NodeAccess } from "./forward.ts";
+import type { NodeAccess } from "./forward.ts";
 import { prefersText } from "./headers.ts";
 import { problemResponse } from "./problem.ts";
 import { changedText, type DoneOutcome, type Position } from "./response-bodies.ts";
@@ -41,10 +41,10 @@ export function performWrite(write: Write, { service, toLeader }: NodeAccess): P
   const { call, command } = write;
   // `toLeader` submits nothing for a caller whom the node cannot identify.
   if (call.caller !== undefined && !("kind" in call.caller)) authorizeWrite(write, call.caller);
-  return toLeader<Exclude<WriteResult, LeaderRedirect>>({
+  return toLeader<Exclude<WriteResult, Redirect>>({
     call,
     authorize: (caller) => authorizeWrite(write, caller),
-    submit: () => service.write(command),
+    submit: ({ forward }) => (forward ? service.forward(command) : service.write(command)),
     respond: (result) => respondToWrite(write, result),
     repeatable: command.idempotency !== undefined,
   });
@@ -73,7 +73,7 @@ export function writeHeaders(call: Call, outcome: DoneOutcome): Record<string, s
 
 function respondToWrite(
   { call, command, responder }: Write,
-  result: Exclude<WriteResult, LeaderRedirect>,
+  result: Exclude<WriteResult, Redirect>,
 ): Response {
   switch (result.kind) {
     case "applied":

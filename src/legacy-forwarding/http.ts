@@ -7,10 +7,8 @@
  */
 
 import { ERRORS, type ErrorCode } from "../base/index.ts";
-import type { NodeId, WriteResult } from "../service/index.ts";
+import type { NodeId, Redirect } from "../service/index.ts";
 import { Relay, type RelayResponse, type RelayResult } from "./relay.ts";
-
-type Redirect = Extract<WriteResult, { readonly kind: "redirect" }>;
 
 /** The header that names the forwarding node, on both the request and the response. */
 const FORWARDED_BY = "Raftally-Forwarded-By";

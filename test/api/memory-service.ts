@@ -275,7 +275,12 @@ export class MemoryService implements NodeService {
   async leaderReport(): Promise<LeaderReportResult> {
     const { leader } = this.status();
     if (leader === undefined)
-      return { kind: "failed", code: "NO_LEADER", detail: "no leader is known", retryAfterMs: 500 };
+      return {
+        kind: "failed",
+        code: "NO_LEADER",
+        detail: "no leader is known; try again",
+        retryAfterMs: 500,
+      };
     return leader.id === this.id ? this.#report() : { kind: "redirect", leader: leader.id, url: leader.url };
   }
 

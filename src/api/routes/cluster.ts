@@ -4,22 +4,25 @@ import { z } from "zod";
 import type { Caller } from "../../access/index.ts";
 import { assertNever, type ErrorCode } from "../../base/index.ts";
 import {
-  type ClusterView,
   isNodeId,
+  type LeaderOptions,
+  type LeaderReportResult,
   type Member,
   type MemberStatus,
+  type MembershipRefusal,
   type MembershipRequest,
   type MembershipResult,
   type NodeId,
-  type NodeStatus,
+  type NodeRefusal,
   nodeId,
   type PlanResult,
+  type Redirect,
   type TransferResult,
 } from "../../service/index.ts";
 import { checkRoutePermission, mayReadAll } from "../access.ts";
 import { NODE_ID_FORM, parseBaseUrl, parsePeerAddress } from "../address.ts";
 import type { Call } from "../call.ts";
-import type { LeaderRedirect, NodeAccess } from "../forward.ts";
+import type { NodeAccess } from "../forward.ts";
 import { refuseConditions } from "../headers.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import { readResponse } from "../read.ts";
@@ -199,11 +202,6 @@ const readCluster = route({
   },
 });
 
-interface MemberList {
-  readonly kind: "members";
-  readonly text: string;
-}
-
 const listMembers = route({
   method: "GET",
   path: "/v1/cluster/members",
@@ -227,23 +225,19 @@ const listMembers = route({
   errors: ["NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN"],
   curl: { target: "/v1/cluster/members?from=leader" },
   async handle({ call, query: { from } }, { service, toLeader }) {
-    const list = async (): Promise<MemberList> => {
+    const { leader: known } = service.cluster.view;
+    if (from === undefined || known === undefined || known.id === service.id) {
       const status = await service.status();
-      return { kind: "members", text: membersText(await service.members(), status) };
-    };
-    const otherLeader = (): ClusterView["leader"] => {
-      const known = service.cluster.view.leader;
-      return known?.id === service.id ? undefined : known;
-    };
-    if (from === undefined || otherLeader() === undefined) return uncached(call, (await list()).text);
-    return await toLeader<MemberList>({
+      return uncached(call, membersText(await service.members(), status));
+    }
+    return await toLeader<Exclude<LeaderReportResult, Redirect>>({
       call,
       authorize: (caller) => checkRoutePermission(caller, "known"),
-      submit: async () => {
-        const known = otherLeader();
-        return known === undefined ? await list() : { kind: "redirect", leader: known.id, url: known.url };
-      },
-      respond: (result) => (result.kind === "failed" ? failed(call, result) : uncached(call, result.text)),
+      submit: (options) => service.leaderReport(options),
+      respond: (result) =>
+        result.kind === "failed"
+          ? failed(call, result)
+          : uncached(call, membersText(result.members, result.status)),
       repeatable: true,
     });
   },
@@ -386,10 +380,7 @@ const moveMember = route({
   handle(request, node) {
     const { peer, api } = request.body;
     const addresses = { ...(peer === undefined ? {} : { peer }), ...(api === undefined ? {} : { api }) };
-    return changeMembership(request, node, (known) => ({
-      kind: "move",
-      member: { ...known(request.param), ...addresses },
-    }));
+    return changeMembership(request, node, (members) => moveRequest(members, request.param, addresses));
   },
 });
 
@@ -427,10 +418,10 @@ const transferLeadership = route({
   curl: { options: "-X POST", target: "/v1/cluster/transfer" },
   handle({ call, body: { to, from } }, { service, toLeader }) {
     const named = (id: string | undefined): NodeId | undefined => (id === undefined ? undefined : nodeId(id));
-    return toLeader<Exclude<TransferResult, LeaderRedirect>>({
+    return toLeader<Exclude<TransferResult, Redirect>>({
       call,
       authorize: requireOperate,
-      submit: () => service.transferLeadership(named(to), named(from)),
+      submit: (options) => service.transferLeadership(named(to), named(from), options),
       respond: (result) =>
         result.kind === "failed"
           ? failed(call, result)
@@ -440,11 +431,10 @@ const transferLeadership = route({
   },
 });
 
-/**
- * A membership request, or a function that builds the request. `known` looks up a member's current incarnation and
- * addresses.
- */
-type MembershipChange = MembershipRequest | ((known: (id: NodeId) => Member) => MembershipRequest);
+/** A membership request, or a function that builds the request from the current members. */
+type MembershipChange =
+  | MembershipRequest
+  | ((members: readonly MemberStatus[]) => MembershipRequest | MembershipRefusal);
 
 /** Changes the membership. With `?dryRun=true` it only reports the effect that the change would have. */
 function changeMembership(
@@ -452,61 +442,56 @@ function changeMembership(
   { service, toLeader }: NodeAccess,
   wanted: MembershipChange,
 ): Promise<Response> {
-  const request = async (): Promise<MembershipRequest> => {
-    if (typeof wanted !== "function") return wanted;
-    const members = await service.members();
-    return wanted((id) => knownMember(members, id));
+  const submit = async <T>(
+    options: LeaderOptions,
+    send: (request: MembershipRequest) => Promise<T>,
+  ): Promise<T | Redirect | NodeRefusal | MembershipRefusal> => {
+    if (typeof wanted !== "function") return await send(wanted);
+    // Only the leader is sure to know the current addresses of every member.
+    const report = await service.leaderReport(options);
+    if (report.kind !== "report") return report;
+    const request = wanted(report.members);
+    return request.kind === "failed" ? request : await send(request);
   };
-  const elsewhere = async (): Promise<Exclude<PlanResult, { kind: "planned" }> | undefined> =>
-    typeof wanted === "function" ? redirectToLeader(await service.status()) : undefined;
   if (dryRun === "true") {
-    return toLeader<Exclude<PlanResult, LeaderRedirect>>({
+    return toLeader<Exclude<PlanResult, Redirect> | MembershipRefusal>({
       call,
       authorize: requireOperate,
-      submit: async () => (await elsewhere()) ?? service.planMembership(await request()),
+      submit: (options) => submit(options, (request) => service.planMembership(request, options)),
       respond: (result) =>
         result.kind === "failed" ? failed(call, result) : uncached(call, planText(result.plan)),
       repeatable: true,
     });
   }
-  return toLeader<Exclude<MembershipResult, LeaderRedirect>>({
+  return toLeader<Exclude<MembershipResult, Redirect>>({
     call,
     authorize: requireOperate,
-    submit: async () => (await elsewhere()) ?? service.changeMembership(await request()),
+    submit: (options) => submit(options, (request) => service.changeMembership(request, options)),
     respond: (result) => respondToChange(call, result),
     repeatable: false,
   });
-}
-
-/**
- * Returns undefined if this node is the leader, and otherwise a redirect or NO_LEADER. Only the leader is sure to know
- * the current addresses of every member.
- */
-function redirectToLeader({
-  id,
-  leader: known,
-}: NodeStatus): Exclude<PlanResult, { kind: "planned" }> | undefined {
-  if (known === undefined) {
-    const detail = "no leader is known, and only a leader can change the membership; try again in a moment";
-    return { kind: "failed", code: "NO_LEADER", detail, retryAfterMs: 500 };
-  }
-  return known.id === id ? undefined : { kind: "redirect", leader: known.id, url: known.url };
 }
 
 function requireOperate(caller: Caller): void {
   checkRoutePermission(caller, "operate");
 }
 
-function knownMember(members: readonly MemberStatus[], id: NodeId): Member {
+/** Builds the request that changes the given addresses of member `id`, and keeps its other fields. */
+function moveRequest(
+  members: readonly MemberStatus[],
+  id: NodeId,
+  addresses: Partial<Pick<Member, "peer" | "api">>,
+): MembershipRequest | MembershipRefusal {
   const found = members.find((member) => member.id === id);
   if (found === undefined) {
-    const ids = members.map((member) => member.id).join(", ");
-    throw new ProblemError("MEMBER_NOT_FOUND", `${id} is no member; the members are ${ids}`);
+    const detail = `${id} is no member; the members are ${members.map((member) => member.id).join(", ")}`;
+    return { kind: "failed", code: "MEMBER_NOT_FOUND", detail, retryAfterMs: undefined };
   }
-  return { id, incarnation: found.incarnation, peer: found.peer, api: found.api };
+  const { incarnation: own, peer, api } = found;
+  return { kind: "move", member: { id, incarnation: own, peer, api, ...addresses } };
 }
 
-function respondToChange(call: Call, result: Exclude<MembershipResult, LeaderRedirect>): Response {
+function respondToChange(call: Call, result: Exclude<MembershipResult, Redirect>): Response {
   switch (result.kind) {
     case "changed":
       return uncached(call, changeText(result));
