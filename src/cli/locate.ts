@@ -3,9 +3,8 @@
  * advertises. If that URL is unreachable or leads to another node, the member is queried through a given URL.
  */
 
-import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { cancellingPendingConnections } from "./pending-connections.ts";
 
 /** Where to send a request. With `node`, the node at `url` relays the request to that member. */
 export interface Target {
@@ -64,23 +63,12 @@ const HEDGE_MS = 300;
 const RELAY_ATTEMPTS = 3;
 
 /** Returns one result for each node and for each URL that did not respond, starting with those of `urls`. */
-export async function locateNodes<S>(
+export function locateNodes<S>(
   urls: readonly string[],
   options: LocateOptions<S>,
 ): Promise<readonly Located<S>[]> {
   const search = new Search(urls, options);
-  const sockets: Socket[] = [];
-  const onSocket = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
-  subscribe("net.client.socket", onSocket);
-  try {
-    return await search.run();
-  } finally {
-    search.abort();
-    unsubscribe("net.client.socket", onSocket);
-    // Aborting `fetch` does not cancel a connection attempt. If a firewall drops the packets, that attempt would keep the
-    // process alive for 10 s after the command has finished.
-    for (const socket of sockets) if (socket.connecting) socket.unref();
-  }
+  return cancellingPendingConnections(() => search.run().finally(() => search.abort()));
 }
 
 /** A member to look for, as a node has listed it. */
