@@ -77,8 +77,8 @@ export class Identity {
    * Returns the client's restrictions, or undefined if the client has all permissions, or a refusal if the node cannot
    * verify the token now. The result is a promise only if the node has to be queried.
    *
-   * This check needs a current token list, because it is the only check of the client's token: a follower forwards
-   * writes to the leader with the follower's own token.
+   * This check needs a current token list, because it is the only check of the client's token: the leader does not
+   * check the writes that a follower forwards.
    */
   restrictions(): Restricted | Promise<Restricted> {
     const caller = this.#access.identify(this.#token, "current");

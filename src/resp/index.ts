@@ -11,7 +11,7 @@
  * | commands.ts | the table of all commands |
  * | counting.ts, expiry.ts, scripts.ts, keyspace.ts, info.ts | the implementations of the commands |
  * | plan.ts | a command as operations on counters |
- * | runner.ts, to-leader.ts | executes the operations, on this node or at the leader |
+ * | runner.ts, leadership.ts | executes the operations, and retries them while there is no leader |
  */
 
 export { type RedisOptions, type RedisServer, serveRedis } from "./server.ts";

@@ -70,7 +70,7 @@ interface Failure {
 }
 
 /** Sends a command to the leader's HTTP API. Used only while the cluster has a member of an older release. */
-export type ForwardOverHttp = (command: Command) => Promise<Outcome | Failure>;
+type ForwardOverHttp = (command: Command) => Promise<Outcome | Failure>;
 
 export interface RunnerParts {
   readonly service: NodeService;

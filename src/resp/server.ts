@@ -3,6 +3,7 @@
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import type { Authenticator } from "../access/index.ts";
 import { ListenError } from "../base/index.ts";
+import { lazyRedisForwarder } from "../legacy-forwarding/index.ts";
 import {
   type Certificate,
   type NodeLimits,
@@ -18,7 +19,7 @@ import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
 import { rateLimiter } from "./rate-limit.ts";
 import { error } from "./replies.ts";
-import { type ForwardOverHttp, Runner } from "./runner.ts";
+import { Runner } from "./runner.ts";
 import { Session } from "./session.ts";
 
 export interface RedisOptions {
@@ -27,13 +28,13 @@ export interface RedisOptions {
   readonly reusePort?: boolean;
   /** If set, the port accepts TLS connections. With `only`, it refuses unencrypted connections. */
   readonly tls?: { readonly certificate: Certificate; readonly only: boolean } | undefined;
-  /** The timeout for a write that is forwarded to the leader, ms. */
+  /** The timeout for a write that is forwarded over HTTP, ms. */
   readonly writeMs: number;
   /** How long a client may take to authenticate if authentication is required, in ms; 10 s by default. */
   readonly authTimeoutMs?: number;
   readonly rateLimit?: { readonly limit: RateLimit; readonly limits: NodeLimits } | undefined;
   readonly access: Pick<Authenticator, "identify" | "find" | "refusals">;
-  /** Returns the token with which this node forwards writes; undefined in a cluster without a secret. */
+  /** Returns the token with which this node forwards writes over HTTP; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
   readonly onError: (failure: Error) => void;
 }
@@ -59,11 +60,8 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const commands = new Map<string, number>();
   let accepted = 0;
   const use = (): PortUse => ({ connections: open.size, connectionsAccepted: accepted, commands });
-  const parts = {
-    service,
-    forwardOverHttp: lazyForwarder(service, options),
-    leadership: new Leadership(service),
-  };
+  const forwardOverHttp = lazyRedisForwarder(service, { timeoutMs: options.writeMs, token: options.token });
+  const parts = { service, forwardOverHttp, leadership: new Leadership(service) };
   const keyspace = new Keyspace(service);
   const serve = (socket: Socket): void => {
     accepted += 1;
@@ -151,15 +149,4 @@ function securePort(
     onPlain: only ? refuse : serve,
     onSecure: serve,
   });
-}
-
-/** Loads the HTTP client on first use, because only a cluster with an older member needs it. */
-function lazyForwarder(service: NodeService, { writeMs: timeoutMs, token }: RedisOptions): ForwardOverHttp {
-  let forwarder: Promise<{ readonly write: ForwardOverHttp }> | undefined;
-  return async (command) => {
-    forwarder ??= import("./to-leader.ts").then(
-      ({ RedisForwarder }) => new RedisForwarder(service, { timeoutMs, token }),
-    );
-    return await (await forwarder).write(command);
-  };
 }
