@@ -29,6 +29,11 @@ export const EXCEPTIONS: readonly Exception[] = [
   ...all("docs/how-to/page-views.md", "test/dashboard/foreign-page.test.ts runs such a page in Chromium", [
     "<script>",
   ]),
+  ...all(
+    "docs/how-to/sharding.md",
+    "needs two clusters and two proxies; test/examples/sharding.test.ts runs them",
+    ["apt-get install haproxy", "raftally backup a.backup"],
+  ),
   ...all("docs/testing/chaos.md", LONG_RUN, ["npm run chaos"]),
   ...all("docs/testing/checkers.md", "needs a recorded history; test/chaos check the checkers", [
     "node chaos/check.ts",

@@ -43,6 +43,7 @@ export type Capability =
   | "wrk"
   | "nginx"
   | "haproxy"
+  | "nutcracker"
   | "promtool"
   | "redis-server"
   | "redis-tools"
@@ -88,6 +89,7 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
   curl: { lack: "curl", package: "curl", probe: () => probeCommand("curl", ["--version"]) },
   nginx: { lack: "nginx", package: "nginx", probe: () => probeCommand("nginx", ["-v"]) },
   haproxy: { lack: "HAProxy", package: "haproxy", probe: () => probeCommand("haproxy", ["-v"]) },
+  nutcracker: { lack: "twemproxy", package: "nutcracker", probe: () => probeCommand("nutcracker", ["-V"]) },
   promtool: {
     lack: "Prometheus's own checker (promtool)",
     package: "prometheus",
