@@ -54,6 +54,7 @@ export {
 } from "../store/index.ts";
 export {
   type Effects,
+  type Forward,
   NODE_SETTINGS,
   type NodeEvent,
   type NodeSettings,

@@ -8,6 +8,9 @@ import type { CommittedLog } from "./checkers/committed-log.ts";
 import { committedStays } from "./checkers/committed-stays.ts";
 import { countsLikeTheModel } from "./checkers/counts-like-the-model.ts";
 import { endsInTime } from "./checkers/ends-in-time.ts";
+import { forwardedOnceInOrder } from "./checkers/forwarded-once-in-order.ts";
+import { forwardedWritesSurvive } from "./checkers/forwarded-writes-survive.ts";
+import { forwardingIsBounded } from "./checkers/forwarding-is-bounded.ts";
 import { historyIsLinearizable } from "./checkers/history-is-linearizable.ts";
 import { isolatedKeepsItsTerm } from "./checkers/isolated-keeps-its-term.ts";
 import { leaderAppendsOnly } from "./checkers/leader-appends-only.ts";
@@ -38,6 +41,7 @@ import { transfersEnd } from "./checkers/transfers-end.ts";
 import { votesAreKept } from "./checkers/votes-are-kept.ts";
 import type { Coverage } from "./coverage.ts";
 import { counting, countingChanges } from "./coverage.ts";
+import { countingForwards } from "./forwarding-coverage.ts";
 import type { Observer } from "./observer.ts";
 import type { Profile } from "./profile.ts";
 import type { SimNode } from "./sim-node.ts";
@@ -90,6 +94,9 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     linearizable(),
     readsAreFresh(),
     staleReadsGoForward(),
+    forwardedOnceInOrder(log, reference),
+    forwardingIsBounded(profile.node),
+    forwardedWritesSurvive(profile.node, now),
     answersAreTrue(reference),
     requestsEndOnce(profile, now),
     logTime(now),
@@ -104,6 +111,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     ...(seed % MODEL_EVERY === 0 ? [countsLikeTheModel(log, reference, profile.limits)] : []),
     counting(coverage, standing),
     countingChanges(log, coverage),
+    countingForwards((event) => coverage.count(event)),
     {
       ended() {
         coverage.count("counters that ended", reference.ended);

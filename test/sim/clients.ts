@@ -10,7 +10,8 @@ import type { Effects } from "../../src/node/index.ts";
 import type { ReadResult, WriteResult } from "../../src/service/index.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
-import type { Request } from "./hooks.ts";
+import type { Forwarding, Request } from "./hooks.ts";
+import { drawForwarding } from "./pipelines.ts";
 import type { Profile } from "./profile.ts";
 import type { Roster } from "./roster.ts";
 import type { SimNode } from "./sim-node.ts";
@@ -37,6 +38,8 @@ const PERSISTENCE_MS = 8_000;
 export class Clients {
   readonly #queue: EventQueue;
   readonly #prng: Prng;
+  /** A separate random stream, so that forwarding does not change the other choices. */
+  readonly #forwardingPrng: Prng;
   readonly #workload: Workload;
   readonly #profile: Profile;
   readonly #roster: Roster;
@@ -50,6 +53,7 @@ export class Clients {
   constructor(parts: {
     queue: EventQueue;
     workload: Workload;
+    forwardingPrng: Prng;
     profile: Profile;
     roster: Roster;
     coverage: Coverage;
@@ -58,6 +62,7 @@ export class Clients {
     this.#queue = parts.queue;
     this.#workload = parts.workload;
     this.#prng = parts.workload.prng;
+    this.#forwardingPrng = parts.forwardingPrng;
     this.#profile = parts.profile;
     this.#roster = parts.roster;
     this.#coverage = parts.coverage;
@@ -91,7 +96,7 @@ export class Clients {
       this.#queue.after(prng.real() * 30, () => {
         if (node.isUp)
           node.request(
-            (id) => ({ kind: "write", id, command: { operation, ...once } }),
+            (id) => ({ kind: "write", id, command: { operation, ...once }, forwarding: this.#forwarding() }),
             () => undefined,
           );
       });
@@ -209,7 +214,7 @@ export class Clients {
       if (ended) return;
       this.#ask<WriteResult>(
         node,
-        (id) => ({ kind: "write", id, command }),
+        (id) => ({ kind: "write", id, command, forwarding: this.#forwarding() }),
         (result) => {
           if (ended) return;
           if (result?.kind === "applied") {
@@ -268,6 +273,11 @@ export class Clients {
       );
     };
     attempt();
+  }
+
+  #forwarding(): Forwarding | undefined {
+    const prng = this.#forwardingPrng;
+    return prng.chance(this.#profile.forward) ? drawForwarding(prng) : undefined;
   }
 
   #again(attempt: () => void): void {

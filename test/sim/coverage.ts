@@ -6,6 +6,7 @@ import { isVoter, type NodeId } from "../../src/raft/index.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";
 import type { Watcher } from "./checkers/reference.ts";
+import { FORWARDING_EVENTS } from "./forwarding-coverage.ts";
 import type { Attempt } from "./hooks.ts";
 import type { Observer } from "./observer.ts";
 import type { SimNode } from "./sim-node.ts";
@@ -139,10 +140,10 @@ const CLUSTER_EVENTS = [
   "wiped disks refused",
 ] as const;
 
-export type Counted = (typeof CLUSTER_EVENTS | typeof STATE_EVENTS)[number];
+export type Counted = (typeof CLUSTER_EVENTS | typeof STATE_EVENTS | typeof FORWARDING_EVENTS)[number];
 
 /** Each of these must happen in a large number of seeds. */
-const COUNTED: readonly Counted[] = [...CLUSTER_EVENTS, ...STATE_EVENTS];
+const COUNTED: readonly Counted[] = [...CLUSTER_EVENTS, ...STATE_EVENTS, ...FORWARDING_EVENTS];
 
 export class Coverage {
   readonly counts: Record<Counted, number>;

@@ -98,6 +98,7 @@ class Failover {
           perils: this.#perils(),
           core: death.cores?.[id],
           send: (from, message) => this.#send(from, message),
+          forward: () => undefined,
           sendClock: () => undefined,
           sendDigest: () => undefined,
           sendSnapshot: () => undefined,

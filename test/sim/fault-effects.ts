@@ -10,6 +10,7 @@ import type { Fault, Faults } from "./faults.ts";
 import type { Network } from "./network.ts";
 import type { Operator } from "./operator.ts";
 import type { Profile } from "./profile.ts";
+import type { RequestConnections } from "./request-connections.ts";
 import type { Roster } from "./roster.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { Trouble } from "./sim-writer.ts";
@@ -22,6 +23,7 @@ export interface Hurt {
   readonly profile: Profile;
   readonly network: Network;
   readonly courier: Courier;
+  readonly connections: RequestConnections;
   readonly coverage: Coverage;
   readonly standing: Standing;
   readonly roster: Roster;

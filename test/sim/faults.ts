@@ -14,6 +14,7 @@ export type FaultKind =
   | "clog"
   | "crash"
   | "death"
+  | "disconnect"
   | "disk"
   | "freeze"
   | "handover"

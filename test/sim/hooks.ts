@@ -5,10 +5,18 @@ import type { Effects, NodeEvent, Response } from "../../src/node/index.ts";
 import type { Entry, Message } from "../../src/raft/index.ts";
 import type { WriteResult } from "../../src/service/index.ts";
 
+/** Asks a follower to forward a write. While no leader is known, the write either waits or fails at once. */
+export type Forwarding = "wait" | "failFast";
+
 /** What a client asks a process for. */
 export type Request =
   | (NodeEvent & { readonly kind: "read" | "membership" | "transfer" })
-  | { readonly kind: "write"; readonly id: number; readonly command: Command };
+  | {
+      readonly kind: "write";
+      readonly id: number;
+      readonly command: Command;
+      readonly forwarding?: Forwarding | undefined;
+    };
 
 /** What a client is told. */
 export type Answer =
@@ -42,6 +50,8 @@ export interface Hooks<Node> {
   sent(node: Node, message: Message): void;
   /** A message has arrived. */
   received(node: Node, message: Message): void;
+  /** The reducer is about to get a bundle that asks for forwarding or was forwarded, or a leader's response to one. */
+  forwarding(node: Node, event: NodeEvent & { readonly kind: "write" | "forwardResult" }): void;
   /** A flush has ended. */
   synced(node: Node): void;
   /** A leader has read compacted entries from its disk. The list is empty if they were gone. */

@@ -54,6 +54,14 @@ export class Links {
     this.#delivery(from, to, arrive)();
   }
 
+  /** Whether a handshake between these processes succeeds now. */
+  accepts(from: SimNode, to: SimNode): boolean {
+    const { views } = this.#options;
+    const knows = (node: SimNode, peer: SimNode): boolean =>
+      (incarnationIn(views.of(node), peer.id) ?? peer.incarnation) === peer.incarnation;
+    return knows(from, to) && knows(to, from) && (this.#lenient || !hasRemoved(views.of(to).committed, from));
+  }
+
   #delivery(from: SimNode, to: NodeId, arrive: (receiver: SimNode) => void): () => void {
     const { coverage, views, node } = this.#options;
     // A link belongs to the data directory that the sender knew when it connected.

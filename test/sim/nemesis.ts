@@ -62,6 +62,11 @@ const TIMED: readonly (readonly [FaultKind, (profile: Profile) => number, Happen
   ["rot", ({ rotEveryMs }) => rotEveryMs, rotSome],
   ["wipe", ({ wipeEveryMs }) => wipeEveryMs, wipeSome],
   ["away", ({ awayEveryMs }) => awayEveryMs, sendAway],
+  [
+    "disconnect",
+    ({ disconnectEveryMs }) => disconnectEveryMs,
+    ({ connections }, fault) => connections.breakSome(fault),
+  ],
 ];
 
 const MET: Readonly<Record<Trouble["kind"], Counted>> = {
@@ -135,6 +140,7 @@ export class Nemesis {
     this.#options.note(how);
     this.#options.network.calm();
     this.#options.courier.calm();
+    this.#options.connections.calm();
   }
 
   #healOne(node: SimNode): void {

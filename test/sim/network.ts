@@ -59,6 +59,10 @@ export class Network {
     if (!this.#clogged.has(key)) this.#clogged.set(key, []);
   }
 
+  isClogged(from: NodeId, to: NodeId): boolean {
+    return this.#clogged.size > 0 && this.#clogged.has(`${from} ${to}`);
+  }
+
   /** Delivers the messages that were held back, in order. Returns how many there were. */
   unclog(from: NodeId, to: NodeId): number {
     const key = `${from} ${to}`;

@@ -26,6 +26,7 @@ export function all(observers: readonly Partial<Observer>[]): Observer {
     idled: each("idled"),
     sent: each("sent"),
     received: each("received"),
+    forwarding: each("forwarding"),
     synced: each("synced"),
     loaded: each("loaded"),
     applied: each("applied"),

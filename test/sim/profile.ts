@@ -96,6 +96,12 @@ export interface Profile {
   readonly retireMs: number;
   /** Mean ms between two disks that are wiped. */
   readonly wipeEveryMs: number;
+  /** Chance that a client asks for its write to be forwarded. */
+  readonly forward: number;
+  /** The number of clients that pipeline forwarded writes. */
+  readonly pipelines: number;
+  /** Mean ms between two request connections that break while their Raft link stays up. */
+  readonly disconnectEveryMs: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -125,6 +131,9 @@ export const INSTANT_WRITE_BACK = { cacheBytes: 134_217_728, writeBackDelayMs: 0
 /** A counter takes about 100 bytes, and a run has about ten. */
 const CACHES_BYTES = [200, 400, 800, 2_000, 10_000, INSTANT_WRITE_BACK.cacheBytes] as const;
 
+const NO_FORWARDING = { forward: 0, pipelines: 0, disconnectEveryMs: 0 } as const;
+
+const CHANCE_OF_FORWARDING = 0.4;
 const CHANCE_OF_SQLITE = 0.03;
 const CHANCE_OF_SLOW_DISKS = 0.1;
 const SYNCS_MS = [10, 50, 100, 200, 400, 1_000] as const;
@@ -154,6 +163,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     drift: swarm.has("drift"),
     sqlite: length === "short" && nodes <= 5 && prng.chance(CHANCE_OF_SQLITE),
     ...INSTANT_WRITE_BACK,
+    ...NO_FORWARDING,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -207,6 +217,27 @@ export function withDrawnCache(prng: Prng, profile: Profile): Profile {
   };
 }
 
+/** On some seeds, clients ask followers to forward their writes. */
+export function withDrawnForwarding(prng: Prng, profile: Profile): Profile {
+  if (!prng.chance(CHANCE_OF_FORWARDING)) return profile;
+  const { node, length } = profile;
+  // With the product's deadlines, a write outlasts an election.
+  const deadlines = prng.chance(0.6)
+    ? { holdMs: NODE_SETTINGS.holdMs, writeMs: Math.max(node.writeMs, NODE_SETTINGS.writeMs) }
+    : {};
+  return {
+    ...profile,
+    forward: prng.pick([0.1, 0.5, 1]),
+    pipelines: prng.between(1, 3),
+    disconnectEveryMs: prng.chance(0.7) ? prng.between(20, 300) * (length === "calm" ? CALM_FACTOR : 1) : 0,
+    node: {
+      ...node,
+      ...deadlines,
+      forwardedBytesMax: prng.pick([1, 400, 2_000, NODE_SETTINGS.forwardedBytesMax]),
+    },
+  };
+}
+
 function drawLength(prng: Prng): RunLength {
   const dice = prng.real();
   if (dice < 0.03) return "long";
@@ -250,7 +281,7 @@ function drawLinks(
   };
 }
 
-type Timed = Extract<keyof Profile, `${string}EveryMs`>;
+type Timed = Exclude<Extract<keyof Profile, `${string}EveryMs`>, keyof typeof NO_FORWARDING>;
 
 /** The feature, and the bounds of the mean interval, ms. */
 const EVERY: Readonly<Record<Timed, readonly [Feature, number, number]>> = {

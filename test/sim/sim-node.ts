@@ -5,6 +5,7 @@
 
 import { defined, type Prng } from "../../src/base/index.ts";
 import {
+  type Bundle,
   Combiner,
   type Command,
   encodeBundle,
@@ -15,18 +16,25 @@ import {
 } from "../../src/counter/index.ts";
 import {
   type Effects,
+  type Forward,
   type NodeEvent,
   NodeReducer,
   type NodeSettings,
   type Response,
 } from "../../src/node/index.ts";
 import type { EntriesToLoad, Message, NodeId, RaftSettings, SnapshotMeta } from "../../src/raft/index.ts";
-import { type PeriodAt, periodAt, resultOf, unpackResult } from "../../src/service/index.ts";
+import {
+  type BundleResult,
+  type PeriodAt,
+  periodAt,
+  resultOf,
+  unpackResult,
+} from "../../src/service/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import type { StateDigest } from "../../src/store/index.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
-import type { Answer, Attempt, Hooks } from "./hooks.ts";
+import type { Answer, Attempt, Forwarding, Hooks } from "./hooks.ts";
 import { LogBytes } from "./log-bytes.ts";
 import { SimClock } from "./sim-clock.ts";
 import { type Crash, type Recovered, SimDisk } from "./sim-disk.ts";
@@ -76,6 +84,7 @@ interface SimNodeOptions {
   /** Another version of the core to run. */
   readonly core?: typeof NodeReducer | undefined;
   readonly send: (from: SimNode, message: Message) => void;
+  readonly forward: (from: SimNode, forward: Forward) => void;
   /** Tells all others what its wall clock shows, ms since 1970. */
   readonly sendClock: (from: SimNode, clockMs: number) => void;
   readonly sendDigest: (from: SimNode, digest: StateDigest) => void;
@@ -88,6 +97,11 @@ type Ask = (id: number) => Attempt["event"];
 const BUNDLE_MS = 1;
 /** … up to this many. */
 export const BUNDLE_COMMANDS_MAX = 8;
+
+const BUNDLE_OPTIONS: Readonly<Record<Forwarding, Pick<Bundle, "forward" | "failFast">>> = {
+  wait: { forward: true },
+  failFast: { forward: true, failFast: true },
+};
 
 interface BundledWrite {
   /** Of the request. */
@@ -122,6 +136,10 @@ export class SimNode {
   #combiner = new Combiner();
   /** In the bundle that is being gathered. */
   #gathered: BundledWrite[] = [];
+  /** The option that all writes in `#gathered` share. */
+  #forwarding: Forwarding | undefined;
+  /** Sends the response to each pending bundle that a follower has forwarded, by request id. */
+  readonly #responders: Map<number, (result: BundleResult) => void> = new Map();
   readonly #bundles: Map<
     number,
     { readonly writes: readonly BundledWrite[]; readonly items: readonly Item[] }
@@ -243,6 +261,7 @@ export class SimNode {
     this.#paused = undefined;
     this.#waiting.clear();
     this.#bundles.clear();
+    this.#responders.clear();
     this.#gathered = [];
     this.#combiner = new Combiner();
     this.#machine.crash();
@@ -297,8 +316,17 @@ export class SimNode {
       const attempt: Attempt = { event, askedMs: this.clock.ms, pausedMs: this.#pausedMs };
       this.#waiting.set(id, { attempt, respond });
       this.#options.observer.asked(this, attempt);
-      if (event.kind === "write") this.#gather(id, event.command);
+      if (event.kind === "write") this.#gather(id, event.command, event.forwarding);
       else this.#step(event);
+    });
+  }
+
+  /** Takes a bundle that a follower has forwarded. `respond` is called at most once, and never if the process dies. */
+  serve({ origin, bundle }: Forward, respond: (result: BundleResult) => void): void {
+    const id = ++this.#requests;
+    this.#when(this.boot, () => {
+      this.#responders.set(id, respond);
+      this.#step({ kind: "write", id, bundle, origin });
     });
   }
 
@@ -307,7 +335,9 @@ export class SimNode {
   }
 
   /** Like the bundler of `src/node`. */
-  #gather(id: number, command: Command): void {
+  #gather(id: number, command: Command, forwarding: Forwarding | undefined): void {
+    if (forwarding !== this.#forwarding) this.#sendBundle();
+    this.#forwarding = forwarding;
     this.#gathered.push({ id, ticket: this.#combiner.add(command) });
     if (this.#gathered.length === BUNDLE_COMMANDS_MAX) this.#sendBundle();
     else if (this.#gathered.length === 1) {
@@ -321,7 +351,8 @@ export class SimNode {
     const combined = this.#combiner.take();
     this.#bundles.set(first.id, { writes: this.#gathered, items: combined.items });
     this.#gathered = [];
-    this.#step({ kind: "write", id: first.id, bundle: encodeBundle(combined) });
+    const options = this.#forwarding === undefined ? {} : BUNDLE_OPTIONS[this.#forwarding];
+    this.#step({ kind: "write", id: first.id, bundle: { ...encodeBundle(combined), ...options } });
   }
 
   feed(event: NodeEvent): void {
@@ -389,6 +420,8 @@ export class SimNode {
     actBy(this.clock);
     if (event.kind === "tick") this.ticks++;
     if (event.kind === "receive") this.#options.observer.received(this, event.message);
+    if (event.kind === "forwardResult" || (event.kind === "write" && event.bundle.forward === true))
+      this.#options.observer.forwarding(this, event);
     defined(this.reducer, "sim: only a living process takes events").step(event, this.clock.ms);
     if (this.#drainScheduled) return;
     this.#drainScheduled = true;
@@ -424,6 +457,7 @@ export class SimNode {
       for (const one of list) if (left-- > 0) act(one);
     };
     each(effects.send, (message) => this.#options.send(this, message));
+    each(effects.forward, (forward) => this.#options.forward(this, forward));
     if (restore !== undefined && left-- > 0) machine.restore(restore);
     if (apply !== undefined && left-- > 0) machine.apply(apply.entries, apply.wantOutcomes);
     each(effects.queries, ({ ticket, queries }) => machine.query(ticket, queries));
@@ -449,6 +483,12 @@ export class SimNode {
         continue;
       }
       const { kind, id: bundle } = response;
+      const responder = this.#responders.get(bundle);
+      if (responder !== undefined) {
+        this.#responders.delete(bundle);
+        responder(response.result);
+        continue;
+      }
       const { writes, items } = defined(this.#bundles.get(bundle), "sim: each bundle ends once");
       this.#bundles.delete(bundle);
       const result = unpackResult(response.result, items);
@@ -502,6 +542,7 @@ export class SimNode {
 /** The number of effects of a drain, without its write. */
 function countOf({
   send,
+  forward,
   restore,
   apply,
   queries,
@@ -514,6 +555,7 @@ function countOf({
   const lists = send.length + queries.length + responses.length + digests.length + sendSnapshot.length;
   return (
     lists +
+    forward.length +
     loadEntries.length +
     Number(restore !== undefined) +
     Number(apply !== undefined) +

@@ -6,6 +6,7 @@ import { Announcer } from "./announcer.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
 import { converged, isOne } from "./checkers/converges.ts";
 import { exactlyOnce } from "./checkers/exactly-once.ts";
+import { type ForwardingTrial, tryForwarding } from "./checkers/forwarded-writes-survive.ts";
 import { type Trial, tryDeafNode, tryLostLeader, tryRemovedNodes } from "./checkers/leaders-come-and-stay.ts";
 import { Reference } from "./checkers/reference.ts";
 import { checkersOf } from "./checkers.ts";
@@ -19,7 +20,16 @@ import { Nemesis, Survivors } from "./nemesis.ts";
 import { Network } from "./network.ts";
 import { all, type Observer } from "./observer.ts";
 import { Operator } from "./operator.ts";
-import { drawProfile, onDrawnDisks, type Profile, type RunLength, withDrawnCache } from "./profile.ts";
+import { Pipelines } from "./pipelines.ts";
+import {
+  drawProfile,
+  onDrawnDisks,
+  type Profile,
+  type RunLength,
+  withDrawnCache,
+  withDrawnForwarding,
+} from "./profile.ts";
+import { RequestConnections } from "./request-connections.ts";
 import { Roster } from "./roster.ts";
 import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
@@ -43,6 +53,11 @@ const TEMPTED_MS = 100;
 const CHANCE_OF_UPGRADE = 0.7;
 /** Operations that are started while only a majority is healthy. */
 const MAJORITY_OPERATIONS = 40;
+
+/** How often a request connection is broken on the healthy cluster. */
+const DISCONNECT_TRIALS = 3;
+/** On a healthy cluster a forwarded write takes at most this long, apart from its flushes, ms. */
+const FORWARDED_WRITE_MS = 500;
 
 /** Operations that each run must serve. With slow disks and many clients, only few are served in time. */
 const TRAFFIC = { writes: 10, reads: 8 } as const;
@@ -76,6 +91,8 @@ export class World {
   readonly profile: Profile;
   readonly #network: Network;
   readonly #courier: Courier;
+  readonly #connections: RequestConnections;
+  readonly #pipelines: Pipelines;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -94,10 +111,7 @@ export class World {
     this.#seed = seed;
     this.#queue = new EventQueue(options.untilMs);
     const stream = (name: string): Prng => this.#stream(name);
-    const drawn = withDrawnCache(stream("cache"), drawProfile(stream("profile"), options.length));
-    const whole = { ...onDrawnDisks(stream("disks"), drawn), ...options.profile };
-    // A case of the corpus lacks the settings that came later.
-    this.profile = { ...whole, node: { ...drawn.node, ...whole.node } };
+    this.profile = this.#drawProfile(options);
     const { profile } = this;
     const shared = { queue: this.#queue, profile, coverage: this.#coverage, standing: this.#standing };
     this.#network = new Network({ ...shared, prng: stream("network") });
@@ -119,6 +133,14 @@ export class World {
     const initial = this.#roster.found(profile.nodes);
     this.#log = new CommittedLog(initial);
     const known = { ...shared, faults: this.#faults, roster: this.#roster, note };
+    this.#connections = new RequestConnections({
+      ...known,
+      prng: stream("request connections"),
+      network: this.#network,
+      links: this.#links,
+      views: this.#views,
+    });
+    this.#pipelines = new Pipelines({ ...known, prng: stream("pipelines") });
     this.#operator = new Operator({
       ...known,
       prng: stream("operator"),
@@ -136,13 +158,23 @@ export class World {
       prng: stream("flushes"),
       network: this.#network,
       courier: this.#courier,
+      connections: this.#connections,
       operator: this.#operator,
       announcer: this.#announcer,
       burst: (node, { prng }) => this.#clients.burst(node, prng),
     });
     this.#observer = this.#watch(options.observers ?? []);
     this.#roster.form(initial);
-    this.#clients = new Clients({ ...known, workload: new Workload(stream("clients"), profile) });
+    const workload = new Workload(stream("clients"), profile);
+    this.#clients = new Clients({ ...known, workload, forwardingPrng: stream("forwarding clients") });
+  }
+
+  #drawProfile({ length, profile }: WorldOptions): Profile {
+    const drawn = withDrawnCache(this.#stream("cache"), drawProfile(this.#stream("profile"), length));
+    const onDisks = onDrawnDisks(this.#stream("disks"), drawn);
+    const whole = { ...withDrawnForwarding(this.#stream("forwarding"), onDisks), ...profile };
+    // A case of the corpus lacks the settings that came later.
+    return { ...whole, node: { ...drawn.node, ...whole.node } };
   }
 
   /** Virtual time, ms. */
@@ -225,6 +257,7 @@ export class World {
         if (kind === "timeoutNow" && this.#nemesis.delaysHandover(message, arrive)) return;
         this.#links.send(from, to, take, kind.endsWith("Response"));
       },
+      forward: (from, forward) => this.#connections.send(from, forward),
       sendClock: (from, clockMs) => {
         for (const to of this.#roster.nodes.map(({ id }) => id).filter((id) => id !== from.id))
           this.#links.send(from, to, (node) => node.feed({ kind: "clock", from: from.id, clockMs }));
@@ -251,10 +284,13 @@ export class World {
     if (this.#stream("versions").chance(CHANCE_OF_UPGRADE)) this.#links.makeAll(this.#roster.nodes);
     this.#roster.start();
     this.#clients.start();
+    if (this.#forwards) this.#connections.start();
+    this.#pipelines.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
     this.#queue.run(this.profile.faultyMs);
+    this.#pipelines.stop();
     this.#roster.keep();
     this.#tryMajority();
     this.#nemesis.heal();
@@ -279,6 +315,10 @@ export class World {
       traceHash: this.#traceHash,
       coverage: this.#coverage.counts,
     };
+  }
+
+  get #forwards(): boolean {
+    return this.profile.forward > 0 || this.profile.pipelines > 0;
   }
 
   /** Heals only a majority, which must then serve and agree. */
@@ -331,6 +371,26 @@ export class World {
     tryLostLeader(trial);
     this.#links.keepRemoved();
     tryRemovedNodes(trial);
+    if (this.#forwards) this.#tryForwarding(trial);
+  }
+
+  /** This is the last trial, because it leaves the leader dead. */
+  #tryForwarding({ nodes, electionMs }: Trial): void {
+    const { syncMs, diskMs } = this.profile;
+    const { counts } = this.#coverage;
+    const prng = this.#stream("forwarding trial");
+    const trial: ForwardingTrial = {
+      nodes,
+      prng,
+      syncMs,
+      writeMs: FORWARDED_WRITE_MS + electionMs + 12 * (syncMs + diskMs),
+      pass: (ms, isDone) => this.#queue.run(this.#queue.now + ms, isDone),
+      write: (node, onResult) => this.#pipelines.write(node, "wait", onResult),
+      excuses: () => counts.installs + counts["forwarded bundles refused by an overloaded leader"],
+    };
+    for (let left = DISCONNECT_TRIALS; left > 0; left--)
+      tryForwarding(trial, (follower, leader) => this.#connections.breakBetween(follower, leader));
+    tryForwarding(trial, (_follower, leader) => leader.crash(prng));
   }
 
   #hash({ id }: SimNode, { write, send, apply, responses }: Parameters<Observer["drained"]>[1]): void {

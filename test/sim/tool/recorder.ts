@@ -61,7 +61,7 @@ export class Recorder {
       );
     },
     crashing: (node) => this.#mark(node, "dies"),
-    drained: (node, { trace, write, apply, restore }) => {
+    drained: (node, { trace, write, forward, apply, restore }) => {
       for (const event of trace) {
         if (event.kind === "role")
           this.#mark(node, `${event.role.toUpperCase()} of term ${event.term}: ${event.why}`);
@@ -83,9 +83,17 @@ export class Recorder {
         const hard = hardState === undefined ? "" : ` term ${hardState.term}${vote}`;
         this.#act(node, `writes #${write.seq}:${hard}${range(append)}`);
       }
+      for (const { to, origin } of forward) this.#act(node, `forwards ${origin.seq}/${origin.term} to ${to}`);
       if (restore !== undefined) this.#act(node, `restores ${restore.index}`);
       const last = apply?.entries.at(-1);
       if (last !== undefined) this.#act(node, `applies to ${last.index}`);
+    },
+    forwarding: (node, event) => {
+      if (event.kind === "forwardResult") {
+        const { seq, result } = event;
+        this.#act(node, `result of ${seq}: ${result.kind === "failed" ? result.code : result.kind}`);
+      } else if (event.origin !== undefined)
+        this.#act(node, `gets forwarded ${event.origin.seq}/${event.origin.term}`);
     },
     synced: (node) => this.#act(node, `on disk: log to ${node.disk.synced.last.index}`),
     sent: (node, message) => {

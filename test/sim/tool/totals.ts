@@ -43,6 +43,8 @@ const EFFECTIVE: readonly Counted[] = [
   "configurations truncated",
   "leaders elected that were being removed",
   "disks wiped",
+  "forwarded bundles resent in their term",
+  "forwarded bundles superseded and sent again",
 ];
 
 /** From this many seeds on, a batch fails if any counted event never happened. */
