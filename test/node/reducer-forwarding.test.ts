@@ -2,7 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
-import { add, Cluster, type Member, type Setup } from "./cluster.ts";
+import { index, term } from "../../src/raft/index.ts";
+import { add, Cluster, type Member, type Setup, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
 
@@ -161,6 +162,64 @@ describe("a forwarded write", () => {
       { code: "NO_LEADER" },
     ]);
     expect([n2.reducer.isIdle, n2.reducer.pendingBytes]).toEqual([true, 0]);
+  });
+
+  it("is refused, and not sent to the next leader, once a later write has overtaken it", () => {
+    const { cluster, n1, n2, n3 } = started({ node: { pendingBytesMax: 400 } });
+    for (const key of ["b", "c"]) cluster.write(n1, add(key));
+    const first = cluster.write(n2, add("a"), FORWARD);
+    // The leader is overloaded, and its refusal is lost.
+    deliver(cluster, n2);
+    cluster.tick(3);
+    const second = cluster.write(n2, add("a"), FORWARD);
+    const respond = deliver(cluster, n2);
+    cluster.settle();
+    respond();
+    failOver(cluster, n3);
+    expect([n2.answer(first), n2.answer(second)]).toMatchObject([{ code: "OVERLOADED" }, counted(1n)]);
+    expect(n2.forwards).toEqual([]);
+  });
+
+  it("is not retried if it has waited too long at a leader that keeps leading", () => {
+    const { cluster, n1, n2 } = started({ node: { holdMs: 2 * TICK_MS } });
+    n1.holdDisk = true;
+    cluster.write(n1, add("b"));
+    cluster.settle();
+    const id = cluster.write(n2, add("a"), FORWARD);
+    const respond = deliver(cluster, n2);
+    cluster.tick(2);
+    respond();
+    expect(n2.answer(id)).toMatchObject({ code: "OVERLOADED" });
+  });
+
+  it("ends as unknown as soon as a snapshot of a later term is installed, so that later writes need not wait", () => {
+    const { cluster, n2, n3 } = started();
+    const id = cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    const next = term(n2.reducer.status().term + 1);
+    const beat = { from: n3.id, to: n2.id, term: next, commit: index(0), leaderCommit: index(0), round: 0 };
+    cluster.step(n2, { kind: "receive", message: { kind: "heartbeat", ...beat } });
+    cluster.step(n2, {
+      kind: "snapshotReceived",
+      snapshot: { ...n3.position, index: index(9), term: next, chain: 99 },
+    });
+    cluster.act(n2);
+    const { restore, responses } = n2.reducer.drain(cluster.nowMs);
+    expect([restore, responses]).toMatchObject([{ index: 9 }, [{ id, result: { code: "OUTCOME_UNKNOWN" } }]]);
+    cluster.write(n2, add("a"), FORWARD);
+    expect(n2.reducer.drain(cluster.nowMs).forward).toMatchObject([{ to: n3.id }]);
+  });
+
+  it("waits at a leader that does not know yet that the cluster version allows forwarding", () => {
+    const { cluster, n1, n2 } = started();
+    cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    const { origin, bundle } = defined(n2.forwards[0], "test: the write was forwarded");
+    const older = started({ version: 3 });
+    expect(older.n1.reducer.status().term).toBe(n1.reducer.status().term);
+    older.cluster.step(older.n1, { kind: "write", id: 1, origin, bundle });
+    older.cluster.tick(3);
+    expect([older.n1.appended, older.n1.reducer.isIdle]).toEqual([[], false]);
   });
 
   it("waits while too many bytes are in flight", () => {

@@ -102,13 +102,26 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
     return { write: this.#remove(attempt), action: isLeaderGone ? "retry" : "respond" };
   }
 
-  /** Removes the writes that a committed entry contains, and returns them in the order of their items. */
-  takeContained(entry: Entry): readonly Located<Write>[] {
-    if (entry.kind !== "command" || entry.term !== this.term) return [];
-    return readTags(entry.data).flatMap(({ sender, seq, firstItem }) => {
-      const attempt = sender === this.#sender ? this.#attempts.get(seq) : undefined;
-      return attempt === undefined ? [] : { write: this.#remove(attempt), firstItem };
-    });
+  /**
+   * Removes the writes that a committed entry decides. The entry contains the `found` writes, in this order. The
+   * `skipped` writes are older than a bundle in the entry but are not in the log, so the leader has refused them. They
+   * must not be sent to the next leader, which would apply them out of order.
+   */
+  takeContained(entry: Entry): {
+    readonly found: readonly Located<Write>[];
+    readonly skipped: readonly Write[];
+  } {
+    const [found, skipped]: [Located<Write>[], Write[]] = [[], []];
+    const tags = entry.kind === "command" && entry.term === this.term ? readTags(entry.data) : [];
+    for (const { sender, seq, firstItem } of tags) {
+      if (sender !== this.#sender) continue;
+      for (const attempt of this.#attempts.values()) {
+        if (attempt.origin.seq > seq) break;
+        if (attempt.origin.seq === seq) found.push({ write: this.#remove(attempt), firstItem });
+        else if (!attempt.isHidden) skipped.push(this.#remove(attempt));
+      }
+    }
+    return { found, skipped };
   }
 
   /**

@@ -510,6 +510,8 @@ export class NodeReducer {
     // version upgrade. Such a write is accepted only after that upgrade, but a new leader may not know that the upgrade
     // is committed until its own first commit. The write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
+    // Likewise, a follower may know before its leader that the upgrade which allows forwarding is committed.
+    if (this.clusterVersion < FORWARDING_VERSION && this.#writes.hasWaitingFromFollower) return false;
     const entry = this.#writes.propose({
       term: this.#raft.term,
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),

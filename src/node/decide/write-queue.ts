@@ -120,6 +120,11 @@ export class WriteQueue {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
   }
 
+  /** Whether a waiting write comes from a follower. */
+  get hasWaitingFromFollower(): boolean {
+    return this.#waiting.some(({ origin }) => origin !== undefined);
+  }
+
   /** Whether no write is pending. */
   get isEmpty(): boolean {
     return !this.hasLocal && this.#forwarded.isEmpty;
@@ -202,11 +207,18 @@ export class WriteQueue {
   findForwarded(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (this.#forwarded.isEmpty) return;
-      const { lost, hidden } = this.#forwarded.takeOutdated(entry.term);
-      this.#requeue(lost);
-      this.#respondToGroup(hidden, unknown("the entry is hidden behind a snapshot"));
-      this.#awaitOutcomes(entry, this.#forwarded.takeContained(entry));
+      this.#settleForwardedBefore(entry.term);
+      const { found, skipped } = this.#forwarded.takeContained(entry);
+      this.#awaitOutcomes(entry, found);
+      this.#respondToGroup(skipped, overloaded("writes"));
     }
+  }
+
+  /** Decides the writes that were forwarded before `term`, of which an entry is now committed. */
+  #settleForwardedBefore(term: Term): void {
+    const { lost, hidden } = this.#forwarded.takeOutdated(term);
+    this.#requeue(lost);
+    this.#respondToGroup(hidden, unknown("the entry is hidden behind a snapshot"));
   }
 
   #awaitOutcomes({ index, term }: Entry, found: readonly Located<PendingWrite>[]): void {
@@ -299,6 +311,7 @@ export class WriteQueue {
   restored(snapshot: SnapshotMeta): void {
     const { index } = snapshot;
     this.#forwarded.restored(snapshot);
+    this.#settleForwardedBefore(snapshot.term);
     for (const [at, { group }] of this.#committed) {
       if (at > index) continue;
       this.#committed.delete(at);
@@ -322,6 +335,11 @@ export class WriteQueue {
     const late = (write: NewWrite, ms: number): boolean => nowMs - write.arrivedMs >= ms;
     this.#forwarded.tick();
     if (this.isEmpty) return;
+    // A follower would retry after `NO_LEADER`, although this leader may still accept the follower's later writes.
+    this.respondToWaiting(
+      overloaded("writes"),
+      (write) => write.origin !== undefined && late(write, limits.holdMs),
+    );
     this.respondToWaiting(noLeader(limits.holdMs), (write) => late(write, limits.holdMs));
     const groups = [...this.#proposed.values(), ...this.#committed.values()].map(({ group }) => group);
     groups.push(this.#forwarded.giveUp((write) => late(write, limits.writeMs)));
