@@ -93,7 +93,8 @@ function countResponses(count: Count, process: Process, { responses }: Effects):
     const code = result.kind === "failed" ? result.code : undefined;
     if (process.received.has(id) && code === "OUTCOME_UNKNOWN")
       count("forwarded bundles ignored as duplicates");
-    if (process.foreign.delete(id) && code === "OVERLOADED") count("forwarded bundles refused by an overloaded leader");
+    if (process.foreign.delete(id) && code === "OVERLOADED")
+      count("forwarded bundles refused by an overloaded leader");
     const tracked = process.own.find((one) => one.id === id);
     if (tracked === undefined) continue;
     process.own = process.own.filter((one) => one !== tracked);
