@@ -2,7 +2,10 @@
 
 import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
-import { index, term } from "../../src/raft/index.ts";
+import { joinBundles } from "../../src/counter/index.ts";
+import { ForwardedWrites } from "../../src/node/decide/forwarded-writes.ts";
+import { unknown } from "../../src/node/decide/refusals.ts";
+import { type Entry, index, term } from "../../src/raft/index.ts";
 import { add, Cluster, type Member, type Setup, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
@@ -190,6 +193,59 @@ describe("a forwarded write", () => {
     cluster.tick(2);
     respond();
     expect(n2.answer(id)).toMatchObject({ code: "OVERLOADED" });
+  });
+
+  it("is refused by a leader that steps down before proposing it, because that node may lead again", () => {
+    const { cluster, n1, n2 } = started();
+    n1.holdDisk = true;
+    cluster.write(n1, add("b"));
+    cluster.settle();
+    cluster.write(n2, add("a"), FORWARD);
+    deliver(cluster, n2);
+    cluster.cut.add(n1.id);
+    cluster.tick(30, [n1]);
+    expect([n1.reducer.isLeader, ...n1.forwardResults.values()]).toMatchObject([
+      false,
+      { code: "NO_LEADER" },
+    ]);
+  });
+
+  it("is not refused as overtaken if a snapshot may hide its entry", () => {
+    const { cluster, n1, n2 } = started();
+    cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    const { bundle, origin } = defined(n2.forwards[0], "test: the write was forwarded");
+    const [hidden, later] = [{ bundle }, { bundle }];
+    const forwarded = new ForwardedWrites(origin.sender);
+    forwarded.connection(n1.id, true);
+    forwarded.trySend(hidden, n1.id, origin.term, 1_000);
+    forwarded.restored({ ...n1.position, term: origin.term });
+    forwarded.trySend(later, n1.id, origin.term, 1_000);
+    const data = joinBundles({ elapsed: 0 }, [bundle], [{ sender: origin.sender, seq: 2, firstItem: 0 }]);
+    const entry: Entry = { kind: "command", index: index(9), term: origin.term, chain: 0, data, crc: 0 };
+    expect(forwarded.takeContained(entry)).toEqual({ found: [{ write: later, firstItem: 0 }], skipped: [] });
+  });
+
+  it("gets its outcome from the follower's log if the leader reports an unknown outcome", () => {
+    const { cluster, n2 } = started();
+    const id = cluster.write(n2, add("a"), FORWARD);
+    deliver(cluster, n2);
+    cluster.step(n2, { kind: "forwardResult", seq: 1, result: unknown("the node stopped") });
+    cluster.tick(3);
+    expect(n2.answer(id)).toMatchObject(counted(1n));
+  });
+
+  it("waits at a former leader until the earlier proposals of that node are decided", () => {
+    const { cluster, n1, n3 } = started();
+    cluster.cut.add(n1.id);
+    cluster.write(n1, add("a"), FORWARD);
+    cluster.settle();
+    const next = term(n1.reducer.status().term + 1);
+    const beat = { from: n3.id, to: n1.id, term: next, commit: index(0), leaderCommit: index(0), round: 0 };
+    cluster.step(n1, { kind: "receive", message: { kind: "heartbeat", ...beat } });
+    cluster.write(n1, add("a"), FORWARD);
+    cluster.settle();
+    expect([n1.reducer.leader, n1.forwards]).toEqual([n3.id, []]);
   });
 
   it("ends as unknown as soon as a snapshot of a later term is installed, so that later writes need not wait", () => {

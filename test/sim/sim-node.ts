@@ -322,7 +322,9 @@ export class SimNode {
   }
 
   /** Takes a bundle that a follower has forwarded. `respond` is called at most once, and never if the process dies. */
-  serve({ origin, bundle }: Forward, respond: (result: BundleResult) => void): void {
+  serve({ origin, bundle: sent }: Forward, respond: (result: BundleResult) => void): void {
+    // The real request does not carry these options.
+    const { forward, failFast, ...bundle } = sent;
     const id = ++this.#requests;
     this.#when(this.boot, () => {
       this.#responders.set(id, respond);
@@ -420,7 +422,7 @@ export class SimNode {
     actBy(this.clock);
     if (event.kind === "tick") this.ticks++;
     if (event.kind === "receive") this.#options.observer.received(this, event.message);
-    if (event.kind === "forwardResult" || (event.kind === "write" && event.bundle.forward === true))
+    if (event.kind === "forwardResult" || (event.kind === "write" && (event.bundle.forward || event.origin)))
       this.#options.observer.forwarding(this, event);
     defined(this.reducer, "sim: only a living process takes events").step(event, this.clock.ms);
     if (this.#drainScheduled) return;

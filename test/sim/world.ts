@@ -388,8 +388,14 @@ export class World {
       write: (node, onResult) => this.#pipelines.write(node, "wait", onResult),
       excuses: () => counts.installs + counts["forwarded bundles refused by an overloaded leader"],
     };
-    for (let left = DISCONNECT_TRIALS; left > 0; left--)
-      tryForwarding(trial, (follower, leader) => this.#connections.breakBetween(follower, leader));
+    for (let left = DISCONNECT_TRIALS; left > 0; left--) {
+      const follower = tryForwarding(trial, (from, to) => this.#connections.breakBetween(from, to));
+      if (follower === undefined || follower.disk.hasDamage) continue;
+      // The new process begins its sequence numbers again, in the same term.
+      follower.crash(prng);
+      follower.start();
+      trial.pass(CONVERGE_MS, () => isOne(this.#roster.nodes, this.#log));
+    }
     tryForwarding(trial, (_follower, leader) => leader.crash(prng));
   }
 

@@ -90,16 +90,17 @@ const ELECTION_MS = 30_000;
 
 /**
  * Sends writes to a follower, and causes a fault while they are in flight.
+ * @returns the follower, or undefined if the cluster is too small for the trial.
  * @throws {Violation} if a write is still pending although the cluster has had a leader for long enough.
  */
 export function tryForwarding(
   trial: ForwardingTrial,
   fault: (follower: SimNode, leader: SimNode) => void,
-): void {
+): SimNode | undefined {
   const { nodes, prng, pass } = trial;
   const findLeader = (): SimNode | undefined => nodes.find(({ reducer }) => reducer?.isLeader === true);
   const leader = findLeader();
-  if (leader === undefined || nodes.length < 3) return;
+  if (leader === undefined || nodes.length < 3) return undefined;
   const follower = prng.pick(nodes.filter((node) => node !== leader));
   const excuses = trial.excuses();
   let pending = TRIAL_WRITES;
@@ -111,6 +112,7 @@ export function tryForwarding(
   pass(ELECTION_MS, () => findLeader() !== undefined);
   const next = findLeader();
   pass(trial.writeMs, () => pending === 0);
-  if (pending === 0 || next === undefined || next !== findLeader() || trial.excuses() > excuses) return;
+  if (pending === 0 || next === undefined || next !== findLeader() || trial.excuses() > excuses)
+    return follower;
   throw new Violation(INVARIANT, `${follower.id} still holds ${pending} writes, although ${next.id} leads`);
 }
