@@ -121,10 +121,10 @@ export const SHARED = {
     placeholder: "HOW",
     fallbackLabel: "redirect",
     help:
-      "What a follower does with a write. redirect: answer 307 with the leader's URL. forward: forward it " +
-      "to the leader, for clients that reach only a load balancer. Requests that cannot follow a redirect " +
-      "are always forwarded: those of browser pages, and the forms of other services (POST /increment and " +
-      "so on).",
+      "What a follower does with a write. redirect: respond with 307 and the leader's URL. forward: forward it " +
+      "to the leader's peer address, for clients that reach only a load balancer or a container's port. Requests " +
+      "with a token, an Origin or Prefer: forward, and those in the formats of other services (POST /increment " +
+      "and so on), are forwarded in both modes.",
     read: choice("redirect", "forward"),
   }),
   badges: {
@@ -149,8 +149,8 @@ export const SHARED = {
     placeholder: "N/TIME",
     help:
       "Refuse requests of one client beyond N in TIME: 100/10s, 5000/m. A client is a valid token, or else " +
-      "an address, so clients without a token share one limit behind a proxy. Health checks, metrics and requests that members " +
-      "forward do not count.",
+      "an address, so clients without a token share one limit behind a proxy. Health checks and metrics do not " +
+      "count. A forwarded request counts at the node that received it.",
     read: rate,
   }),
   secret: optional("secret", {

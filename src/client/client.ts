@@ -449,6 +449,7 @@ export class RaftallyClient {
   /**
    * Forwards a write to the leader. Nodes use this for writes that arrive on other ports, such as the Redis port.
    * `operation` and the returned outcome are in the log's format, encoded in base64. `by` is the forwarding node.
+   * @deprecated Nodes use this method only while the cluster has a member of release 0.2.0. Use `increment` or `batch`.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async passOn(operation: string, by: string, options: WriteOptions = {}): Promise<string> {

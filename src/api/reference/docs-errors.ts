@@ -169,7 +169,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   NOT_LEADER: explain(
     "This node is not the leader, and writes go to the leader. `Location` is the URL of the same request there.",
-    "Follow the redirect with the same method and body, as `curl -L` does, or start the nodes with `--writes forward`.",
+    "Follow the redirect with the same method and body, as `curl -L` does. To avoid redirects, send `Prefer: forward` or start the nodes with `--writes forward`.",
     "n2 leads: ask it at http://127.0.0.1:4001",
   ),
   NO_LEADER: explain(

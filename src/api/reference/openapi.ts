@@ -38,13 +38,14 @@ const TAGS: Readonly<Record<Tag, string>> = {
   "Health and metrics": "For load balancers, Kubernetes and Prometheus.",
   "Forms of other services":
     "The requests of other counter services, so that scripts written for them run unchanged. Followers forward these to " +
-    "the leader, and redirect only if they cannot reach it.",
+    "the leader.",
   Pages: "For people.",
 };
 
 const DESCRIPTION = `**Redirects.** Every node takes every request, and writes go to the leader. Other nodes answer 307 with the
-leader's URL, which \`curl -L\` follows. With \`--writes forward\` they forward the request instead, and
-\`Raftally-Forwarded-By\` in the answer names the node that did. While there is no leader, a node holds the request for up to
+leader's URL, which \`curl -L\` follows. They forward the request instead if it has the header \`Prefer: forward\`, or if
+they run with \`--writes forward\`. \`Raftally-Forwarded-By\` in the response names the forwarding node.
+While there is no leader, a node holds the request for up to
 3 s. A starting node answers 503 at once, and so do all nodes while a new cluster forms.
 
 **Retries.** \`curl\` does not retry when the node that it asks dies. Send the request again, to another node and with the
@@ -75,7 +76,7 @@ to do. Unknown query parameters and body fields are refused, so that no typo goe
 
 **Browsers.** Pages that a node of the cluster has served may read and change everything, and so may pages of the origins
 that \`--allow-origin\` names. Followers forward their requests, because a browser cannot follow a redirect to a third
-origin; for that, the nodes must reach each other's URLs. Such pages see \`Access-Control-Allow-Origin\`, and a preflight
+origin. Such pages see \`Access-Control-Allow-Origin\`, and a preflight
 (OPTIONS) on any route is answered with 204 and the methods and headers that they may use. Pages of all other origins get
 403 FOREIGN_ORIGIN for OPTIONS and for every change, and can read no answer. No page may send credentials, so a beacon has
 to send its JSON as text, \`navigator.sendBeacon(url, '{"by":5}')\`: for a Blob of type application/json the browser
@@ -131,6 +132,7 @@ function describe(operation: RouteOperation): WholeOperation {
     summary: operation.summary,
     description:
       needs === undefined ? operation.description : `${operation.description}\n\nOnly with \`${needs}\`.`,
+    ...(operation.deprecated ? { deprecated: true } : {}),
     parameters: operation.parameters.map(describeParameter),
     ...(body === undefined
       ? {}

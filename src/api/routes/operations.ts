@@ -1,5 +1,5 @@
 /**
- * The route by which another node forwards the commands of its Redis clients. The operations arrive in the binary
+ * The route by which another node forwards its Redis clients' commands below cluster version 4. The operations arrive in the binary
  * encoding of the Raft log, and are validated like those of any client.
  */
 
@@ -28,10 +28,12 @@ export const carryOutOperation = route({
   permission: "count",
   id: "carryOutOperation",
   tag: "Counting",
-  summary: "Carry out what another node passes on",
+  summary: "Apply operations that another node forwards",
   description:
-    "For nodes, which pass the commands of their Redis clients on to the leader. Programs use the routes above: the form of " +
-    "`operation` changes with the version. It holds at most 10,000 operations with 700 KB of keys; each add of a batch counts.",
+    "**Deprecated.** Nodes forward the commands of their Redis clients through this route only while the cluster has a member " +
+    "of release 0.2.0. Applications use the routes above, because the format of `operation` changes between versions. " +
+    "A request holds at most 10,000 operations with 700 KB of keys; each add of a batch counts.",
+  deprecated: true,
   help: false,
   headers: IDEMPOTENT,
   body: jsonBody({
