@@ -107,6 +107,14 @@ async function useEverything(cluster: Cluster, round: string): Promise<void> {
     });
     await client.increment(`${round}:day`, { per: "day", expires: "1h" });
     await client.increment(`${round}:brief`, { expires: "1ms" });
+    // A request with a token is forwarded: over HTTP below cluster version 4, and then over the peer connection.
+    const init = {
+      method: "POST",
+      redirect: "manual",
+      headers: { Authorization: `Bearer ${token}` },
+    } as const;
+    const forwarded = await fetch(`${cluster.node(id).url}/v1/counters/${round}:curl/increment`, init);
+    expect(await forwarded.json()).toMatchObject({ value: at + 1 });
     const key = `${round}:redis`;
     const replies = await redis(
       cluster,
