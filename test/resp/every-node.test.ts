@@ -3,13 +3,15 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Cluster, RedisConnection } from "../../chaos/index.ts";
 import { cases } from "../support/cases.ts";
+import { findRoles, startWithDeadUrls } from "./cluster.ts";
 import { compare } from "./compare.ts";
+import { COMMON_CASES, expectSameReplies, LARGE_TRANSACTION } from "./same-replies.ts";
 import { serveMemory } from "./service.ts";
 
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await Cluster.start();
+  cluster = await startWithDeadUrls();
 }, 60_000);
 
 afterAll(() => cluster.stop());
@@ -30,6 +32,12 @@ it.each([
     for (const client of clients) client.socket.destroy();
     await server.close(0);
   }
+});
+
+it("has the same limits and errors at a follower as at the leader", { timeout: 120_000 }, async () => {
+  const { leader, follower } = await findRoles(cluster);
+  const cases = [LARGE_TRANSACTION, ...COMMON_CASES];
+  await expectSameReplies(cluster.node(leader).redisPort, cluster.node(follower).redisPort, cases);
 });
 
 it("holds the rate limit of the node", { timeout: 60_000 }, async () => {

@@ -1,0 +1,71 @@
+/** Connections that keep incrementing, each on its own key. A lost, repeated or reordered write changes a reply. */
+
+import { expect } from "vitest";
+import { RedisConnection } from "../../chaos/index.ts";
+import { until } from "../support/until.ts";
+
+interface Kind {
+  /** The number of commands in each pipeline. */
+  readonly depth: number;
+  /** @param by - the amount, which differs for each command of a connection. */
+  readonly command: (key: string, by: string) => readonly string[];
+}
+
+const KINDS: readonly Kind[] = [
+  { depth: 1, command: (key, by) => ["INCRBY", key, by] },
+  { depth: 600, command: (key, by) => ["INCRBY", key, by] },
+  { depth: 20, command: (key, by) => ["INCREX", key, "BYINT", by, "EX", "3600"] },
+  { depth: 20, command: (key, by) => ["INCREX", key, "BYINT", by, "IDMP", key, by] },
+];
+
+export interface Load {
+  /** Resolves when each connection has completed several more pipelines. Rejects after a wrong reply. */
+  advance(): Promise<void>;
+  /** Resolves with the last acknowledged value of each key. Rejects after a wrong reply. */
+  stop(): Promise<ReadonlyMap<string, number>>;
+}
+
+export function startLoad(
+  ports: readonly number[],
+  { mayDisconnect }: { readonly mayDisconnect?: boolean } = {},
+): Load {
+  const writers = ports.flatMap((port) =>
+    KINDS.map((kind, at) => ({ ...kind, port, key: `load:${port}:${at}`, value: 0, pipelines: 0 })),
+  );
+  let isStopped = false;
+  const write = async (writer: (typeof writers)[number]): Promise<void> => {
+    const { port, key, depth, command } = writer;
+    const client = new RedisConnection(port);
+    for (; !isStopped; writer.pipelines++) {
+      const amounts = Array.from({ length: depth }, (_, at) => writer.pipelines * depth + at + 1);
+      client.send(...amounts.map((by) => command(key, String(by))));
+      for (const by of amounts) {
+        const reply = await client.reply();
+        if (reply === "" && mayDisconnect) return;
+        writer.value += by;
+        // INCREX replies with an array that starts with the value.
+        expect(reply.replace("*2\r\n", "").split("\r\n")[0], key).toBe(`:${writer.value}`);
+      }
+    }
+    client.socket.destroy();
+  };
+  const finished = Promise.all(writers.map(write));
+  finished.catch(() => {
+    isStopped = true;
+  });
+  return {
+    advance: async () => {
+      const goals = writers.map((writer) => ({ writer, goal: writer.pipelines + 5 }));
+      await until(
+        () => isStopped || goals.every(({ writer, goal }) => writer.pipelines >= goal),
+        "all connections make progress",
+      );
+      if (isStopped) await finished;
+    },
+    stop: async () => {
+      isStopped = true;
+      await finished;
+      return new Map(writers.map(({ key, value }) => [key, value]));
+    },
+  };
+}
