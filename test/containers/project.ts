@@ -5,10 +5,10 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, openSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { pipeline } from "node:stream";
 import { NamespaceNetwork } from "../../chaos/index.ts";
 import { readCompose, type Service } from "../cli/compose.ts";
@@ -76,8 +76,8 @@ export class Project {
   /** Signals the main process and returns its exit code. As in Docker, the address and the name disappear too. */
   async stop(container: Container, signal: NodeJS.Signals = container.image.StopSignal): Promise<unknown> {
     const pids = (await run(["ip", "netns", "pids", container.namespace])).split("\n");
-    const command = `${mainCommand(container).join("\0")}\0`;
-    const pid = pids.find((each) => readFileSync(`/proc/${each}/cmdline`, "utf8") === command);
+    // The other processes in the namespace belong to buildah.
+    const pid = pids.find((each) => basename(readlinkSync(`/proc/${each}/exe`)) === "node");
     if (pid === undefined) throw new Error(`${container.name} is not running`);
     process.kill(Number(pid), signal);
     const code = await this.#running.get(container);
