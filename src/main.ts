@@ -15,3 +15,9 @@ process.umask(process.umask(0o077) | 0o007);
 
 keepHangupIgnored();
 process.exitCode = await runCommandLine(process.argv.slice(2), process.env, CONSOLE);
+
+// `fetch` cannot cancel a connection attempt. If the client probed an advertised URL whose packets are dropped, that
+// attempt would keep the process alive for ten seconds after the command has finished.
+if (process.getActiveResourcesInfo().includes("ConnectWrap")) {
+  process.stdout.write("", () => process.stderr.write("", () => process.exit()));
+}
