@@ -6,6 +6,7 @@ import { Cluster, RedisConnection } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/access/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
+import { startLoad } from "../resp/load.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, FIRST_RELEASE, type Release, SECOND_RELEASE } from "../support/released.ts";
 import { until } from "../support/until.ts";
@@ -22,9 +23,13 @@ function programOf({ commit }: Release): string {
 }
 
 /** @param programs by node. A node without an entry runs this program. The map is read at each start. */
-async function startMixed(programs: ReadonlyMap<string, string>): Promise<Cluster> {
+async function startMixed(
+  programs: ReadonlyMap<string, string>,
+  flags: readonly string[] = [],
+): Promise<Cluster> {
   const env = { RAFTALLY_SECRET: SECRET };
   const cluster = await Cluster.start({
+    flags,
     launch: (id) => {
       const program = programs.get(id);
       return program === undefined ? { env } : { env, program };
@@ -164,6 +169,27 @@ it(
     await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);
   },
 );
+
+it("forwards Redis writes to an older leader once and in order", LONG, async (context) => {
+  requires(context, "history", "patience");
+  const programs = new Map([["n3", programOf(SECOND_RELEASE)]]);
+  // On a busy machine, the load could exceed the default timeouts.
+  const cluster = await startMixed(programs, ["--election-timeout", "3s", "--write-timeout", "30s"]);
+  await untilVersion(cluster, 3);
+  await makeLeader(cluster, "n3");
+
+  // The load continues through the death of the older leader, and through the switch to forwarding between peers.
+  const load = startLoad([cluster.node("n1").redisPort, cluster.node("n2").redisPort]);
+  await load.advance();
+  await cluster.kill("n3");
+  await load.advance();
+  programs.clear();
+  await cluster.startNode("n3");
+  await untilVersion(cluster, NEWEST_VERSION);
+  await load.advance();
+  await load.stop();
+  expect(cluster.crashes).toEqual([]);
+});
 
 it("holds back version 3 while a node of version 2 is a member, and no longer", LONG, async (context) => {
   requires(context, "history", "patience");
