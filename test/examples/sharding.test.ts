@@ -45,7 +45,7 @@ beforeEach((context) => requires(context, "haproxy", "nutcracker"));
 /** Fills one cluster, and splits it as docs/how-to/sharding.md describes, except for the pruning. */
 async function split(): Promise<Shards> {
   const cluster = await Cluster.start({
-    launch: () => ({ env: { RAFTALLY_BADGES: "1", RAFTALLY_WRITES: "forward" } }),
+    launch: () => ({ env: { RAFTALLY_BADGES: "1" } }),
   });
   cleanups.push(() => cluster.stop());
   const [a, [first]] = [cluster.nodes, cluster.urls];
