@@ -28,5 +28,11 @@ export { Prng } from "./prng.ts";
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
-export { FIRST_VERSION, FORWARDING_VERSION, NEWEST_VERSION, TIMED_VERSION } from "./versions.ts";
+export {
+  FIRST_VERSION,
+  FORWARDING_VERSION,
+  NEWEST_VERSION,
+  SCRIPTS_VERSION,
+  TIMED_VERSION,
+} from "./versions.ts";
 export { visible } from "./visible.ts";

@@ -2,7 +2,7 @@
  * Tags record which forwarded bundles a log entry contains, so that a follower can find its own writes in the log. The state
  * machine ignores them. They are the last two fields of a payload, and are read from the end without decoding the items:
  *
- *     tags      [sender, seq, firstItem, sender, seq, firstItem, ...]
+ *     tags      [sender, seq, firstItem, note?, sender, seq, firstItem, note?, ...]
  *     size      the bytes of `tags`, always as a uint32
  */
 
@@ -15,6 +15,8 @@ export interface BundleTag {
   readonly seq: number;
   /** The position of the bundle's first item in the entry. */
   readonly firstItem: number;
+  /** Set if the bundle was a script: its response, or "" if that is too long. The item holds the script's effects. */
+  readonly note?: string;
 }
 
 /** The number of fields of a payload that has tags. */
@@ -26,7 +28,7 @@ const SIZE_BYTES = 5;
 
 export function writeTags(out: WireWriter, tags: readonly BundleTag[]): void {
   const start = out.length;
-  out.value(tags.flatMap(({ sender, seq, firstItem }) => [sender, seq, firstItem]));
+  out.value(tags.flatMap(({ sender, seq, firstItem, note }) => [sender, seq, firstItem, note]));
   const size = out.length - start;
   out.raw(Uint8Array.of(UINT32, size >>> 24, size >>> 16, size >>> 8, size));
 }
@@ -36,11 +38,12 @@ export function readTags(payload: Uint8Array): readonly BundleTag[] {
   if (payload[0] !== FIXARRAY + TAGGED_FIELDS) return [];
   const end = payload.length - SIZE_BYTES;
   const size = payload.subarray(end + 1).reduce((sum, byte) => sum * 256 + byte, 0);
-  const fields = wire.unpackArray(payload.subarray(end - size, end)).map(wire.decodeCount);
+  const fields = wire.unpackArray(payload.subarray(end - size, end));
   const tags: BundleTag[] = [];
-  for (let at = 0; at < fields.length; at += 3) {
-    const [sender = 0, seq = 0, firstItem = 0] = fields.slice(at, at + 3);
-    tags.push({ sender, seq, firstItem });
+  for (let at = 0; at < fields.length; at += 4) {
+    const [sender = 0, seq = 0, firstItem = 0] = fields.slice(at, at + 3).map(wire.decodeCount);
+    const note = wire.decodeOptional(fields[at + 3], wire.decodeString);
+    tags.push(note === undefined ? { sender, seq, firstItem } : { sender, seq, firstItem, note });
   }
   return tags;
 }

@@ -4,7 +4,7 @@
  */
 
 import type { BundleTag } from "./bundle-tags.ts";
-import { encodePayloadWith, writeItem } from "./codec.ts";
+import { decodePayload, distinctChanges, encodePayloadWith, writeItem } from "./codec.ts";
 import type { Combined } from "./combiner.ts";
 import type { Payload } from "./types.ts";
 import { WireWriter } from "./wire-writer.ts";
@@ -18,6 +18,8 @@ export interface Bundle extends Omit<Combined, "items"> {
   readonly failFast?: true;
   /** If set, a follower forwards the bundle to the leader instead of responding with a redirect. */
   readonly forward?: true;
+  /** If set, `data` holds scripts for the leader to run, and never enters the log. Their effects become one item. */
+  readonly isScript?: true;
 }
 
 const scratch = new WireWriter();
@@ -42,4 +44,13 @@ export function joinBundles(
     for (const { data } of bundles) out.raw(data);
   };
   return encodePayloadWith(head, count, writeItems, tags);
+}
+
+/** Whether a bundle may change one of these counters. This decodes the bundle, so it is too slow for every write. */
+export function mayChange(bundle: Bundle, keys: ReadonlySet<string>): boolean {
+  return decodePayload(joinBundles({ elapsed: 0 }, [bundle])).items.some((item) => {
+    // An add to the current hour, day or month decodes as invalid here, because its key is not known yet.
+    if (item.kind !== "command") return item.kind === "invalid" || keys.has(item.key);
+    return distinctChanges(item.command.operation).some(({ key }) => keys.has(key));
+  });
 }

@@ -54,7 +54,7 @@ export {
   requiredVersion,
 } from "./admission.ts";
 export { applyPayload } from "./apply.ts";
-export { type Bundle, encodeBundle, joinBundles } from "./bundle.ts";
+export { type Bundle, encodeBundle, joinBundles, mayChange } from "./bundle.ts";
 export { type BundleTag, readTags } from "./bundle-tags.ts";
 export {
   changesOf,
@@ -83,6 +83,7 @@ export {
   countOutcomes,
   type PackedOutcomes,
   packOutcomes,
+  sliceOutcomes,
   splitOutcomes,
   unpackOutcomes,
 } from "./outcome-columns.ts";

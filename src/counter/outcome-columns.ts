@@ -341,6 +341,25 @@ export function splitOutcomes(packed: PackedOutcomes, sizes: readonly number[]):
   });
 }
 
+/** Cuts the outcomes of some items out of those of a log entry. The ranges of items may overlap. */
+export function sliceOutcomes(
+  packed: PackedOutcomes,
+  ranges: readonly { readonly firstItem: number; readonly items: number }[],
+): PackedOutcomes[] {
+  const view = new DataView(packed.records);
+  const [starts, textStarts] = [[0], [0]];
+  for (let [at, textAt] = [0, 0]; at < view.byteLength; ) {
+    textAt += view.getFloat64(at + CHARACTERS_AT, true);
+    at += view.getFloat64(at + BYTES_AT, true);
+    starts.push(at);
+    textStarts.push(textAt);
+  }
+  return ranges.map(({ firstItem, items }) => ({
+    records: packed.records.slice(starts[firstItem], starts[firstItem + items]),
+    text: packed.text.slice(textStarts[firstItem], textStarts[firstItem + items]),
+  }));
+}
+
 export function countOutcomes({ records }: PackedOutcomes): OutcomeCounts {
   const view = new DataView(records);
   const counts = { done: 0, replays: 0, changes: 0, revisions: 0 };

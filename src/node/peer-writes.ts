@@ -15,7 +15,7 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Sends a bundle to the leader. A lost request needs no handling here, because the reducer resends it or consults the log. */
 export function sendWrite(
   transport: Pick<Transport, "request">,
-  { to, origin, bundle: { data, items, commands, bytes, periods } }: Forward,
+  { to, origin, bundle: { data, items, commands, bytes, periods, isScript } }: Forward,
   feed: (event: NodeEvent) => void,
 ): void {
   const { seq } = origin;
@@ -23,7 +23,7 @@ export function sendWrite(
     const result = decodeResult(body);
     if (result !== undefined) feed({ kind: "forwardResult", seq, result });
   };
-  const request = { kind: "write", ...origin, data, items, commands, bytes, periods };
+  const request = { kind: "write", ...origin, data, items, commands, bytes, periods, isScript };
   transport.request(to, request, onResponse, () => undefined);
 }
 
@@ -31,12 +31,13 @@ export function sendWrite(
 export function decodeWrite(
   request: Fields,
 ): { readonly bundle: Bundle; readonly origin: Origin } | undefined {
-  const { sender, seq, data, items, commands, bytes, periods, term: inTerm } = request;
+  const { sender, seq, data, items, commands, bytes, periods, isScript, term: inTerm } = request;
   if (!isCount(inTerm) || !isCount(sender) || !isCount(seq) || !(data instanceof Uint8Array))
     return undefined;
   if (!isCount(items) || !isCount(commands) || !isCount(bytes)) return undefined;
   const bundle = { data, items, commands, bytes };
   const origin = { term: term(inTerm), sender, seq };
+  if (isScript === true) return { bundle: { ...bundle, isScript }, origin };
   if (periods === undefined) return { bundle, origin };
   const areNames = Array.isArray(periods) && periods.every((per) => typeof per === "string");
   return areNames ? { bundle: { ...bundle, periods }, origin } : undefined;
@@ -52,14 +53,15 @@ export function respondToWrite(responder: Pick<Responder, "end">, result: Bundle
 
 /** Returns undefined if the response is not a result that this version knows. */
 function decodeResult(body: unknown): BundleResult | undefined {
-  const { kind, records, text, index, term, code, detail, retryAfterMs } = Object(body) as Fields;
+  const { kind, records, text, index, term, note, code, detail, retryAfterMs } = Object(body) as Fields;
   if (kind === "failed" && isCode(code) && typeof detail === "string" && isCount(retryAfterMs))
     return { kind, code, detail, retryAfterMs };
   if (kind !== "applied" || !isCount(index) || !isCount(term)) return undefined;
   if (!(records instanceof Uint8Array && text instanceof Uint8Array)) return undefined;
   const characters = Buffer.from(text.buffer, text.byteOffset, text.length).toString("utf16le");
   // The transport gives each byte array a buffer of its own.
-  return { kind, outcomes: { records: records.buffer as ArrayBuffer, text: characters }, index, term };
+  const outcomes = { records: records.buffer as ArrayBuffer, text: characters };
+  return typeof note === "string" ? { kind, outcomes, index, term, note } : { kind, outcomes, index, term };
 }
 
 function isCount(value: unknown): value is number {

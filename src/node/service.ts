@@ -29,6 +29,9 @@ import type {
   PeerStatus,
   PlanResult,
   ReadResult,
+  ScriptEngine,
+  ScriptJob,
+  ScriptResult,
   TransferResult,
   WriteResult,
   WritesResult,
@@ -42,6 +45,8 @@ import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { PeerClient } from "./peer-client.ts";
+import { ScriptScheduler } from "./scripts/scheduler.ts";
+import { fromScriptBundle, runToCompletion, toScriptBundle } from "./scripts/submit.ts";
 import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
@@ -71,6 +76,16 @@ export class LocalService implements NodeService, NodeView {
   readonly peers: PeerClient = new PeerClient(this.cluster);
   /** Renders this node's `/metrics` for other members. It is set by the front end, which has the HTTP metrics. */
   renderMetrics: ((withCounters: boolean) => Promise<string>) | undefined;
+  /** Runs Lua while this node leads. It is set by the front end, which has the Redis commands. */
+  scriptEngine: ScriptEngine | undefined;
+  readonly #scripts = new ScriptScheduler({
+    engine: () => this.scriptEngine,
+    read: (query, consistency) => this.read(query, consistency),
+    leadingTerm: () => this.#running?.reducer.leadingTerm,
+    time: () => this.#running?.reducer.knownTime(performance.now()),
+    write: (write, callback) => this.#submit((id) => ({ kind: "scriptWrite", id, write }), callback),
+    unlock: () => this.#running?.driver.feed({ kind: "unlock" }),
+  });
   readonly #writers = createWriters(this.cluster, (bundle, callback) => this.writeBundle(bundle, callback));
   readonly #options: NodeInfo;
   readonly #startedMs: number = performance.now();
@@ -108,7 +123,20 @@ export class LocalService implements NodeService, NodeView {
 
   /** Submits a bundle that a follower has forwarded. Calls `callback` exactly once. */
   writeForwarded(write: Pick<Forward, "bundle" | "origin">, callback: (result: BundleResult) => void): void {
-    this.#submit<BundleResult>((id) => ({ kind: "write", id, ...write }), callback);
+    if (write.bundle.isScript === true)
+      this.#scripts.submit(fromScriptBundle(write.bundle), write.origin, callback);
+    else this.#submit<BundleResult>((id) => ({ kind: "write", id, ...write }), callback);
+  }
+
+  runScripts(job: ScriptJob): Promise<ScriptResult> {
+    return runToCompletion(
+      job,
+      (attempt) =>
+        new Promise((resolve) => {
+          if (this.#running?.reducer.isLeader === true) this.#scripts.submit(attempt, undefined, resolve);
+          else this.writeBundle(toScriptBundle(attempt), resolve);
+        }),
+    );
   }
 
   read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {

@@ -27,6 +27,16 @@ export {
   type RateLimit,
 } from "./limits.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
+export {
+  type GroupResult,
+  type JobResult,
+  SCRIPT_KEY_BYTES_MAX,
+  SCRIPT_KEYS_MAX,
+  type ScriptEngine,
+  type ScriptGroup,
+  type ScriptJob,
+  type ScriptRound,
+} from "./scripts.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
 export {
   type ClusterEvent,
@@ -74,6 +84,7 @@ export type {
   PlanResult,
   ReadResult,
   Redirect,
+  ScriptResult,
   StatusSnapshot,
   TelemetrySource,
   TelemetryUpdate,

@@ -16,6 +16,7 @@ import type { Configuration, Member, NodeId } from "../raft/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest } from "../store/index.ts";
 import type { ClusterWatch } from "./cluster-view.ts";
+import type { ScriptJob } from "./scripts.ts";
 import type { ClusterEvent, Counts, DiskSpace, Durations, Tally, ThreadUse, Traffic } from "./telemetry.ts";
 
 /** Requests resolve with a result or a refusal; a refusal is never a rejected promise. */
@@ -38,6 +39,11 @@ export interface NodeService {
    * with NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
    */
   writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult>;
+  /**
+   * Runs Redis scripts at the leader, atomically and at most once. Like `writeNow`, the call fails at once while no leader
+   * is known, and the caller must check that the cluster has `SCRIPTS_VERSION`.
+   */
+  runScripts(job: ScriptJob): Promise<ScriptResult>;
   /**
    * Resolves at the latest after the read timeout (3 s by default).
    * @param minIndex - the read waits until this log index has been applied. A client that passes the `index` from a
@@ -79,6 +85,7 @@ export interface NodeService {
  * a method, declare it in `NodeService`, list it here, and implement it in `LocalService`.
  */
 export const FORWARDED_METHODS = [
+  "runScripts",
   "changeMembership",
   "planMembership",
   "transferLeadership",
@@ -150,11 +157,16 @@ export type BundleResult =
   | {
       readonly kind: "applied";
       readonly outcomes: PackedOutcomes;
+      /** For a script: the engine's response. */
+      readonly note?: string;
       readonly index: number;
       readonly term: number;
     }
   | Redirect
   | NodeRefusal;
+
+/** `response` comes from the Lua engine. A refusal other than OUTCOME_UNKNOWN means that no script had any effect. */
+export type ScriptResult = { readonly kind: "ran"; readonly response: string } | NodeRefusal;
 
 export type Consistency = "linearizable" | "stale";
 

@@ -141,6 +141,9 @@ export class MemoryService implements NodeService {
     return this.write(command);
   }
 
+  /** Set by tests of scripts. */
+  runScripts: NodeService["runScripts"] = () => Promise.reject(new Error("test: no script engine"));
+
   async #write(command: Command): Promise<WriteResult> {
     if (typeof this.instead === "function") return this.instead();
     if (this.instead !== undefined) return this.instead;

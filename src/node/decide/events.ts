@@ -1,6 +1,6 @@
 /** The interface of the reducer: its input (`NodeEvent`), its output (`Effects`), and its settings. */
 
-import type { Bundle } from "../../counter/index.ts";
+import type { Bundle, BundleTag } from "../../counter/index.ts";
 import type {
   EntriesToLoad,
   Entry,
@@ -41,11 +41,24 @@ export interface Forward {
   readonly bundle: Bundle;
 }
 
+/** A write of the leader's script scheduler (src/node/scripts). */
+export interface ScriptWrite {
+  /** The only term in which the bundle may enter the log. */
+  readonly term: Term;
+  readonly bundle: Bundle;
+  /** The forwarded scripts whose effects the bundle holds. */
+  readonly tags?: readonly BundleTag[];
+  /** Later writes to these counters wait until the next `unlock` event, and so do the writes behind them. */
+  readonly locks?: ReadonlySet<string>;
+}
+
 export type NodeEvent =
   /** One tick of the election clock passed. */
   | { readonly kind: "tick" }
   /** `origin` is set if a follower has forwarded the bundle. The response then goes back to that follower. */
   | { readonly kind: "write"; readonly id: RequestId; readonly bundle: Bundle; readonly origin?: Origin }
+  | { readonly kind: "scriptWrite"; readonly id: RequestId; readonly write: ScriptWrite }
+  | { readonly kind: "unlock" }
   /** The leader's response to a bundle that this node has forwarded. */
   | { readonly kind: "forwardResult"; readonly seq: number; readonly result: BundleResult }
   /** The connection over which this node forwards bundles to a peer has come up or gone down. */

@@ -15,6 +15,8 @@ import type { Forward } from "./events.ts";
 export interface Located<Write> {
   readonly write: Write;
   readonly firstItem: number;
+  /** The response to a script. */
+  readonly note?: string;
 }
 
 interface Attempt<Write> extends Forward {
@@ -113,15 +115,23 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
   } {
     const [found, skipped]: [Located<Write>[], Write[]] = [[], []];
     const tags = entry.kind === "command" && entry.term === this.term ? readTags(entry.data) : [];
-    for (const { sender, seq, firstItem } of tags) {
+    for (const { sender, seq, ...place } of tags) {
       if (sender !== this.#sender) continue;
-      for (const attempt of this.#attempts.values()) {
-        if (attempt.origin.seq > seq) break;
-        if (attempt.origin.seq === seq) found.push({ write: this.#remove(attempt), firstItem });
-        else if (!attempt.isHidden) skipped.push(this.#remove(attempt));
-      }
+      // The leader runs scripts in an order of its own, so they neither skip other bundles nor count as skipped.
+      if (place.note === undefined) skipped.push(...this.#takeOlder(seq));
+      const attempt = this.#attempts.get(seq);
+      if (attempt !== undefined) found.push({ write: this.#remove(attempt), ...place });
     }
     return { found, skipped };
+  }
+
+  #takeOlder(seq: number): readonly Write[] {
+    const older: Write[] = [];
+    for (const attempt of this.#attempts.values()) {
+      if (attempt.origin.seq >= seq) break;
+      if (!attempt.isHidden && attempt.bundle.isScript !== true) older.push(this.#remove(attempt));
+    }
+    return older;
   }
 
   /**

@@ -34,7 +34,7 @@ import type { Fitness } from "./handover.ts";
 import { Contact, ReadQueue } from "./read-queue.ts";
 import { diverged, noLeader, overloaded, stopping, unknown } from "./refusals.ts";
 import { Versions } from "./versions.ts";
-import { WriteQueue } from "./write-queue.ts";
+import { type NewBundle, WriteQueue } from "./write-queue.ts";
 
 /**
  * An idle leader sleeps for at most this many ticks, even if the heartbeat interval is longer. The leader must wake up
@@ -138,6 +138,10 @@ export class NodeReducer {
         return;
       case "write":
         return this.#write(event, nowMs);
+      case "scriptWrite":
+        return this.#write({ id: event.id, bundle: event.write.bundle, script: event.write }, nowMs);
+      case "unlock":
+        return this.#writes.unlock();
       case "forwardResult":
         return this.#writes.forwardResult(event.seq, event.result);
       case "requestConnection":
@@ -207,7 +211,7 @@ export class NodeReducer {
     const apply = this.#handOut(ready, nowMs);
     const queries = this.#reads.takeQueries(this.#applies.handedOut, {
       ageMs: () => this.ageMs(nowMs),
-      time: () => this.#knownTime(nowMs),
+      time: () => this.knownTime(nowMs),
     });
     const trace: NodeTrace[] = [...this.#trace, ...this.#clusterChanges.takeTrace(), ...ready.trace];
     this.#trace = [];
@@ -262,6 +266,11 @@ export class NodeReducer {
 
   get isLeader(): boolean {
     return this.#raft.isLeader;
+  }
+
+  /** The term that this node leads; undefined if it is not the leader. */
+  get leadingTerm(): Term | undefined {
+    return this.#raft.isLeader ? this.#raft.term : undefined;
   }
 
   get configuration(): Configuration {
@@ -412,12 +421,12 @@ export class NodeReducer {
     });
   }
 
-  #write(event: NodeEvent & { kind: "write" }, nowMs: number): void {
-    const { id, bundle, origin } = event;
+  #write(event: Omit<NewBundle, "nowMs">, nowMs: number): void {
+    const { id, bundle, origin, script } = event;
     const refusal = (origin && this.#originRefusal(origin)) ?? this.#writeRefusal();
     if (refusal !== undefined) return this.#writes.refuse(event, refusal);
     if (origin !== undefined) this.#accepted.add(origin);
-    this.#writes.add({ id, bundle, origin, nowMs });
+    this.#writes.add({ id, bundle, origin, script, nowMs });
   }
 
   #originRefusal(origin: Origin): NodeRefusal | undefined {
@@ -462,11 +471,12 @@ export class NodeReducer {
       this.#mayRequestReadIndex = true;
     }
     if (!this.#writes.hasWaiting) return;
-    // A follower's write is never proposed in another term, nor forwarded again. The follower retries it.
-    this.#writes.respondToWaiting(
-      NO_LEADER,
-      ({ origin }) => origin !== undefined && !this.#leads(origin.term),
-    );
+    // A follower's write is never proposed in another term, nor forwarded again. The follower retries it. The same goes
+    // for the effects of scripts, and for a script that was to be forwarded before this node became the leader.
+    this.#writes.respondToWaiting(NO_LEADER, ({ bundle, origin, script }) => {
+      const term = (origin ?? script)?.term;
+      return term === undefined ? bundle.isScript === true && leader === this.#self : !this.#leads(term);
+    });
     if (leader === undefined)
       return this.#writes.respondToWaiting(NO_LEADER, ({ bundle }) => bundle.failFast === true);
     if (leader !== this.#self) return this.#sendToLeader(leader, nowMs);
@@ -499,7 +509,7 @@ export class NodeReducer {
   /** Proposes the waiting writes as one entry, once the previous entry is on this node's disk. */
   #propose(nowMs: number): boolean {
     if (!this.#raft.isLeader || this.#stopping) return false;
-    if (!this.#writes.hasWaiting && !this.#isTimeDue(nowMs)) return false;
+    if (!this.#writes.hasUnblocked && !this.#isTimeDue(nowMs)) return false;
     if (this.#entrySeq > this.#raft.persistedSeq || this.#raft.transferring) return false;
     if (this.#writes.awaitsEarlierTerm(this.#raft.term)) return false;
     const time = this.#isUpgraded ? this.#timeNow(nowMs) : undefined;
@@ -535,7 +545,8 @@ export class NodeReducer {
     return this.#clock.next(allVoters(this.configuration), nowMs);
   }
 
-  #knownTime(nowMs: number): number | undefined {
+  /** Returns the cluster time, ms since 1970; undefined while it is unknown. Only a leader may rely on it. */
+  knownTime(nowMs: number): number | undefined {
     const time = this.#isUpgraded ? this.#timeNow(nowMs) : 0;
     return time === 0 ? undefined : time;
   }
@@ -546,7 +557,7 @@ export class NodeReducer {
    */
   #withTime(message: Message, nowMs: number): Message {
     if (message.kind !== "readIndexResponse" || !message.ok) return message;
-    const time = this.#knownTime(nowMs);
+    const time = this.knownTime(nowMs);
     return time === undefined ? message : { ...message, time };
   }
 

@@ -14,9 +14,11 @@ import {
   type Bundle,
   type BundleTag,
   joinBundles,
+  mayChange,
   type PackedOutcomes,
   type Payload,
   payloadFormat,
+  sliceOutcomes,
   splitOutcomes,
 } from "../../counter/index.ts";
 import type {
@@ -29,7 +31,7 @@ import type {
   Term,
 } from "../../raft/index.ts";
 import type { BundleResult, PeriodAt } from "../../service/index.ts";
-import type { Forward, Origin, RequestId, Response } from "./events.ts";
+import type { Forward, Origin, RequestId, Response, ScriptWrite } from "./events.ts";
 import { ForwardedWrites, type Located } from "./forwarded-writes.ts";
 import { noLeader, overloaded, stopping, unknown } from "./refusals.ts";
 
@@ -38,6 +40,8 @@ interface PendingWrite {
   readonly bundle: Bundle;
   /** Set if a follower has forwarded the write to this node. */
   readonly origin: Origin | undefined;
+  /** Set if the write comes from the script scheduler. */
+  readonly script: Omit<ScriptWrite, "bundle"> | undefined;
   readonly arrivedMs: number;
   /** The write's position in the order of arrival. */
   readonly serial: number;
@@ -63,18 +67,19 @@ type Group = readonly PendingWrite[];
 interface CommittedWrites {
   readonly group: Group;
   readonly at: EntryId;
-  /** Set if another node proposed the entry: the position of each write's first item in the entry. */
-  readonly firstItems?: readonly number[];
+  /** Set if another node proposed the entry: where each write of the group is in the entry. */
+  readonly found?: readonly Located<PendingWrite>[];
 }
 
-interface NewBundle {
+export interface NewBundle {
   readonly id: RequestId;
   readonly bundle: Bundle;
   readonly origin?: Origin | undefined;
+  readonly script?: PendingWrite["script"];
   readonly nowMs: number;
 }
 
-type NewWrite = Pick<PendingWrite, "bundle" | "origin" | "arrivedMs">;
+type NewWrite = Pick<PendingWrite, "bundle" | "origin" | "script" | "arrivedMs">;
 
 interface ProposedEntry {
   readonly id: ProposalId;
@@ -95,6 +100,8 @@ export class WriteQueue {
   #bytes = 0;
   #proposals = 0;
   #arrivals = 0;
+  /** The keys that a script has locked, and the serial number of the first write that has to wait for them. */
+  #lock: { readonly keys: ReadonlySet<string>; firstBlocked: number } | undefined;
   readonly #periodAt: PeriodAt;
 
   /** @param senderId - identifies this process in the bundles that it forwards. */
@@ -112,6 +119,20 @@ export class WriteQueue {
     return this.#waiting.length > 0;
   }
 
+  /** Whether the next waiting write may be proposed, instead of waiting for a script's lock. */
+  get hasUnblocked(): boolean {
+    const [next] = this.#waiting;
+    return next !== undefined && !this.#isBlocked(next);
+  }
+
+  #isBlocked({ serial, script }: PendingWrite): boolean {
+    return this.#lock !== undefined && serial >= this.#lock.firstBlocked && script === undefined;
+  }
+
+  unlock(): void {
+    this.#lock = undefined;
+  }
+
   /**
    * Whether a waiting write changes an hourly, daily or monthly counter. The write's entry then needs the cluster time,
    * which determines the current hour, day or month.
@@ -120,9 +141,11 @@ export class WriteQueue {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
   }
 
-  /** Whether a waiting write comes from a follower. */
+  /** Whether a waiting write comes from a follower, or holds the effects of a follower's script. */
   get hasWaitingFromFollower(): boolean {
-    return this.#waiting.some(({ origin }) => origin !== undefined);
+    return this.#waiting.some(
+      ({ origin, script }) => origin !== undefined || script?.tags?.[0] !== undefined,
+    );
   }
 
   /** Whether no write is pending. */
@@ -160,18 +183,32 @@ export class WriteQueue {
     return this.#forwarded.takeOutbox();
   }
 
-  add({ id, bundle, origin, nowMs }: NewBundle): void {
+  add({ id, bundle, origin, script, nowMs }: NewBundle): void {
     this.#bytes += estimateMemory(bundle);
     const serial = ++this.#arrivals;
-    this.#waiting.push({
+    const write = {
       id,
       bundle,
       origin,
+      script,
       arrivedMs: nowMs,
       serial,
       isForwarded: false,
       hasResponse: false,
-    });
+    };
+    // The effects of scripts go first, before a waiting write can invalidate their guards.
+    if (script !== undefined && script.locks === undefined) return void this.#waiting.unshift(write);
+    this.#waiting.push(write);
+    const lock = this.#lock;
+    if (script?.locks !== undefined)
+      this.#lock = { keys: script.locks, firstBlocked: Number.POSITIVE_INFINITY };
+    else if (
+      lock !== undefined &&
+      serial < lock.firstBlocked &&
+      bundle.isScript !== true &&
+      mayChange(bundle, lock.keys)
+    )
+      lock.firstBlocked = serial;
   }
 
   /** Responds to a batch of writes without adding it to the queue. */
@@ -223,8 +260,7 @@ export class WriteQueue {
 
   #awaitOutcomes({ index, term }: Entry, found: readonly Located<PendingWrite>[]): void {
     if (found.length === 0) return;
-    const [group, firstItems] = [found.map(({ write }) => write), found.map(({ firstItem }) => firstItem)];
-    this.#committed.set(index, { group, at: { index, term }, firstItems });
+    this.#committed.set(index, { group: found.map(({ write }) => write), at: { index, term }, found });
   }
 
   /** Lets writes that will never be applied wait for a leader again, ahead of later writes. */
@@ -240,10 +276,12 @@ export class WriteQueue {
    */
   propose({ term, elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
     let [count, bytes, commands] = [0, 0, 0];
-    for (const { bundle } of this.#waiting) {
-      if (count > 0 && bytes + bundle.bytes > bytesMax) break;
+    for (const write of this.#waiting) {
+      const { bundle } = write;
+      const size = bundle.bytes + noteBytes(write);
+      if (this.#isBlocked(write) || (count > 0 && bytes + size > bytesMax)) break;
       count++;
-      bytes += bundle.bytes;
+      bytes += size;
       commands += bundle.commands;
     }
     const group = this.#waiting.splice(0, count);
@@ -283,14 +321,16 @@ export class WriteQueue {
 
   /** Responds to the writes of the committed entry at `index` with the outcomes from the state machine. */
   gave(index: number, outcomes: PackedOutcomes): void {
-    const found = this.#committed.get(index);
-    if (found === undefined) return;
+    const writes = this.#committed.get(index);
+    if (writes === undefined) return;
     this.#committed.delete(index);
-    const { at, group } = found;
-    const parts = ownOutcomes(outcomes, found);
+    const { at, group, found } = writes;
+    const parts = ownOutcomes(outcomes, writes);
     for (const [position, write] of group.entries()) {
       const own = defined(parts[position], "writes: each bundle has its outcomes");
-      this.#respond(write, { kind: "applied", outcomes: own, index: at.index, term: at.term });
+      const result = { kind: "applied", outcomes: own, index: at.index, term: at.term } as const;
+      const note = found?.[position]?.note;
+      this.#respond(write, note === undefined ? result : { ...result, note });
     }
   }
 
@@ -387,7 +427,8 @@ export class WriteQueue {
 function tagsOf(group: Group): readonly BundleTag[] {
   const tags: BundleTag[] = [];
   let firstItem = 0;
-  for (const { bundle, origin } of group) {
+  for (const { bundle, origin, script } of group) {
+    for (const tag of script?.tags ?? []) tags.push({ ...tag, firstItem });
     if (origin !== undefined) tags.push({ sender: origin.sender, seq: origin.seq, firstItem });
     firstItem += bundle.items;
   }
@@ -395,18 +436,21 @@ function tagsOf(group: Group): readonly BundleTag[] {
 }
 
 /** Cuts the outcomes of each of this node's writes out of the outcomes of their entry. */
-function ownOutcomes(outcomes: PackedOutcomes, { group, firstItems }: CommittedWrites): PackedOutcomes[] {
-  const sizes = group.map(({ bundle }) => bundle.items);
-  if (firstItems === undefined) return splitOutcomes(outcomes, sizes);
-  // Before each write lie the items of other nodes, possibly none.
-  let end = 0;
-  const withGaps = sizes.flatMap((size, at) => {
-    const first = defined(firstItems[at], "writes: each forwarded bundle has a position");
-    const gap = first - end;
-    end = first + size;
-    return [gap, size];
-  });
-  return splitOutcomes(outcomes, withGaps).filter((_, at) => at % 2 === 1);
+function ownOutcomes(outcomes: PackedOutcomes, { group, found }: CommittedWrites): PackedOutcomes[] {
+  if (found === undefined)
+    return splitOutcomes(
+      outcomes,
+      group.map(({ bundle }) => bundle.items),
+    );
+  return sliceOutcomes(
+    outcomes,
+    found.map(({ write, firstItem }) => ({ firstItem, items: write.bundle.items })),
+  );
+}
+
+/** The size of the scripts' responses that are recorded with a write. */
+function noteBytes({ script }: PendingWrite): number {
+  return script?.tags?.reduce((sum, { note = "" }) => sum + note.length, 0) ?? 0;
 }
 
 function isOpen(write: PendingWrite): boolean {

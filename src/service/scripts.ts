@@ -1,0 +1,57 @@
+/**
+ * The interfaces between the three parts that run a Redis script: the front end that receives it, the leader's scheduler
+ * (src/node/scripts), and the Lua engine. The node never looks inside a script, and replicates only its effects.
+ */
+
+import type { Change, CounterRow } from "../counter/index.ts";
+
+/** The maximum number of keys of a job, and their total size in bytes. The effects then always fit into one `list`. */
+export const SCRIPT_KEYS_MAX = 2_000;
+export const SCRIPT_KEY_BYTES_MAX = 200_000;
+
+/** Consecutive scripts of one connection. They run in order, and no other write comes between them. */
+export interface ScriptJob {
+  /** The valid counter keys that the scripts declare. */
+  readonly keys: readonly string[];
+  /** The scripts and their arguments, for the engine: a latin1 string of at most 4 MB. */
+  readonly request: string;
+}
+
+/** Runs scripts outside the main thread. */
+export interface ScriptEngine {
+  /**
+   * Returns one result for each group. The scheduler runs one round at a time. The engine must finish in bounded time, and
+   * must have run or examined at least one job of the round.
+   */
+  run(round: ScriptRound): Promise<readonly GroupResult[]>;
+}
+
+export interface ScriptRound {
+  /** The cluster time for all scripts of the round, ms since 1970. */
+  readonly time: number;
+  /** No two groups have a key in common. */
+  readonly groups: readonly ScriptGroup[];
+}
+
+/** Jobs that run in sequence on one view of the counters. */
+export interface ScriptGroup {
+  /** The counters that the jobs may use, as of `time`. A counter that does not exist has revision 0. */
+  readonly counters: readonly CounterRow[];
+  /** The `request` of each job. */
+  readonly requests: readonly string[];
+}
+
+export interface GroupResult {
+  /** The net effect of the jobs that ran: for each counter, at most a delete followed by a set. Expiries are timestamps. */
+  readonly changes: readonly Change[];
+  /** One result for each request. */
+  readonly jobs: readonly JobResult[];
+}
+
+export type JobResult =
+  /** `response` is for the front end: a non-empty latin1 string of at most 4 MB. */
+  | { readonly kind: "ran"; readonly response: string }
+  /** The job used counters that were not in the view. It has had no effect, and runs again with these keys added. */
+  | { readonly kind: "needsKeys"; readonly keys: readonly string[] }
+  /** The round has run out of time. The job has had no effect, and runs in a later round. */
+  | { readonly kind: "deferred" };
