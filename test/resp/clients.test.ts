@@ -8,10 +8,11 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Cluster, RedisConnection } from "../../chaos/index.ts";
+import { type Cluster, RedisConnection } from "../../chaos/index.ts";
 import { type Capability, requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { balance, type TcpBalancer } from "./balancer.ts";
+import { findRoles, makeLeader, startWithDeadUrls } from "./cluster.ts";
 
 interface Client {
   readonly command: readonly [program: string, file: string];
@@ -95,14 +96,15 @@ async function goOn(times: number): Promise<void> {
 }
 
 beforeAll(async () => {
-  cluster = await Cluster.start();
-  // All are connected to the leader, which then dies.
-  const leader = await cluster.leader();
-  const order = cluster.nodes.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
+  cluster = await startWithDeadUrls();
+  // All clients connect to one follower, which then becomes the leader and is killed.
+  const { follower } = await findRoles(cluster);
+  const order = cluster.nodes.toSorted((a, b) => Number(b.id === follower) - Number(a.id === follower));
   balancer = await balance(order.map(({ redisPort }) => redisPort));
   for (const { name, command } of CLIENTS) running.set(name, new Running(command, balancer.port));
   await goOn(100);
-  await cluster.kill(leader);
+  await makeLeader(cluster, follower);
+  await cluster.kill(follower);
   await goOn(100);
   for (const one of running.values()) await one.end();
 }, 120_000);
