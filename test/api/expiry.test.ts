@@ -313,18 +313,18 @@ describe("in a cluster with an older member", () => {
 
   it("is for the leader to say", async () => {
     const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
-    bench.service.about = { role: "follower", leader };
+    bench.service.about = { role: "follower", leader, clusterVersion: 2 };
     const response = await increment({ expires: "1m" });
     expect([response.status, response.headers.get("location")]).toEqual([307, `${leader.url}${INCREMENT}`]);
   });
 
   it("waits for a leader, unless the node does not take part yet", async () => {
     const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
-    bench.service.about = { role: "follower", leader: undefined };
+    bench.service.about = { role: "follower", leader: undefined, clusterVersion: 2 };
     const response = increment({ expires: "1m" });
-    await changeWhileWaiting({ role: "follower", leader });
+    await changeWhileWaiting({ role: "follower", leader, clusterVersion: 2 });
     expect((await response).status).toBe(307);
-    bench.service.about = { role: "follower", state: "forming", leader: undefined };
+    bench.service.about = { role: "follower", state: "forming", leader: undefined, clusterVersion: 0 };
     await expectRefusal(await increment({ expires: "1m" }), "NO_LEADER");
   });
 });

@@ -426,8 +426,8 @@ describe("a target is refused", () => {
     ["GET", "/v1/counters?cursor=MWE=", /^cursor must be/],
     ["GET", "/v1/counters?cursor=%20", /^cursor must be/],
     ["GET", "/v1/counters?prefix=b&cursor=MWE", /listed with the same prefix and order$/],
-    ["GET", "/v1/cluster?x=1", 'unknown query parameter "x"; this route takes none'],
-    ["GET", "/readyz?exclude=leader", 'unknown query parameter "exclude"; known: verbose, leader'],
+    ["GET", "/v1/cluster?x=1", 'unknown query parameter "x"; known: node'],
+    ["GET", "/readyz?exclude=leader", 'unknown query parameter "exclude"; known: verbose, leader, node'],
     ["GET", "/?page=1", 'unknown query parameter "page"; this route takes none'],
   ])("%s %s for its query", async (method, path, detail) => {
     await refuses(() => bench.api.request(path, { method }), "INVALID_QUERY", detail);

@@ -23,6 +23,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
     drain: (): Partial<Effects> => ({
       ...{
         send: [],
+        forward: [],
         queries: [],
         digests: [],
         sendSnapshot: [],
