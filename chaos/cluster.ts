@@ -236,7 +236,8 @@ export class Cluster implements Target {
       if (answer?.status === 200) return;
       await sleep(20);
     }
-    throw new Error(`${id} was not ready within ${READY_MS} ms`);
+    const checks = await fetch(`${this.node(id).url}/readyz?verbose`).then((answer) => answer.text(), String);
+    throw new Error(`${id} was not ready within ${READY_MS} ms: ${checks}\n${lastLines(this.log(id))}`);
   }
 
   #process(id: string): NodeProcess {
