@@ -75,6 +75,17 @@ export const MAIN_TARGETS: readonly Target[] = [
     bars: [mainRate("incr-follower", "raftally-main/incr", 0.75, 0.9)],
   },
   {
+    id: "scripts",
+    about: "a limiter script, one at a time: 100,000 random keys; one key",
+    bars: ["random-keys", "hot-key"].map((id) => ({
+      figure: rate(`raftally-scripts/${id}`),
+      is: "at least",
+      times: rate("raftally-scripts/incr"),
+      least: 0.5,
+      aim: 1,
+    })),
+  },
+  {
     id: "limit-ttl",
     about: "HTTP with a limit and a TTL",
     bars: [mainRate("limit-ttl", "raftally-main/plain", 0.85, 0.95)],

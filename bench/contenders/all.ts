@@ -1,7 +1,7 @@
 /** All contenders, in the order of a round. */
 
 import { applyCost } from "../apply/apply-cost.ts";
-import { beyondCache, mainRows } from "../rows/main.ts";
+import { beyondCache, mainRows, scriptRows } from "../rows/main.ts";
 import { ROW_CONTENDERS } from "../rows/rows.ts";
 import { seriesName } from "../selection.ts";
 import type { Contender } from "../types.ts";
@@ -24,6 +24,7 @@ export const MAIN_SERIES: readonly string[] = MAIN.flatMap((one) =>
 
 export const CONTENDERS: readonly Contender[] = [
   ...MAIN,
+  scriptRows(MAIN_KEYS),
   raftally,
   etcd,
   postgres,

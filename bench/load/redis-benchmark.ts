@@ -21,6 +21,8 @@ export interface RedisWork {
   readonly connections: number;
   /** Commands sent before it waits for an answer. */
   readonly pipeline: number;
+  /** The SHA-1 of a loaded script that increments the key. By default the command is INCR. */
+  readonly script?: string;
 }
 
 /** The output of redis-benchmark with --csv. */
@@ -44,12 +46,13 @@ export function csvIn(printed: string): Figures & { readonly rate: number } {
 
 async function once(
   port: number,
-  { key, keys, connections, pipeline }: RedisWork,
+  { key, keys, connections, pipeline, script }: RedisWork,
   requests: number,
   signal: AbortSignal,
 ): Promise<ReturnType<typeof csvIn>> {
   const load = ["-c", String(connections), "-n", String(requests), "-P", String(pipeline), "--csv"];
-  const command = keys > 1 ? ["-r", String(keys), "INCR", `${key}:${KEY_MARK}`] : ["INCR", key];
+  const words = script === undefined ? ["INCR"] : ["EVALSHA", script, "1"];
+  const command = keys > 1 ? ["-r", String(keys), ...words, `${key}:${KEY_MARK}`] : [...words, key];
   const line = ["-h", "127.0.0.1", "-p", String(port), ...load, ...command];
   return csvIn(await output("redis-benchmark", line, { signal }));
 }

@@ -88,6 +88,36 @@ function mainWorkloads(keys: number): readonly WorkloadOf<RandomKeys>[] {
   ];
 }
 
+/** `INCR` and a limiter script. They have a cluster of their own, so that the Lua thread is not in the main rows' memory. */
+export function scriptRows(keys: number): Contender {
+  const redis = { connections: REDIS_CONNECTIONS, keys, seconds: FLUSH_SECONDS };
+  return contender<RandomKeys>({
+    id: "raftally-scripts",
+    name: "Raftally, Lua scripts",
+    about: `three nodes with their defaults, ${keys.toLocaleString("en")} keys; a fixed-window limiter script with INCR and PTTL`,
+    packages: ["redis-tools"],
+    probe: probeRaftally,
+    start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
+    stop: ({ raftally }) => raftally.cluster.stop(),
+    workloads: [
+      ...mainWorkloads(keys).filter(({ id }) => id === "incr"),
+      {
+        ...redis,
+        id: "random-keys",
+        about: "EVALSHA of the limiter for random keys, one at a time",
+        run: (system, timing) => system.script("random", timing),
+      },
+      {
+        ...redis,
+        id: "hot-key",
+        keys: 1,
+        about: "EVALSHA of the limiter for one key, one at a time",
+        run: (system, timing) => system.script("one", timing),
+      },
+    ],
+  });
+}
+
 /** Three nodes with their defaults. @param keys a multiple of 1,000 */
 export function mainRows(keys: number): Contender {
   return contender<RandomKeys>({

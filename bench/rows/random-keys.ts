@@ -1,6 +1,7 @@
 /** Increments of counters chosen at random, and a restart after them. These are the workloads of real programs. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { output } from "../child.ts";
 import { CONNECTIONS, freshPrefix } from "../contenders/raftally.ts";
 import { leaderUrl, type Raftally, sumBelow, whileOneLeads } from "../contenders/raftally-cluster.ts";
 import type { LoadResult } from "../load/closed-loop.ts";
@@ -24,7 +25,18 @@ const OPTIONS = {
   plain: {},
   limited: { max: 1_000_000_000, expires: "1h" },
   daily: { per: "day" },
+  scripted: { expires: "1h" },
 } as const;
+
+/** A fixed-window limiter, as rate limiting libraries send it. It is not one of the built-in scripts. */
+const LIMITER_SCRIPT = `
+  local count = redis.call("INCR", KEYS[1])
+  local ttl = redis.call("PTTL", KEYS[1])
+  if ttl < 0 then
+    ttl = 3600000
+    redis.call("PEXPIRE", KEYS[1], ttl)
+  end
+  return {count, ttl}`;
 
 type KeySet = keyof typeof OPTIONS;
 type Role = "leader" | "follower";
@@ -57,6 +69,19 @@ export class RandomKeys {
   /** Sends INCR to the Redis port of the leader or of one follower, `pipeline` commands at a time. */
   async incr(pipeline: number, timing: Timing, at: Role = "leader"): Promise<Sample> {
     return await this.#measure("plain", timing, () => this.#incrLoad(pipeline, timing, at));
+  }
+
+  /** Sends a limiter script to the leader's Redis port, one at a time, for one key or for random keys. */
+  async script(keys: "one" | "random", timing: Timing): Promise<Sample> {
+    return await this.#measure("scripted", timing, async () => {
+      const { cluster } = this.raftally;
+      const { redisPort } = cluster.node(await cluster.leader());
+      const load = ["-h", "127.0.0.1", "-p", String(redisPort), "SCRIPT", "LOAD", LIMITER_SCRIPT];
+      const script = (await output("redis-cli", load, { signal: timing.signal })).trim();
+      const where =
+        keys === "one" ? { key: `scripted:${markDigits(0)}`, keys: 1 } : { key: "scripted", keys: this.#keys };
+      return await redisBenchmark(redisPort, { ...where, connections: REDIS_CONNECTIONS, pipeline: 1, script }, timing);
+    });
   }
 
   /**

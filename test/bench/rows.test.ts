@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { applyCost } from "../../bench/apply/apply-cost.ts";
 import { withBaseline } from "../../bench/baseline.ts";
 import { CONTENDERS } from "../../bench/contenders/all.ts";
-import { mainRows } from "../../bench/rows/main.ts";
+import { mainRows, scriptRows } from "../../bench/rows/main.ts";
 import { manyKeys, manyKeysAlone } from "../../bench/rows/many-keys.ts";
 import { ROW_CONTENDERS, ROW_TARGETS } from "../../bench/rows/rows.ts";
 import { selected } from "../../bench/selection.ts";
