@@ -21,6 +21,8 @@ export interface ScriptCall {
   readonly args: readonly string[];
   /** Set for `EVAL_RO` and `EVALSHA_RO`. */
   readonly isReadOnly?: true;
+  /** Set for `SCRIPT LOAD`: the script is compiled but not run. The reply is the compile error, or any other reply on success. */
+  readonly isCompileOnly?: true;
 }
 
 export interface ScriptResponse {
