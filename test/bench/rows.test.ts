@@ -153,6 +153,13 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
     expect(samples.get("restart")?.figures.ready).toBeGreaterThan(0);
   });
 
+  it("count every run of the limiter script", async (context) => {
+    requires(context, "patience", "redis-tools");
+    const samples = await perform(scriptRows(1_000), FAST_WORLD, ["random-keys", "hot-key"]);
+    expectCounted(samples);
+    for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
+  });
+
   it("count over many keys, and have them all after a restart", async (context) => {
     requires(context, "patience");
     for (const contender of [manyKeys, manyKeysAlone]) {
