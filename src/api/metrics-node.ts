@@ -217,6 +217,13 @@ const REDIS: readonly NodeMetric[] = [
     },
     ["command"],
   ),
+  counter(
+    "redis_refusals",
+    "Unsupported Redis commands, failed scripts, non-integer values and refused SELECTs.",
+    ({ status: { redisRefusals = [] } }) =>
+      redisRefusals.map(({ kind, command, count }) => ({ labels: { kind, command }, value: count })),
+    ["kind", "command"],
+  ),
 ];
 
 const HEALTH: readonly NodeMetric[] = [

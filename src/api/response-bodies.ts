@@ -178,10 +178,17 @@ export function sessionText(session: number, at: Position): string {
 /** The response to `GET /v1/cluster`. Undefined fields are left out. */
 export function statusText(status: NodeStatus, accessRequired: boolean, withDigest: boolean): string {
   return JSON.stringify({
-    ...status,
-    digest: withDigest ? status.digest : undefined,
+    ...(withDigest ? status : redactStatus(status)),
     accessRequired,
   } satisfies ResponseBody<"NodeStatus">);
+}
+
+/** Hides what only callers who may read every counter may see: the digest, and the names of other clients. */
+export function redactStatus(
+  status: NodeStatus,
+): Omit<NodeStatus, "digest"> & { readonly digest: undefined } {
+  const redisRefusals = status.redisRefusals?.map(({ client: _, ...refusal }) => refusal);
+  return { ...status, digest: undefined, redisRefusals };
 }
 
 function ageField(ageMs: number | undefined): string {

@@ -407,6 +407,25 @@ export const Peer: Readers<Peer> = {
   state: optional(oneOf("probe", "replicate", "snapshot")),
 };
 
+export interface RedisRefusal {
+  readonly kind: "unsupported_command" | "failed_script" | "non_integer_value" | "refused_select";
+  /** In lower case; `other` for a command that Redis does not have either */
+  readonly command: string;
+  /** Since the node started */
+  readonly count: number;
+  /** The time since the latest refusal */
+  readonly ageMs: number;
+  /** The name and address of the latest client. Only for callers who may read every counter */
+  readonly client?: string;
+}
+export const RedisRefusal: Readers<RedisRefusal> = {
+  kind: oneOf("unsupported_command", "failed_script", "non_integer_value", "refused_select"),
+  command: string,
+  count: number,
+  ageMs: number,
+  client: optional(string),
+};
+
 export interface NodeStatus {
   readonly id: string;
   readonly incarnation: string;
@@ -454,6 +473,8 @@ export interface NodeStatus {
   readonly alarm?: string;
   /** The value of `--election-timeout`, ms */
   readonly electionTimeoutMs?: number;
+  /** Redis commands that this node has refused as incompatible; absent if there were none */
+  readonly redisRefusals?: readonly RedisRefusal[];
   /** The value of `--writes`: how the node handles a write when it is not the leader */
   readonly writes?: "redirect" | "forward";
   /** How far this node's clock is ahead of the time by which counters end, ms */
@@ -494,6 +515,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   peers: list(object(Peer)),
   alarm: optional(string),
   electionTimeoutMs: optional(number),
+  redisRefusals: optional(list(object(RedisRefusal))),
   writes: optional(oneOf("redirect", "forward")),
   clockAheadMs: optional(number),
   ageMs: optional(number),

@@ -29,6 +29,7 @@ import type {
   PeerStatus,
   PlanResult,
   ReadResult,
+  RedisRefusal,
   ScriptEngine,
   ScriptJob,
   ScriptResult,
@@ -296,6 +297,10 @@ export class LocalService implements NodeService, NodeView {
     };
   }
 
+  countRedisRefusals(refusals: readonly RedisRefusal[]): void {
+    this.telemetry.redisRefusals.add(refusals);
+  }
+
   status(): NodeStatus {
     const uptimeMs = Math.round(performance.now() - this.#startedMs);
     const { version } = this;
@@ -336,6 +341,7 @@ export class LocalService implements NodeService, NodeView {
       ageMs: wholeMs(reducer.ageMs(performance.now())),
       electionTimeoutMs: reducer.electionTicks * this.#running.tickMs,
       writes: this.#options.writes,
+      redisRefusals: this.telemetry.redisRefusals.list(),
       uptimeMs,
     };
   }

@@ -39,6 +39,7 @@ import {
 import { TelemetryFeed, type TelemetryObserver } from "./telemetry/feed.ts";
 import { LogTail } from "./telemetry/log-tail.ts";
 import { LoopDelay } from "./telemetry/loop-delay.ts";
+import { RedisRefusals } from "./telemetry/redis-refusals.ts";
 import { TraceFilter } from "./telemetry/trace-filter.ts";
 import { type Measure, Viewer } from "./telemetry/viewer.ts";
 
@@ -102,6 +103,7 @@ export class Telemetry implements TelemetrySource {
   /** Undefined while the node is starting. */
   #parts: TelemetryParts | undefined;
   #log: ((notice: NodeNotice) => void) | undefined;
+  readonly redisRefusals: RedisRefusals = new RedisRefusals((notice) => this.#log?.(notice));
   readonly #filter = new TraceFilter();
   readonly #counts = zeroCounts();
   /** The number of Raft messages sent, by peer and kind. */

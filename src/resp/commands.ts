@@ -9,6 +9,7 @@ import { CommandError, type CommandInput, type Plan, SHOWN_MAX, shown, unknownSu
 import { array, bulk, bytesOf, integer, map, OK, type Protocol, simple } from "./replies.ts";
 import { isScript, runScript, sha1 } from "./scripts.ts";
 import type { Session } from "./session.ts";
+import { findDataType, ONLY_INTEGERS } from "./unsupported.ts";
 
 export interface CommandRow {
   readonly name: string;
@@ -226,6 +227,9 @@ export function findCommand(request: readonly string[]): CommandRow {
   const name = request[0] ?? "";
   const found = BY_SPELLING.get(name) ?? BY_NAME.get(name.toLowerCase());
   if (found === undefined) {
+    const type = findDataType(name.toLowerCase());
+    if (type !== undefined)
+      throw new CommandError(`ERR unknown command '${name}': ${ONLY_INTEGERS}, not ${type}`, true);
     let list = "";
     for (const argument of request.slice(1))
       if (list.length < SHOWN_MAX) list += `'${shown(argument).slice(0, SHOWN_MAX - list.length)}' `;

@@ -3,6 +3,7 @@
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
 import { LIST_BYTES_MAX, listBytes } from "../counter/index.ts";
+import { ErrorTracker, type OnErrorReply } from "./error-tracker.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
 import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
 import type { Admit } from "./rate-limit.ts";
@@ -68,6 +69,7 @@ export interface ConnectionParts {
    * row.
    */
   readonly count: (name: string, times: number) => void;
+  readonly onErrorReply: OnErrorReply;
   readonly onError: (failure: Error) => void;
   /** {@link AUTH_TIMEOUT_MS} by default. */
   readonly authTimeoutMs?: number | undefined;
@@ -80,6 +82,7 @@ export class Connection {
   readonly #socket: Socket;
   readonly #parts: ConnectionParts;
   readonly #parser = new RequestParser();
+  readonly #errors: ErrorTracker;
   /** Whether the parser may hold a complete request. */
   #hasInput = false;
   #isParsing = false;
@@ -117,6 +120,7 @@ export class Connection {
   constructor(socket: Socket, parts: ConnectionParts) {
     this.#socket = socket;
     this.#parts = parts;
+    this.#errors = new ErrorTracker(parts.onErrorReply);
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("drain", () => {
       socket.setTimeout(0);
@@ -271,12 +275,13 @@ export class Connection {
     const combines = isPlainAdd(plan) && this.#parts.admit === undefined;
     const times = combines ? 1 + this.#parser.repeats(BATCH_OPERATIONS_MAX - 1) : 1;
     this.#parts.count(name, times);
-    this.#push(times === 1 ? plan : { ...(plan as OperationPlan), times });
+    this.#push(times === 1 ? plan : { ...(plan as OperationPlan), times }, name);
     if (session.isOver) this.#isOver = true;
     if (CHANGES_IDENTITY.test(name)) this.#mustDrain = true;
   }
 
-  #push(plan: Plan): void {
+  #push(plan: Plan, name: string = ""): void {
+    this.#errors.queued(name, timesOf(plan));
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
     // OVERLOADED replies all share one string, so they do not count towards the limit on reply bytes. Reaching that
@@ -405,6 +410,7 @@ export class Connection {
     if (this.#out === "") return;
     const text = this.#out;
     this.#out = "";
+    this.#errors.replied(text, this.#plans.length);
     if (this.#socket.destroyed) return;
     this.#socket.write(text, "latin1");
     if (this.#socket.writableLength < this.#replyLimit(UNREAD_BYTES_MAX) || this.#isUnread) return;

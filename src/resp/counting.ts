@@ -21,6 +21,7 @@ import {
   type OperationPlan,
   parseInt64,
   parseKey,
+  parseValue,
   SYNTAX,
 } from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol, simple } from "./replies.ts";
@@ -188,7 +189,7 @@ export function set({ args, protocol }: CommandInput): OperationPlan {
     } else throw new CommandError(SYNTAX);
   }
   const parsedExpiry = unit === undefined ? undefined : parseExpiry(unit, expiry, "set");
-  const change = makeSet(key, parseInt64(args[1]), {
+  const change = makeSet(key, parseValue(args[1]), {
     ifRevision: condition,
     expiry: parsedExpiry,
     keepExpiry,
@@ -199,14 +200,14 @@ export function set({ args, protocol }: CommandInput): OperationPlan {
 }
 
 export function setnx({ args }: CommandInput): OperationPlan {
-  const change = makeSet(parseKey(args[0]), parseInt64(args[1]), { ifRevision: 0 });
+  const change = makeSet(parseKey(args[0]), parseValue(args[1]), { ifRevision: 0 });
   return count([change], ([outcome]) => integer(firstResult(outcome) === undefined ? 0 : 1));
 }
 
 function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput) => OperationPlan {
   return ({ args }) => {
     const expiry = parseExpiry(unit, args[1], command);
-    return count([makeSet(parseKey(args[0]), parseInt64(args[2]), { expiry })], ([outcome]) =>
+    return count([makeSet(parseKey(args[0]), parseValue(args[2]), { expiry })], ([outcome]) =>
       firstResult(outcome) === undefined ? refusalReply(outcome) : OK,
     );
   };
@@ -217,14 +218,14 @@ export const psetex: (input: CommandInput) => OperationPlan = setWithExpiry("PX"
 
 export function getset({ args, protocol }: CommandInput): OperationPlan {
   const key = parseKey(args[0]);
-  return count([read(key), makeSet(key, parseInt64(args[1]))], ([before]) => valueReply(before, protocol));
+  return count([read(key), makeSet(key, parseValue(args[1]))], ([before]) => valueReply(before, protocol));
 }
 
 function parsePairs(args: readonly string[], command: string): readonly SetValue[] {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   // If a key is repeated, its last value wins.
   const values = new Map<string, bigint>();
-  for (let at = 0; at < args.length; at += 2) values.set(parseKey(args[at]), parseInt64(args[at + 1]));
+  for (let at = 0; at < args.length; at += 2) values.set(parseKey(args[at]), parseValue(args[at + 1]));
   return [...values].map(([key, value]) => makeSet(key, value));
 }
 

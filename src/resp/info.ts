@@ -1,6 +1,7 @@
 /** `INFO`, with the fields that clients and exporters look for. */
 
 import type { NodeService } from "../service/index.ts";
+import type { ErrorCounts } from "./error-stats.ts";
 import { REDIS_VERSION } from "./session.ts";
 
 /** The statistics of the Redis port in one thread. */
@@ -14,7 +15,7 @@ type Section = readonly (readonly [name: string, value: string | number])[];
 
 export async function infoText(
   service: NodeService,
-  use: PortUse,
+  use: PortUse & { readonly errors: ErrorCounts },
   requested: readonly string[],
 ): Promise<string> {
   const status = await service.status();
@@ -44,6 +45,7 @@ export async function infoText(
     Stats: [
       ["total_connections_received", use.connectionsAccepted],
       ["total_commands_processed", total],
+      ["total_error_replies", use.errors.total],
     ],
     Replication: [
       ["role", "master"],
@@ -52,11 +54,11 @@ export async function infoText(
       ["raftally_role", status.role],
       ["raftally_leader", status.leader?.id ?? ""],
     ],
-    Commandstats: [...use.commands].map(([name, calls]) => [
-      `cmdstat_${name}`,
-      // Monitoring tools skip a line that lacks `usec` and the fields after it, so they are sent as 0. Real timings are
-      // in the node's metrics.
-      `calls=${calls},usec=0,usec_per_call=0.00,rejected_calls=0,failed_calls=0`,
+    Commandstats: [...use.commands].map(([name, calls]) => commandStats(name, calls, use.errors)),
+    Errorstats: [...use.errors.byCode].map(([code, count]) => [`errorstat_${code}`, `count=${count}`]),
+    Refusals: (status.redisRefusals ?? []).map(({ kind, command, count }) => [
+      `${kind}_${command}`,
+      `count=${count}`,
     ]),
     Cluster: [["cluster_enabled", 0]],
     Keyspace:
@@ -72,4 +74,12 @@ export async function infoText(
       ([name, fields]) => `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join("")}`,
     )
     .join("\r\n");
+}
+
+function commandStats(name: string, received: number, { byCommand }: ErrorCounts): Section[number] {
+  const { rejected = 0, failed = 0 } = byCommand.get(name) ?? {};
+  // Monitoring tools skip a line that lacks `usec` and the fields after it, so they are sent as 0. Real timings are in the
+  // node's metrics.
+  const times = "usec=0,usec_per_call=0.00";
+  return [`cmdstat_${name}`, `calls=${received},${times},rejected_calls=${rejected},failed_calls=${failed}`];
 }

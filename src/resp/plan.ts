@@ -12,6 +12,7 @@ import {
   type Outcome,
 } from "../counter/index.ts";
 import type { Protocol } from "./replies.ts";
+import { ONLY_INTEGERS } from "./unsupported.ts";
 
 /** A command as a list of operations on counters. The operations may share a log entry with those of other commands. */
 export interface OperationPlan {
@@ -100,6 +101,11 @@ export function parseInt64(argument = "", otherwise: string = NO_INTEGER): bigin
   const value = CANONICAL.test(argument) ? BigInt(argument) : undefined;
   if (value === undefined || value < INT64_MIN || value > INT64_MAX) throw new CommandError(otherwise);
   return value;
+}
+
+/** Parses a value to store. Redis would store any text, so the error explains the difference. */
+export function parseValue(argument: string | undefined): bigint {
+  return parseInt64(argument, `${NO_INTEGER}: ${ONLY_INTEGERS}`);
 }
 
 /** The first counter in an operation's outcome; undefined if the operation was refused. */

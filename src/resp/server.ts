@@ -13,6 +13,7 @@ import {
 } from "../service/index.ts";
 import { findCommand } from "./commands.ts";
 import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
+import { ErrorStats } from "./error-stats.ts";
 import { Identity } from "./identity.ts";
 import { infoText, type PortUse } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
@@ -58,6 +59,7 @@ const HANDSHAKE_MS = 10_000;
 export async function serveRedis(service: NodeService, options: RedisOptions): Promise<RedisServer> {
   const open = new Map<Socket, Connection>();
   const commands = new Map<string, number>();
+  const errors = new ErrorStats(service);
   let accepted = 0;
   const use = (): PortUse => ({ connections: open.size, connectionsAccepted: accepted, commands });
   const forwardOverHttp = lazyRedisForwarder(service, { timeoutMs: options.writeMs, token: options.token });
@@ -65,15 +67,21 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const keyspace = new Keyspace(service);
   const serve = (socket: Socket): void => {
     accepted += 1;
+    const address = socket.remoteAddress ?? "";
     const identity = new Identity(options.access);
     const runner = new Runner(parts, identity, () => socket.destroyed || socket.readableEnded);
-    const info = (sections: readonly string[]): Promise<string> => infoText(service, use(), sections);
+    const info = (sections: readonly string[]): Promise<string> => {
+      errors.report();
+      return infoText(service, { ...use(), errors }, sections);
+    };
     const session = new Session({ id: accepted, findCommand, identity, runner, keyspace, info });
     const connection = new Connection(socket, {
       session,
       runner,
       admit: options.rateLimit && rateLimiter(socket.remoteAddress, options.rateLimit, options.access),
       count: (name, times) => commands.set(name, (commands.get(name) ?? 0) + times),
+      onErrorReply: (name, message) =>
+        errors.countReply(name, message, identity.needsAuth ? undefined : describeClient(session, address)),
       onError: options.onError,
       authTimeoutMs: options.authTimeoutMs,
     });
@@ -112,6 +120,10 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
         secure?.dropWaiting();
       }),
   };
+}
+
+function describeClient({ clientName }: Session, address: string): string {
+  return clientName === "" ? address : `"${clientName.slice(0, 32)}" at ${address}`;
 }
 
 /**

@@ -61,6 +61,8 @@ export class Session {
   readonly #parts: SessionParts;
   #protocol: Protocol = 2;
   #name = "";
+  /** The library's name, from CLIENT SETINFO. */
+  #library = "";
   /** The queued commands of the open transaction; undefined outside a transaction. */
   #queued: (string | OperationPlan | (() => string))[] | undefined;
   #size = 0;
@@ -77,6 +79,11 @@ export class Session {
     this.keyspace = parts.keyspace;
     this.runner = parts.runner;
     this.identity = parts.identity;
+  }
+
+  /** The name that the client gave itself, or else that of its library; "" if neither is known. */
+  get clientName(): string {
+    return this.#name === "" ? this.#library : this.#name;
   }
 
   /** Turns a request into a plan, which is a finished reply or the work to execute. Also returns the command's name. */
@@ -352,6 +359,7 @@ export class Session {
         return OK;
       case "setinfo":
         if (rest.length !== 2) throw wrong();
+        if (rest[0]?.toLowerCase() === "lib-name") this.#library = rest[1] ?? "";
         return OK;
       default:
         throw unknownSubcommand("CLIENT", what);

@@ -146,6 +146,16 @@ const peer = z.object({
   /** How the leader is replicating its log to this peer. Only the leader reports this field. */
   state: z.enum(["probe", "replicate", "snapshot"]).optional(),
 });
+const redisRefusal = z.object({
+  kind: z.enum(["unsupported_command", "failed_script", "non_integer_value", "refused_select"]),
+  command: z.string().describe("In lower case; `other` for a command that Redis does not have either"),
+  count: whole.describe("Since the node started"),
+  ageMs: whole.describe("The time since the latest refusal"),
+  client: z
+    .string()
+    .describe("The name and address of the latest client. Only for callers who may read every counter")
+    .optional(),
+});
 const status = z.object({
   id: nodeId,
   /** The random identity of the data directory. Empty until the directory is open. */
@@ -197,6 +207,10 @@ const status = z.object({
   peers: z.array(peer),
   alarm: z.string().meta({ description: "Present when the digests of the nodes differ" }).optional(),
   electionTimeoutMs: whole.describe("The value of `--election-timeout`, ms").optional(),
+  redisRefusals: z
+    .array(redisRefusal)
+    .describe("Redis commands that this node has refused as incompatible; absent if there were none")
+    .optional(),
   writes: z
     .enum(["redirect", "forward"])
     .meta({ description: "The value of `--writes`: how the node handles a write when it is not the leader" })

@@ -84,6 +84,7 @@ export type {
   PlanResult,
   ReadResult,
   Redirect,
+  RedisRefusal,
   ScriptResult,
   StatusSnapshot,
   TelemetrySource,

@@ -73,6 +73,8 @@ export interface NodeService {
   followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void;
   /** Takes a snapshot of this node's state. @throws {StorageFailure} (rejects) the disk failed. */
   backup(): Promise<BackupResult>;
+  /** Adds refusals of the Redis port to the status, the metrics and the log. */
+  countRedisRefusals(refusals: readonly RedisRefusal[]): void | Promise<void>;
   status(): NodeStatus | Promise<NodeStatus>;
   members(): readonly MemberStatus[] | Promise<readonly MemberStatus[]>;
   /** The node is ready if every check is ok. */
@@ -92,6 +94,7 @@ export const FORWARDED_METHODS = [
   "leaderReport",
   "memberReport",
   "memberMetrics",
+  "countRedisRefusals",
   "status",
   "members",
   "checks",
@@ -255,12 +258,15 @@ export interface Backup {
 export interface NodeStatus
   extends Omit<
       Complete<ResponseBody<"NodeStatus">>,
-      "digest" | "configuration" | "electionTimeoutMs" | "writes" | "accessRequired"
+      "digest" | "configuration" | "electionTimeoutMs" | "writes" | "redisRefusals" | "accessRequired"
     >,
-    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes"> {
+    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes" | "redisRefusals"> {
   readonly digest: number;
   readonly configuration: Configuration;
 }
+
+/** The Redis commands of one name that were refused for one reason. */
+export type RedisRefusal = NonNullable<NodeStatus["redisRefusals"]>[number];
 
 export type PeerStatus = NodeStatus["peers"][number];
 

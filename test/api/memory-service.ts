@@ -38,6 +38,7 @@ import type {
   NodeStatus,
   PlanResult,
   ReadResult,
+  RedisRefusal,
   TransferResult,
   WriteResult,
   WritesResult,
@@ -144,6 +145,10 @@ export class MemoryService implements NodeService {
   /** Set by tests of scripts. */
   runScripts: NodeService["runScripts"] = () => Promise.reject(new Error("test: no script engine"));
 
+  countRedisRefusals(refusals: readonly RedisRefusal[]): void {
+    this.telemetry.redisRefusals.add(refusals);
+  }
+
   async #write(command: Command): Promise<WriteResult> {
     if (typeof this.instead === "function") return this.instead();
     if (this.instead !== undefined) return this.instead;
@@ -245,6 +250,7 @@ export class MemoryService implements NodeService {
       settingsChanged: totals.settingsChanged,
       configuration: { voters: [ID], outgoing: [], learners: [], members: [], removed: [] },
       clusterVersion: NEWEST_VERSION,
+      redisRefusals: this.telemetry.redisRefusals.list(),
       upgradeAwaits: undefined,
       peers: [],
       alarm: undefined,

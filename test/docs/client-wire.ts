@@ -36,6 +36,7 @@ const DECODED = {
   MembershipPlan: RESPONSES.MembershipPlan,
   Transferred: RESPONSES.Transferred,
   Peer: RESPONSES.NodeStatus.shape.peers.element,
+  RedisRefusal: RESPONSES.NodeStatus.shape.redisRefusals.unwrap().element,
   NodeStatus: RESPONSES.NodeStatus,
   Permissions: RESPONSES.CreatedToken.shape.may,
   Token: RESPONSES.Tokens.shape.tokens.element,

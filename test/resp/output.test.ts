@@ -37,6 +37,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   const planned = { commands: 0 };
   new Connection(socket as unknown as Socket, {
     ...{ session, runner, admit: isCharged ? async (requests) => requests.map(() => undefined) : undefined },
+    onErrorReply: () => undefined,
     count: () => planned.commands++,
     onError: (error) => expect.fail(String(error)),
   });

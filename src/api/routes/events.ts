@@ -9,6 +9,7 @@ import { followOtherMembers } from "../member-feeds.ts";
 import { ProblemError } from "../problem.ts";
 import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
+import { redactStatus } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { eventText, SseStream } from "../sse.ts";
 import { EVENTS_TEXT } from "./content.ts";
@@ -143,7 +144,7 @@ function formatUpdate(update: TelemetryUpdate, withDigests: boolean, via?: strin
       return eventText({ event: "resync", ...id, data: JSON.stringify({ reason: update.reason }) });
     case "picture": {
       const { picture } = update;
-      const hidden = withDigests ? {} : { status: { ...picture.status, digest: undefined }, digests: [] };
+      const hidden = withDigests ? {} : { status: redactStatus(picture.status), digests: [] };
       return eventText({ event: "picture", data: JSON.stringify({ ...picture, ...hidden, via }) });
     }
   }

@@ -6,6 +6,7 @@ import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.t
 import { lagFindings } from "./lag.ts";
 import { absentMembers, configurationFindings, links, quorum, silentUrls } from "./members.ts";
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
+import { redisFindings } from "./redis.ts";
 import { roundTrips } from "./round-trips.ts";
 import { urlFindings } from "./urls.ts";
 
@@ -42,6 +43,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...roundTrips(own, reference?.voters ?? []),
     ...own.flatMap(disks),
     ...own.flatMap(certificates),
+    ...own.flatMap(redisFindings),
     ...openAccess(own),
     ...versions(own),
     ...own.flatMap(upgrade),

@@ -103,7 +103,14 @@ function answered(bytes: Buffer): Promise<string> {
       end: over,
       destroy: over,
     });
-    const parts = { session, runner, admit: undefined, count: () => undefined, onError: reject };
+    const parts = {
+      session,
+      runner,
+      admit: undefined,
+      count: () => undefined,
+      onErrorReply: () => undefined,
+      onError: reject,
+    };
     const connection = new Connection(socket as unknown as Socket, parts);
     socket.emit("data", bytes);
     connection.end();

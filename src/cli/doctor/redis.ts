@@ -1,0 +1,62 @@
+/** Reports Redis clients whose commands were refused. Many libraries swallow these errors, so nobody else would notice. */
+
+import { type Finding, listed } from "./finding.ts";
+import type { PolledStatus, RespondingNode } from "./poll.ts";
+
+type Refusal = NonNullable<PolledStatus["redisRefusals"]>[number];
+
+/** A refusal is no longer reported after this many ms without another one of its kind. */
+const RECENT_MS = 900_000;
+
+const UNLIMITED =
+  "A rate limiter that ignores errors admits every request, and one that falls back to GET and SET loses counts.";
+
+const TEXTS: Readonly<
+  Record<Refusal["kind"], { code: string; noun: string; consequence: string; todo: string }>
+> = {
+  unsupported_command: {
+    code: "redis-unsupported-command",
+    noun: "unsupported command",
+    consequence: UNLIMITED,
+    todo: "Only integer counters are stored. Choose a library or strategy that docs/redis.md lists as working.",
+  },
+  failed_script: {
+    code: "redis-failed-script",
+    noun: "failed script",
+    consequence: UNLIMITED,
+    todo: "Run the script with redis-cli to see its error, and check that docs/redis.md lists the library as working.",
+  },
+  non_integer_value: {
+    code: "redis-non-integer",
+    noun: "non-integer value",
+    consequence:
+      "Nothing was stored, so a rate limiter that keeps its state as text or as a float admits every request.",
+    todo: "Only integer counters are stored. Keep caches and other values in Redis, and use Raftally for the counters.",
+  },
+  refused_select: {
+    code: "redis-refused-select",
+    noun: "refused SELECT",
+    consequence:
+      "Most clients carry on in database 0, where applications can overwrite or delete each other's counters.",
+    todo: "Use a database from 0 to 15. In an upgraded cluster, first enable the databases as docs/redis.md describes.",
+  },
+};
+
+export function redisFindings({ status: { id, redisRefusals = [] } }: RespondingNode): readonly Finding[] {
+  const recent = redisRefusals.filter(({ ageMs }) => ageMs < RECENT_MS);
+  return Object.entries(TEXTS).flatMap(([kind, { code, noun, consequence, todo }]): readonly Finding[] => {
+    const own = recent.filter((refusal) => refusal.kind === kind);
+    if (own.length === 0) return [];
+    const total = own.reduce((sum, { count }) => sum + count, 0);
+    const commands = listed(
+      own.map(({ command }) => (command === "other" ? "others" : command.toUpperCase())),
+    );
+    const clients = [...new Set(own.flatMap(({ client }) => client ?? []))];
+    const from = clients.length === 0 ? "" : `, most recently from ${listed(clients)}`;
+    const seconds = Math.round(Math.min(...own.map(({ ageMs }) => ageMs)) / 1_000);
+    const what =
+      `The Redis port of ${id} has had ${total.toLocaleString("en")} ${noun}${total === 1 ? "" : "s"} (${commands})${from}. ` +
+      `The latest was ${seconds} s ago. ${consequence}`;
+    return [{ code, severity: "warning", about: id, what, todo, section: "Ask the doctor" }];
+  });
+}

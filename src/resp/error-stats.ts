@@ -1,0 +1,97 @@
+/** Counts the error replies of one thread for `INFO`, and reports those that show an incompatible client to the node. */
+
+import type { NodeService, RedisRefusal } from "../service/index.ts";
+import { refusalLabel } from "./unsupported.ts";
+
+/** As in Redis, further error codes are not listed, because a script can invent them. */
+const CODES_MAX = 128;
+/** Refusals are sent to the main thread at most once in this many ms. */
+const REPORT_MS = 250;
+const CLIENT_CHARACTERS_MAX = 80;
+
+/** The errors of commands that Redis counts as rejected instead of failed, because they never began to run. */
+const REJECTED = /^(?:NOAUTH|NOPERM|CLUSTERDOWN|OVERLOADED|RATELIMITED|ERR wrong number of arguments)/;
+/** The errors that say nothing about the script: clients handle them, or every other command gets them too. */
+const NOT_THE_SCRIPT = /^(?:NOSCRIPT|NOTBUSY|NOAUTH|CLUSTERDOWN|OVERLOADED|RATELIMITED|UNKNOWNOUTCOME)/;
+const SCRIPT_COMMAND = /^(?:eval(?:sha)?(?:_ro)?|script)$/;
+
+export interface ErrorCounts {
+  readonly total: number;
+  readonly byCode: ReadonlyMap<string, number>;
+  readonly byCommand: ReadonlyMap<string, { readonly rejected: number; readonly failed: number }>;
+}
+
+type Cause = Pick<RedisRefusal, "kind" | "command">;
+
+export class ErrorStats implements ErrorCounts {
+  total = 0;
+  readonly byCode: Map<string, number> = new Map();
+  readonly byCommand: Map<string, { rejected: number; failed: number }> = new Map();
+  readonly #service: Pick<NodeService, "countRedisRefusals">;
+  /** The refusals that the node does not know of yet, by kind and command. */
+  readonly #unreported: Map<string, RedisRefusal> = new Map();
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(service: Pick<NodeService, "countRedisRefusals">) {
+    this.#service = service;
+  }
+
+  /**
+   * @param command - the name in the table of commands, "unknown", or "" if the request was refused unread.
+   * @param client - names the client; undefined if it has not authenticated, and so is not an application.
+   */
+  countReply(command: string, message: string, client: string | undefined): void {
+    this.total++;
+    const code = /^[A-Z_]{1,32}(?= |$)/.exec(message)?.[0] ?? "ERR";
+    if (this.byCode.has(code) || this.byCode.size < CODES_MAX)
+      this.byCode.set(code, (this.byCode.get(code) ?? 0) + 1);
+    const calls = this.byCommand.get(command) ?? { rejected: 0, failed: 0 };
+    calls[REJECTED.test(message) ? "rejected" : "failed"]++;
+    this.byCommand.set(command, calls);
+    if (client !== undefined) this.#countRefusal(findCause(command, message), client);
+  }
+
+  /** Counts the error of a command inside a script, which the script may have caught. @param name - in any case. */
+  countInScript(name: string, message: string, client: string): void {
+    const command = name.toLowerCase();
+    const isUnknown = /unknown (?:redis )?command/i.test(message);
+    this.#countRefusal(isUnknown ? unsupported(command) : nonInteger(command, message), client);
+  }
+
+  #countRefusal(cause: Cause | undefined, client: string): void {
+    if (cause === undefined) return;
+    const id = `${cause.kind} ${cause.command}`;
+    const count = (this.#unreported.get(id)?.count ?? 0) + 1;
+    const shown = client.slice(0, CLIENT_CHARACTERS_MAX).replace(/[^ -~]/g, "?");
+    this.#unreported.set(id, { ...cause, count, client: shown, ageMs: 0 });
+    this.#timer ??= setTimeout(() => this.report(), REPORT_MS).unref();
+  }
+
+  /** Sends the unreported refusals to the node now. */
+  report(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    if (this.#unreported.size > 0) void this.#service.countRedisRefusals([...this.#unreported.values()]);
+    this.#unreported.clear();
+  }
+}
+
+function findCause(command: string, message: string): Cause | undefined {
+  if (SCRIPT_COMMAND.test(command))
+    return NOT_THE_SCRIPT.test(message) ? undefined : { kind: "failed_script", command };
+  if (command === "select") return REJECTED.test(message) ? undefined : { kind: "refused_select", command };
+  if (command === "exec" && message.includes("script")) return { kind: "failed_script", command };
+  const unknown = command === "unknown" ? /^ERR unknown command '([^']*)'/.exec(message)?.[1] : undefined;
+  return unknown === undefined ? nonInteger(command, message) : unsupported(unknown.toLowerCase());
+}
+
+function unsupported(name: string): Cause | undefined {
+  const command = refusalLabel(name);
+  return command === undefined ? undefined : { kind: "unsupported_command", command };
+}
+
+function nonInteger(command: string, message: string): Cause | undefined {
+  return message.startsWith("ERR value is not an integer")
+    ? { kind: "non_integer_value", command }
+    : undefined;
+}

@@ -1,0 +1,105 @@
+/** Errors that a library may swallow are counted, and shown to the operator. */
+
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { redactStatus } from "../../src/api/response-bodies.ts";
+import type { RespondingNode } from "../../src/cli/doctor/poll.ts";
+import { redisFindings } from "../../src/cli/doctor/redis.ts";
+import { RedisRefusals } from "../../src/node/telemetry/redis-refusals.ts";
+import { ErrorTracker } from "../../src/resp/error-tracker.ts";
+import { exchange, serveRestricted } from "./restricted.ts";
+
+const EVERYTHING = { read: [""], count: [""], write: [""] };
+const lines = (...commands: readonly string[]) => commands.map((command) => `${command}\r\n`).join("");
+
+describe("the Redis port", () => {
+  it("says that only integer counters are stored", async () => {
+    const {
+      server: { port },
+    } = await serveRestricted({ anonymous: EVERYTHING });
+    expect(await exchange(port, lines("HSET h f 1", "zadd z 1 m", "INCRBYFLOAT f 0.5", "SET s 0.5"))).toBe(
+      lines(
+        "-ERR unknown command 'HSET': only integer counters are stored, not hashes",
+        "-ERR unknown command 'zadd': only integer counters are stored, not sorted sets",
+        "-ERR unknown command 'INCRBYFLOAT': only integer counters are stored, not floats",
+        "-ERR value is not an integer or out of range: only integer counters are stored",
+      ),
+    );
+  });
+
+  it("counts refusals by kind and command, but no probes and no missing scripts", async () => {
+    const {
+      server: { port },
+      service,
+    } = await serveRestricted({ anonymous: EVERYTHING });
+    const ignored = ["CLUSTER SLOTS", "CLIENT TRACKING ON", `EVALSHA ${"0".repeat(40)} 0`, "GET"];
+    const refused = ["HSET h f 1", "HSET h f 2", "hunter2", "SET s text", "SELECT 99", "EVAL x -1"];
+    const counting = ["DECRBY a 5", "GET a", "INCR a", "INCR a", "INCR a"];
+    await exchange(port, lines("CLIENT SETNAME shop", ...counting, ...ignored, ...refused));
+    const info = await exchange(port, lines("INFO all"));
+    const client = '"shop" at 127.0.0.1';
+    expect(service.status().redisRefusals).toMatchObject([
+      { kind: "unsupported_command", command: "hset", count: 2, client },
+      { kind: "unsupported_command", command: "other", count: 1 },
+      { kind: "non_integer_value", command: "set", count: 1 },
+      { kind: "refused_select", command: "select", count: 1 },
+      { kind: "failed_script", command: "eval", count: 1 },
+    ]);
+    expect(info).toContain("unsupported_command_hset:count=2\r\n");
+    expect(info).toContain("total_error_replies:10\r\n");
+    expect(info).toContain("errorstat_NOSCRIPT:count=1\r\n");
+    expect(info).toMatch(/cmdstat_eval:calls=1,.*,failed_calls=1\r\n/);
+    expect(info).toMatch(/cmdstat_incr:calls=3,.*,failed_calls=0\r\n/);
+    expect(JSON.stringify(redactStatus(service.status()))).not.toContain("shop");
+  });
+
+  it("does not count the commands of a client that has not authenticated", async () => {
+    const {
+      server: { port },
+      service,
+    } = await serveRestricted();
+    expect(await exchange(port, lines("HSET h f 1", "AUTH reader", "INFO refusals"))).toContain("# Refusals");
+    expect(service.status().redisRefusals).toBeUndefined();
+  });
+});
+
+it("errors are matched to their commands across partial flushes, and are not found inside strings", () => {
+  const found: string[] = [];
+  const tracker = new ErrorTracker((command, message) => found.push(`${command}: ${message}`));
+  tracker.queued("echo", 1);
+  tracker.queued("incr", 2);
+  tracker.queued("exec", 1);
+  tracker.queued("get", 1);
+  tracker.replied("$7\r\n\r\n-ERR \r\n:1\r\n-ERR a\r\n", 2);
+  tracker.replied("*3\r\n$-1\r\n%1\r\n+k\r\n*-1\r\n-ERR b\r\n-ERR c\r\n", 0);
+  expect(found).toEqual(["incr: ERR a", "exec: ERR b", "get: ERR c"]);
+});
+
+const HSET = { kind: "unsupported_command", command: "hset", count: 3, ageMs: 0, client: "shop" } as const;
+
+it("the log gets at most one line a minute", () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const logged: string[] = [];
+  const refusals = new RedisRefusals(({ detail }) => logged.push(detail));
+  for (const _ of [1, 2, 3]) refusals.add([HSET]);
+  vi.advanceTimersByTime(59_999);
+  expect(logged).toEqual([expect.stringContaining("3 × unsupported_command hset from shop")]);
+  vi.advanceTimersByTime(600_000);
+  expect(logged.slice(1)).toEqual([expect.stringContaining("6 × unsupported_command hset")]);
+  expect(refusals.list()).toMatchObject([{ count: 9 }]);
+});
+
+it("doctor names recent refusals with the client and the consequence", () => {
+  const findings = (ageMs: number) =>
+    redisFindings({ status: { id: "n1", redisRefusals: [{ ...HSET, ageMs }] } } as unknown as RespondingNode);
+  expect(findings(2_000)).toMatchObject([
+    {
+      code: "redis-unsupported-command",
+      severity: "warning",
+      what: expect.stringMatching(
+        /3 unsupported commands \(HSET\), most recently from shop.*admits every request/,
+      ),
+    },
+  ]);
+  expect(findings(900_000)).toEqual([]);
+});
