@@ -67,6 +67,7 @@ export {
   unpackOperation,
 } from "./codec.ts";
 export { type Combined, Combiner, outcomeOf, type RepeatedCommand, type Ticket } from "./combiner.ts";
+export { DATABASE_PREFIX } from "./databases.ts";
 export {
   counterRowHash,
   expiryRowHash,

@@ -123,9 +123,9 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       -3,
       [["noscript"], NO_KEYS],
       "only the scripts of those rate limiters",
-      ({ args, protocol }, { runner }) => {
+      ({ args, protocol, database }, { runner }) => {
         const unknown = "ERR there is no Lua here, and this script is none of those that are known";
-        return runScript(sha1(args[0] ?? ""), args.slice(1), { protocol, runner, unknown });
+        return runScript(sha1(args[0] ?? ""), args.slice(1), { protocol, database, runner, unknown });
       },
     ),
     row(
@@ -133,9 +133,9 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       -3,
       [["noscript"], NO_KEYS],
       "the same by their hash",
-      ({ args, protocol }, { runner }) => {
+      ({ args, protocol, database }, { runner }) => {
         const unknown = "NOSCRIPT No matching script. Please use EVAL.";
-        return runScript(args[0] ?? "", args.slice(1), { protocol, runner, unknown });
+        return runScript(args[0] ?? "", args.slice(1), { protocol, database, runner, unknown });
       },
     ),
     row("script", -2, [["noscript"], NO_KEYS], "`LOAD` and `EXISTS`, for the same", ({ args }) =>

@@ -14,14 +14,18 @@ import {
   type SetValue,
 } from "../counter/index.ts";
 import { inSeconds, isUnit, leftMs, parseAnyExpiry, parseExpiry } from "./expiry.ts";
+import { parseKey } from "./keys.ts";
 import {
   CommandError,
   type CommandInput,
   firstResult,
   type OperationPlan,
   parseInt64,
+<<<<<<< HEAD
   parseKey,
   parseValue,
+=======
+>>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
   SYNTAX,
 } from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol, simple } from "./replies.ts";
@@ -50,8 +54,8 @@ export function makeAdd(key: string, by: bigint): Add {
   return by === 0n ? { ...add, strict: true } : add;
 }
 
-function addCommand(argument: string | undefined, by: bigint): OperationPlan {
-  return count([makeAdd(parseKey(argument), by)], addReply);
+function addCommand({ args, database }: CommandInput, by: bigint): OperationPlan {
+  return count([makeAdd(parseKey(args[0], database), by)], addReply);
 }
 
 function addReply(outcomes: readonly Outcome[]): string {
@@ -59,22 +63,22 @@ function addReply(outcomes: readonly Outcome[]): string {
   return result === undefined ? refusalReply(outcomes[0]) : integer(result.value);
 }
 
-export function incr({ args }: CommandInput): OperationPlan {
-  return addCommand(args[0], 1n);
+export function incr(input: CommandInput): OperationPlan {
+  return addCommand(input, 1n);
 }
 
-export function decr({ args }: CommandInput): OperationPlan {
-  return addCommand(args[0], -1n);
+export function decr(input: CommandInput): OperationPlan {
+  return addCommand(input, -1n);
 }
 
-export function incrby({ args }: CommandInput): OperationPlan {
-  return addCommand(args[0], parseInt64(args[1]));
+export function incrby(input: CommandInput): OperationPlan {
+  return addCommand(input, parseInt64(input.args[1]));
 }
 
-export function decrby({ args }: CommandInput): OperationPlan {
-  const by = parseInt64(args[1]);
+export function decrby(input: CommandInput): OperationPlan {
+  const by = parseInt64(input.args[1]);
   if (by === -(2n ** 63n)) throw new CommandError("ERR decrement would overflow");
-  return addCommand(args[0], -by);
+  return addCommand(input, -by);
 }
 
 /**
@@ -87,8 +91,8 @@ function idempotencyToken(producer: string, id: string): IdempotencyToken {
 }
 
 /** `INCREX key [BYINT n] [LBOUND n] [UBOUND n] [SATURATE] [EX n | … | PERSIST] [ENX] [IDMP producer id]`. */
-export function increx({ args }: CommandInput): OperationPlan {
-  const key = parseKey(args[0]);
+export function increx({ args, database }: CommandInput): OperationPlan {
+  const key = parseKey(args[0], database);
   const options = new Map<string, string>();
   let expiry: Expiry | undefined;
   let idempotency: OperationPlan["idempotency"];
@@ -166,8 +170,8 @@ function makeSet(key: string, value: bigint, { ifRevision, expiry, keepExpiry }:
   };
 }
 
-export function set({ args, protocol }: CommandInput): OperationPlan {
-  const key = parseKey(args[0]);
+export function set({ args, protocol, database }: CommandInput): OperationPlan {
+  const key = parseKey(args[0], database);
   let [condition, isGet, keepExpiry]: [SetOptions["ifRevision"], boolean, boolean] = [
     undefined,
     false,
@@ -199,15 +203,24 @@ export function set({ args, protocol }: CommandInput): OperationPlan {
   return count([read(key), change], ([before]) => valueReply(before, protocol));
 }
 
+<<<<<<< HEAD
 export function setnx({ args }: CommandInput): OperationPlan {
   const change = makeSet(parseKey(args[0]), parseValue(args[1]), { ifRevision: 0 });
+=======
+export function setnx({ args, database }: CommandInput): OperationPlan {
+  const change = makeSet(parseKey(args[0], database), parseInt64(args[1]), { ifRevision: 0 });
+>>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
   return count([change], ([outcome]) => integer(firstResult(outcome) === undefined ? 0 : 1));
 }
 
 function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput) => OperationPlan {
-  return ({ args }) => {
+  return ({ args, database }) => {
     const expiry = parseExpiry(unit, args[1], command);
+<<<<<<< HEAD
     return count([makeSet(parseKey(args[0]), parseValue(args[2]), { expiry })], ([outcome]) =>
+=======
+    return count([makeSet(parseKey(args[0], database), parseInt64(args[2]), { expiry })], ([outcome]) =>
+>>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
       firstResult(outcome) === undefined ? refusalReply(outcome) : OK,
     );
   };
@@ -216,25 +229,36 @@ function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput
 export const setex: (input: CommandInput) => OperationPlan = setWithExpiry("EX", "setex");
 export const psetex: (input: CommandInput) => OperationPlan = setWithExpiry("PX", "psetex");
 
+<<<<<<< HEAD
 export function getset({ args, protocol }: CommandInput): OperationPlan {
   const key = parseKey(args[0]);
   return count([read(key), makeSet(key, parseValue(args[1]))], ([before]) => valueReply(before, protocol));
+=======
+export function getset({ args, protocol, database }: CommandInput): OperationPlan {
+  const key = parseKey(args[0], database);
+  return count([read(key), makeSet(key, parseInt64(args[1]))], ([before]) => valueReply(before, protocol));
+>>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
 }
 
-function parsePairs(args: readonly string[], command: string): readonly SetValue[] {
+function parsePairs({ args, database }: CommandInput, command: string): readonly SetValue[] {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   // If a key is repeated, its last value wins.
   const values = new Map<string, bigint>();
+<<<<<<< HEAD
   for (let at = 0; at < args.length; at += 2) values.set(parseKey(args[at]), parseValue(args[at + 1]));
+=======
+  for (let at = 0; at < args.length; at += 2)
+    values.set(parseKey(args[at], database), parseInt64(args[at + 1]));
+>>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
   return [...values].map(([key, value]) => makeSet(key, value));
 }
 
-export function mset({ args }: CommandInput): OperationPlan {
-  return count(parsePairs(args, "mset"), () => OK);
+export function mset(input: CommandInput): OperationPlan {
+  return count(parsePairs(input, "mset"), () => OK);
 }
 
-export function msetnx({ args }: CommandInput): OperationPlan {
-  const changes = parsePairs(args, "msetnx").map((change) => ({ ...change, ifRevision: 0 }));
+export function msetnx(input: CommandInput): OperationPlan {
+  const changes = parsePairs(input, "msetnx").map((change) => ({ ...change, ifRevision: 0 }));
   // The size is checked here, because a later refusal would also fail the other pipelined commands that run together
   // with this one.
   if (changes.length > BATCH_MAX)
@@ -249,22 +273,22 @@ function valueReply(outcome: Outcome | undefined, protocol: Protocol): string {
   return result === undefined || result.revision === 0 ? nil(protocol) : bulk(`${result.value}`);
 }
 
-export function get({ args, protocol }: CommandInput): OperationPlan {
-  return count([read(parseKey(args[0]))], ([outcome]) => valueReply(outcome, protocol));
+export function get({ args, protocol, database }: CommandInput): OperationPlan {
+  return count([read(parseKey(args[0], database))], ([outcome]) => valueReply(outcome, protocol));
 }
 
-export function mget({ args, protocol }: CommandInput): OperationPlan {
-  const reads = args.map((argument) => read(parseKey(argument)));
+export function mget({ args, protocol, database }: CommandInput): OperationPlan {
+  const reads = args.map((argument) => read(parseKey(argument, database)));
   return count(reads, (outcomes) => array(outcomes.map((outcome) => valueReply(outcome, protocol))));
 }
 
-export function getdel({ args, protocol }: CommandInput): OperationPlan {
-  const key = parseKey(args[0]);
+export function getdel({ args, protocol, database }: CommandInput): OperationPlan {
+  const key = parseKey(args[0], database);
   return count([read(key), { kind: "delete", key }], ([before]) => valueReply(before, protocol));
 }
 
-export function getex({ args, protocol }: CommandInput): OperationPlan {
-  const key = parseKey(args[0]);
+export function getex({ args, protocol, database }: CommandInput): OperationPlan {
+  const key = parseKey(args[0], database);
   const word = (args[1] ?? "").toUpperCase();
   const reply: OperationPlan["reply"] = ([before]) => valueReply(before, protocol);
   if (args.length === 1) return count([read(key)], reply);
@@ -283,8 +307,8 @@ export function getex({ args, protocol }: CommandInput): OperationPlan {
   }
 }
 
-export function strlen({ args }: CommandInput): OperationPlan {
-  return count([read(parseKey(args[0]))], ([outcome]) => {
+export function strlen({ args, database }: CommandInput): OperationPlan {
+  return count([read(parseKey(args[0], database))], ([outcome]) => {
     const result = firstResult(outcome);
     return integer(result === undefined || result.revision === 0 ? 0 : `${result.value}`.length);
   });
@@ -294,20 +318,20 @@ function exists(outcome: Outcome): boolean {
   return (firstResult(outcome)?.revision ?? 0) > 0;
 }
 
-export function existing({ args }: CommandInput): OperationPlan {
-  const reads = args.map((argument) => read(parseKey(argument)));
+export function existing({ args, database }: CommandInput): OperationPlan {
+  const reads = args.map((argument) => read(parseKey(argument, database)));
   return count(reads, (outcomes) => integer(outcomes.filter(exists).length));
 }
 
-export function del({ args }: CommandInput): OperationPlan {
-  const changes = args.map((argument): Delete => ({ kind: "delete", key: parseKey(argument) }));
+export function del({ args, database }: CommandInput): OperationPlan {
+  const changes = args.map((argument): Delete => ({ kind: "delete", key: parseKey(argument, database) }));
   return count(changes, (outcomes) =>
     integer(outcomes.filter((outcome) => firstResult(outcome)?.changed === true).length),
   );
 }
 
-export function type({ args }: CommandInput): OperationPlan {
-  return count([read(parseKey(args[0]))], ([outcome]) =>
+export function type({ args, database }: CommandInput): OperationPlan {
+  return count([read(parseKey(args[0], database))], ([outcome]) =>
     simple(outcome !== undefined && exists(outcome) ? "string" : "none"),
   );
 }
@@ -326,8 +350,8 @@ export function expire(
   unit: "EX" | "PX" | "EXAT" | "PXAT",
   command: string,
 ): (input: CommandInput) => OperationPlan {
-  return ({ args }) => {
-    const key = parseKey(args[0]);
+  return ({ args, database }) => {
+    const key = parseKey(args[0], database);
     const words = args.slice(2).map((word) => word.toUpperCase());
     const unknown = words.findIndex((word) => !Object.hasOwn(CONDITIONS, word));
     if (unknown >= 0) throw new CommandError(`ERR Unsupported option ${args[unknown + 2]}`);
@@ -351,15 +375,15 @@ export function expire(
   };
 }
 
-export function persist({ args }: CommandInput): OperationPlan {
-  return count([{ kind: "expire", key: parseKey(args[0]), expiry: undefined }], ([outcome]) =>
+export function persist({ args, database }: CommandInput): OperationPlan {
+  return count([{ kind: "expire", key: parseKey(args[0], database), expiry: undefined }], ([outcome]) =>
     integer(firstResult(outcome)?.changed === true ? 1 : 0),
   );
 }
 
 function ttlCommand(convert: (leftMs: number) => number): (input: CommandInput) => OperationPlan {
-  return ({ args }) => ({
-    ...count([read(parseKey(args[0]))], ([outcome], time) =>
+  return ({ args, database }) => ({
+    ...count([read(parseKey(args[0], database))], ([outcome], time) =>
       integer(convert(leftMs(firstResult(outcome), time))),
     ),
     needsTime: true,
@@ -370,8 +394,8 @@ export const ttl: (input: CommandInput) => OperationPlan = ttlCommand(inSeconds)
 export const pttl: (input: CommandInput) => OperationPlan = ttlCommand((ms) => ms);
 
 function expireTimeCommand(unitMs: number): (input: CommandInput) => OperationPlan {
-  return ({ args }) =>
-    count([read(parseKey(args[0]))], ([outcome]) => {
+  return ({ args, database }) =>
+    count([read(parseKey(args[0], database))], ([outcome]) => {
       const result = firstResult(outcome);
       if (result?.expiresAt === undefined) return integer(leftMs(result, 0));
       return integer(Math.floor((result.expiresAt + (unitMs === 1 ? 0 : unitMs / 2)) / unitMs));

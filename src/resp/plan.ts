@@ -7,7 +7,6 @@ import {
   type IdempotencyToken,
   INT64_MAX,
   INT64_MIN,
-  keyProblem,
   type ListedOperation,
   type Outcome,
 } from "../counter/index.ts";
@@ -65,34 +64,17 @@ export class CommandError extends Error {
   }
 }
 
-/** The arguments and the protocol version that a command's implementation receives. */
+/** The arguments and the connection's state that a command's implementation receives. */
 export interface CommandInput {
   /** The arguments after the command's name. */
   readonly args: readonly string[];
   readonly protocol: Protocol;
+  /** The selected database, for `parseKey`. */
+  readonly database: number;
 }
 
 export const SYNTAX = "ERR syntax error";
 const NO_INTEGER = "ERR value is not an integer or out of range";
-
-const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-const ASCII = /^[\x20-\x7e]*$/;
-
-/** @throws {CommandError} if the argument is not a valid key. */
-export function parseKey(argument = ""): string {
-  const key = ASCII.test(argument) ? argument : decoded(argument);
-  const problem = keyProblem(key);
-  if (problem !== undefined) throw new CommandError(`ERR invalid key: it ${problem}`);
-  return key;
-}
-
-function decoded(argument: string): string {
-  try {
-    return utf8.decode(Buffer.from(argument, "latin1"));
-  } catch {
-    throw new CommandError("ERR invalid key: it must be valid UTF-8");
-  }
-}
 
 const CANONICAL = /^(?:0|-?[1-9][0-9]{0,18})$/;
 

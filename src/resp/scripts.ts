@@ -8,7 +8,15 @@ import { createHash } from "node:crypto";
 import type { Expiry, ListedOperation } from "../counter/index.ts";
 import { makeAdd } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
-import { CommandError, firstResult, type OperationPlan, type Plan, parseInt64, parseKey } from "./plan.ts";
+import { parseKey } from "./keys.ts";
+import {
+  CommandError,
+  type CommandInput,
+  firstResult,
+  type OperationPlan,
+  type Plan,
+  parseInt64,
+} from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import { acquireInWindow, slidingWindow } from "./sliding-window.ts";
@@ -108,17 +116,17 @@ export function sha1(text: string): string {
 export function runScript(
   sha: string,
   args: readonly string[],
-  context: { readonly protocol: Protocol; readonly runner: Runner; readonly unknown: string },
+  context: Omit<CommandInput, "args"> & { readonly runner: Runner; readonly unknown: string },
 ): Plan {
-  const { protocol, unknown } = context;
+  const { protocol, database, unknown } = context;
   if (!isScript(sha)) throw new CommandError(unknown);
   const script = SCRIPTS.get(sha.toLowerCase());
   const count = script === undefined ? 2 : 1;
   if (args[0] !== String(count))
     throw new CommandError(`ERR this script has ${count} key${count === 1 ? "" : "s"}`);
   const [keys, rest] = [args.slice(1, 1 + count), args.slice(1 + count)];
-  if (script !== undefined) return script(parseKey(keys[0]), rest, protocol);
+  if (script !== undefined) return script(parseKey(keys[0], database), rest, protocol);
   return sha.toLowerCase() === SLIDING.read
-    ? slidingWindow(keys, rest, protocol)
+    ? slidingWindow(keys, rest, context)
     : acquireInWindow(keys, rest, context);
 }

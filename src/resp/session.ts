@@ -3,6 +3,7 @@
 import type { Watched } from "../counter/index.ts";
 import { Channels } from "./channels.ts";
 import { type Identity, NOAUTH } from "./identity.ts";
+import { parseKey, SINGLE_DATABASE } from "./keys.ts";
 import type { Keyspace } from "./keyspace.ts";
 import {
   CommandError,
@@ -10,7 +11,6 @@ import {
   firstResult,
   type OperationPlan,
   type Plan,
-  parseKey,
   SYNTAX,
   unknownSubcommand,
 } from "./plan.ts";
@@ -86,6 +86,11 @@ export class Session {
     return this.#name === "" ? this.#library : this.#name;
   }
 
+  /** The selected database, for `parseKey`. */
+  get database(): number {
+    return SINGLE_DATABASE;
+  }
+
   /** Turns a request into a plan, which is a finished reply or the work to execute. Also returns the command's name. */
   plan(request: readonly string[]): { readonly name: string; readonly plan: Plan } {
     let name = "unknown";
@@ -96,7 +101,7 @@ export class Session {
         return { name, plan: this.#refuseUnauthenticated(name) };
       const problem = this.channels.checkCommand(name, this.#protocol);
       if (problem !== undefined) throw new CommandError(problem);
-      const input = { args: request.slice(1), protocol: this.#protocol };
+      const input = { args: request.slice(1), protocol: this.#protocol, database: this.database };
       if (this.#queued === undefined || NEVER_QUEUED.has(name))
         return { name, plan: command.plan(input, this) };
       // A deferred command keeps its arguments in memory until EXEC, so the arguments count towards `KNOWN_BYTES_MAX`.
@@ -250,9 +255,9 @@ export class Session {
     return this.unwatch();
   }
 
-  watch({ args }: CommandInput): Plan {
+  watch({ args, database }: CommandInput): Plan {
     if (this.#queued !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
-    const keys = args.map(parseKey);
+    const keys = args.map((argument) => parseKey(argument, database));
     this.#watches = true;
     return {
       kind: "ask",

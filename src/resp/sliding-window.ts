@@ -6,8 +6,9 @@
 
 import { makeAdd } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
-import { firstResult, type OperationPlan, type Plan, parseInt64, parseKey } from "./plan.ts";
-import { bulk, integer, nil, type Protocol } from "./replies.ts";
+import { parseKey } from "./keys.ts";
+import { type CommandInput, firstResult, type OperationPlan, type Plan, parseInt64 } from "./plan.ts";
+import { bulk, integer, nil } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
 type Seen = ReturnType<typeof firstResult>;
@@ -48,14 +49,14 @@ function parseLengthMs(seconds: string | undefined): number {
 export function slidingWindow(
   keys: readonly string[],
   [seconds]: readonly string[],
-  protocol: Protocol,
+  { protocol, database }: Omit<CommandInput, "args">,
 ): OperationPlan {
   const lengthMs = parseLengthMs(seconds);
   const shown = ({ count, leftMs: left }: Window): string =>
     (count === undefined ? nil(protocol) : bulk(`${count}`)) + integer(left);
   return {
     kind: "count",
-    operations: keys.map((key) => ({ kind: "read", key: parseKey(key) })),
+    operations: keys.map((key) => ({ kind: "read", key: parseKey(key, database) })),
     reply: (outcomes, time) => {
       const { before, current } = computeWindows(outcomes.map(firstResult), lengthMs, time);
       return `*4\r\n${shown(before)}${shown(current)}`;
@@ -71,9 +72,9 @@ export function slidingWindow(
 export function acquireInWindow(
   keys: readonly string[],
   [limit, seconds, amount]: readonly string[],
-  { protocol, runner }: { readonly protocol: Protocol; readonly runner: Runner },
+  { protocol, database, runner }: Omit<CommandInput, "args"> & { readonly runner: Runner },
 ): Plan {
-  const [beforeKey, key] = [parseKey(keys[0]), parseKey(keys[1])];
+  const [beforeKey, key] = [parseKey(keys[0], database), parseKey(keys[1], database)];
   // This call only validates: it rejects a window length that is not positive, as the script's `SET … PX` does in
   // Redis.
   parseExpiry("EX", seconds, "evalsha");
