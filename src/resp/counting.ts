@@ -21,11 +21,7 @@ import {
   firstResult,
   type OperationPlan,
   parseInt64,
-<<<<<<< HEAD
-  parseKey,
   parseValue,
-=======
->>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
   SYNTAX,
 } from "./plan.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol, simple } from "./replies.ts";
@@ -203,24 +199,15 @@ export function set({ args, protocol, database }: CommandInput): OperationPlan {
   return count([read(key), change], ([before]) => valueReply(before, protocol));
 }
 
-<<<<<<< HEAD
-export function setnx({ args }: CommandInput): OperationPlan {
-  const change = makeSet(parseKey(args[0]), parseValue(args[1]), { ifRevision: 0 });
-=======
 export function setnx({ args, database }: CommandInput): OperationPlan {
-  const change = makeSet(parseKey(args[0], database), parseInt64(args[1]), { ifRevision: 0 });
->>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
+  const change = makeSet(parseKey(args[0], database), parseValue(args[1]), { ifRevision: 0 });
   return count([change], ([outcome]) => integer(firstResult(outcome) === undefined ? 0 : 1));
 }
 
 function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput) => OperationPlan {
   return ({ args, database }) => {
     const expiry = parseExpiry(unit, args[1], command);
-<<<<<<< HEAD
-    return count([makeSet(parseKey(args[0]), parseValue(args[2]), { expiry })], ([outcome]) =>
-=======
-    return count([makeSet(parseKey(args[0], database), parseInt64(args[2]), { expiry })], ([outcome]) =>
->>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
+    return count([makeSet(parseKey(args[0], database), parseValue(args[2]), { expiry })], ([outcome]) =>
       firstResult(outcome) === undefined ? refusalReply(outcome) : OK,
     );
   };
@@ -229,27 +216,17 @@ function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput
 export const setex: (input: CommandInput) => OperationPlan = setWithExpiry("EX", "setex");
 export const psetex: (input: CommandInput) => OperationPlan = setWithExpiry("PX", "psetex");
 
-<<<<<<< HEAD
-export function getset({ args, protocol }: CommandInput): OperationPlan {
-  const key = parseKey(args[0]);
-  return count([read(key), makeSet(key, parseValue(args[1]))], ([before]) => valueReply(before, protocol));
-=======
 export function getset({ args, protocol, database }: CommandInput): OperationPlan {
   const key = parseKey(args[0], database);
-  return count([read(key), makeSet(key, parseInt64(args[1]))], ([before]) => valueReply(before, protocol));
->>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
+  return count([read(key), makeSet(key, parseValue(args[1]))], ([before]) => valueReply(before, protocol));
 }
 
 function parsePairs({ args, database }: CommandInput, command: string): readonly SetValue[] {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   // If a key is repeated, its last value wins.
   const values = new Map<string, bigint>();
-<<<<<<< HEAD
-  for (let at = 0; at < args.length; at += 2) values.set(parseKey(args[at]), parseValue(args[at + 1]));
-=======
   for (let at = 0; at < args.length; at += 2)
-    values.set(parseKey(args[at], database), parseInt64(args[at + 1]));
->>>>>>> 3b64004e (Count any Redis key, under its escaped beginning and its SHA-256)
+    values.set(parseKey(args[at], database), parseValue(args[at + 1]));
   return [...values].map(([key, value]) => makeSet(key, value));
 }
 
