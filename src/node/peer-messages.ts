@@ -1,7 +1,7 @@
 /** The operator requests and queries that one node sends to another, and their validation. */
 
 import { isNodeId, type NodeId } from "../raft/index.ts";
-import type { FollowOptions, MembershipRequest } from "../service/index.ts";
+import type { FollowOptions, MembershipRequest, ScriptSources } from "../service/index.ts";
 
 /** Each message stands for a call of the receiver's `NodeService`, and the response is the result of that call. */
 export type PeerMessage =
@@ -13,7 +13,14 @@ export type PeerMessage =
     }
   | { readonly kind: "report" | "leaderReport" }
   | { readonly kind: "metrics"; readonly withCounters: boolean }
-  | ({ readonly kind: "follow" } & FollowOptions);
+  | ({ readonly kind: "follow" } & FollowOptions)
+  | ScriptCacheMessage;
+
+/** A request to the receiver's own script cache. */
+export type ScriptCacheMessage =
+  | { readonly kind: "storeScripts"; readonly sources: ScriptSources }
+  | { readonly kind: "findScripts"; readonly hashes: readonly string[] }
+  | { readonly kind: "flushScripts" };
 
 /** A request whose fields, other than `kind`, have not been validated yet. */
 export type PeerRequest = { readonly kind: string } & Readonly<Record<string, unknown>>;
@@ -34,7 +41,12 @@ export function isPeerMessage(body: PeerRequest): body is PeerRequest & PeerMess
       return [body["to"], body["from"]].every((id) => id === undefined || isId(id));
     case "report":
     case "leaderReport":
+    case "flushScripts":
       return true;
+    case "storeScripts":
+      return isObject(body["sources"]) && Object.values(body["sources"]).every(isString);
+    case "findScripts":
+      return Array.isArray(body["hashes"]) && body["hashes"].every(isString);
     case "metrics":
       return typeof body["withCounters"] === "boolean";
     case "follow": {
@@ -69,6 +81,10 @@ function isMember(member: unknown): boolean {
   if (!isObject(member)) return false;
   const { id, incarnation, peer, api } = member;
   return isId(id) && [incarnation, peer, api].every((text) => typeof text === "string" && text !== "");
+}
+
+function isString(value: unknown): boolean {
+  return typeof value === "string";
 }
 
 function isId(value: unknown): boolean {

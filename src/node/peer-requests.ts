@@ -49,6 +49,10 @@ export class PeerRequests {
         return respond(service.memberReport(service.id));
       case "metrics":
         return respond(service.memberMetrics(service.id, message.withCounters));
+      case "storeScripts":
+      case "findScripts":
+      case "flushScripts":
+        return responder.end(service.scriptCache.serve(message));
       case "follow":
         return responder.onCancel(service.telemetry.follow(message, responder.send));
     }

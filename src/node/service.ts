@@ -33,6 +33,7 @@ import type {
   ScriptEngine,
   ScriptJob,
   ScriptResult,
+  ScriptSources,
   TransferResult,
   WriteResult,
   WritesResult,
@@ -46,6 +47,7 @@ import { STOPPED } from "./decide/refusals.ts";
 import type { NodeDriver } from "./driver.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { PeerClient } from "./peer-client.ts";
+import { ScriptCache } from "./scripts/cache.ts";
 import { ScriptScheduler } from "./scripts/scheduler.ts";
 import { fromScriptBundle, runToCompletion, toScriptBundle } from "./scripts/submit.ts";
 import { formatBytes } from "./telemetry/events.ts";
@@ -79,6 +81,11 @@ export class LocalService implements NodeService, NodeView {
   renderMetrics: ((withCounters: boolean) => Promise<string>) | undefined;
   /** Runs Lua while this node leads. It is set by the front end, which has the Redis commands. */
   scriptEngine: ScriptEngine | undefined;
+  readonly scriptCache: ScriptCache = new ScriptCache(this.cluster, (message) =>
+    this.cluster.view.configuration.members
+      .filter(({ id }) => id !== this.id)
+      .map(({ id }) => this.peers.query(id, message)),
+  );
   readonly #scripts = new ScriptScheduler({
     engine: () => this.scriptEngine,
     read: (query, consistency) => this.read(query, consistency),
@@ -138,6 +145,18 @@ export class LocalService implements NodeService, NodeView {
           else this.writeBundle(toScriptBundle(attempt), resolve);
         }),
     );
+  }
+
+  storeScripts(sources: ScriptSources): Promise<void> {
+    return this.scriptCache.store(sources);
+  }
+
+  findScripts(hashes: readonly string[]): Promise<ScriptSources> {
+    return this.scriptCache.find(hashes);
+  }
+
+  flushScripts(): Promise<void> {
+    return this.scriptCache.flush();
   }
 
   read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {
@@ -294,6 +313,7 @@ export class LocalService implements NodeService, NodeView {
       clusterVersion,
       upgradeAwaits: isLeader ? reducer.upgradeAwaits : undefined,
       settingsChanged: driver.totals.settingsChanged,
+      scriptFlushes: this.scriptCache.flushes,
     };
   }
 

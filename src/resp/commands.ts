@@ -7,7 +7,7 @@ import type { Permission } from "../access/index.ts";
 import * as counting from "./counting.ts";
 import { CommandError, type CommandInput, type Plan, SHOWN_MAX, shown, unknownSubcommand } from "./plan.ts";
 import { array, bulk, bytesOf, integer, map, OK, type Protocol, simple } from "./replies.ts";
-import { isScript, runScript, sha1 } from "./scripts.ts";
+import * as scripts from "./script-commands.ts";
 import type { Session } from "./session.ts";
 import { findDataType, ONLY_INTEGERS } from "./unsupported.ts";
 
@@ -49,6 +49,7 @@ const count = [WRITE, ONE_KEY, "count"] as const;
 const write = [WRITE, ONE_KEY, "write"] as const;
 const exchange = [WRITE, ONE_KEY, "read", "write"] as const;
 const read = [READ, ONE_KEY, "read"] as const;
+const script = [["noscript"], NO_KEYS] as const;
 const free = [FREE, NO_KEYS] as const;
 
 export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
@@ -118,29 +119,11 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       (input, session) => session.watch(input),
     ),
     row("unwatch", 1, free, "watches no more", (_, session) => session.unwatch()),
-    row(
-      "eval",
-      -3,
-      [["noscript"], NO_KEYS],
-      "only the scripts of those rate limiters",
-      ({ args, protocol, database }, { runner }) => {
-        const unknown = "ERR there is no Lua here, and this script is none of those that are known";
-        return runScript(sha1(args[0] ?? ""), args.slice(1), { protocol, database, runner, unknown });
-      },
-    ),
-    row(
-      "evalsha",
-      -3,
-      [["noscript"], NO_KEYS],
-      "the same by their hash",
-      ({ args, protocol, database }, { runner }) => {
-        const unknown = "NOSCRIPT No matching script. Please use EVAL.";
-        return runScript(args[0] ?? "", args.slice(1), { protocol, database, runner, unknown });
-      },
-    ),
-    row("script", -2, [["noscript"], NO_KEYS], "`LOAD` and `EXISTS`, for the same", ({ args }) =>
-      script(args),
-    ),
+    row("eval", -3, script, "runs a [Lua script](#scripts)", scripts.evalText(false)),
+    row("evalsha", -3, script, "runs a cached script by its SHA-1", scripts.evalHash(false)),
+    row("eval_ro", -3, script, "like `EVAL`, but the script cannot write", scripts.evalText(true)),
+    row("evalsha_ro", -3, script, "like `EVALSHA`, but the script cannot write", scripts.evalHash(true)),
+    row("script", -2, script, "manages the script cache: `LOAD EXISTS FLUSH KILL`", scripts.script),
   ],
   connection: [
     row("hello", -1, free, "chooses the protocol, 2 or 3", (input, session) => session.hello(input)),
@@ -196,16 +179,6 @@ const BY_NAME: ReadonlyMap<string, CommandRow> = new Map(
     .flat()
     .map((command) => [command.name, command]),
 );
-
-function script([what = "", ...rest]: readonly string[]): string {
-  const word = what.toLowerCase();
-  if (word === "exists") return array(rest.map((sha) => integer(isScript(sha) ? 1 : 0)));
-  if (word !== "load" || rest.length !== 1) throw unknownSubcommand("SCRIPT", what);
-  const sha = sha1(rest[0] ?? "");
-  if (!isScript(sha))
-    throw new CommandError("ERR there is no Lua here, and this script is none of those that are known");
-  return bulk(sha);
-}
 
 function arityError(name: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${name}' command`, true);

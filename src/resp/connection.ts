@@ -326,6 +326,7 @@ export class Connection {
         const idempotent = group.length === 0 ? this.#takeIdempotent() : [];
         if (group.length > 0) this.#out += await this.#runBatch(group);
         else if (idempotent.length > 0) this.#out += (await this.#parts.runner.run(idempotent)).join("");
+        else if (isScript(this.#plans[0])) this.#out += await this.#runScripts();
         else this.#out += await this.#runNext();
         this.#flush();
         if (this.#isUnread && !this.#socket.destroyed)
@@ -394,6 +395,13 @@ export class Connection {
     return text;
   }
 
+  async #runScripts(): Promise<string> {
+    const replies = await this.#parts.session.scripts.run(this.#plans);
+    this.#plans = this.#plans.slice(replies.length);
+    this.#waiting -= replies.length;
+    return replies.join("");
+  }
+
   async #runNext(): Promise<string> {
     const plan = this.#plans.shift() ?? "";
     this.#waiting -= weightOf(plan);
@@ -436,13 +444,18 @@ function timesOf(plan: Plan): number {
 
 /** How much a command counts towards `WAITING_MAX`: once for each of its operations and repetitions. */
 function weightOf(plan: Plan): number {
-  if (typeof plan === "string" || plan.kind === "ask") return 1;
+  if (typeof plan === "string" || plan.kind !== "count") return 1;
   return Math.max(1, plan.operations.length) * timesOf(plan);
 }
 
 /** The size in bytes of the part of a command's reply that is built before the command runs. */
 function replyBytesOf(plan: Plan): number {
-  return typeof plan === "string" ? plan.length : (plan.replyBytes ?? 0);
+  if (typeof plan === "string") return plan.length;
+  return plan.kind === "script" ? 0 : (plan.replyBytes ?? 0);
+}
+
+function isScript(plan: Plan | undefined): boolean {
+  return typeof plan === "object" && plan.kind === "script";
 }
 
 function isBatchable(plan: Plan): plan is Batchable {

@@ -131,6 +131,24 @@ export class Restrictions {
     return `NOPERM ${bytesOf(shown)}`;
   }
 
+  /** Whether the client has any permission for `key`. */
+  mayAccess(key: string): boolean {
+    const caller = this.#caller;
+    const has = (permission: Need["permission"]): boolean =>
+      caller !== "unknown" && unmet(caller.permissions, [{ permission, start: key }]) === undefined;
+    return has("count") || has("read");
+  }
+
+  /**
+   * Returns the permissions that apply to the commands inside a script.
+   * @throws {CommandError} if the client's token is no longer valid.
+   */
+  scriptCaller(): Pick<Caller, "permissions" | "token"> {
+    if (this.#caller === "unknown") throw new CommandError(this.#refuseAnonymous());
+    const { permissions, token } = this.#caller;
+    return { permissions, token };
+  }
+
   #refuseAnonymous(): string {
     this.#refusals.count("withoutToken");
     return NOAUTH;

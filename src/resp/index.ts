@@ -10,6 +10,7 @@
  * | rate-limit.ts | charges commands to a token or an address |
  * | commands.ts | the table of all commands |
  * | counting.ts, expiry.ts, scripts.ts, keyspace.ts, info.ts | the implementations of the commands |
+ * | script-commands.ts, script-runner.ts, script-texts.ts | the commands for Lua scripts, their jobs, and their cached texts |
  * | plan.ts | a command as operations on counters |
  * | runner.ts, leadership.ts | executes the operations, and retries them while there is no leader |
  */

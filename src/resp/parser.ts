@@ -110,7 +110,8 @@ export class RequestParser {
       const length = parseLength(this.#text, start + 1, lineEnd);
       if (needsAuth && length > UNAUTHENTICATED_ARGUMENT_BYTES_MAX)
         throw new ProtocolError("unauthenticated bulk length");
-      if (!(length >= 0 && length <= ARGUMENT_BYTES_MAX)) throw new ProtocolError("invalid bulk length");
+      if (!(length >= 0 && (length <= ARGUMENT_BYTES_MAX || this.#isAtScript())))
+        throw new ProtocolError("invalid bulk length");
       if (this.#requestBytes + length > REQUEST_BYTES_MAX) throw new ProtocolError("invalid bulk length");
       const end = this.#at + length;
       if (this.#text.length < end + 2) {
@@ -126,6 +127,11 @@ export class RequestParser {
     const request = this.#arguments;
     this.#arguments = [];
     return request;
+  }
+
+  /** Whether the next argument is the text of a script. Its command checks the size, and keeps the connection open. */
+  #isAtScript(): boolean {
+    return this.#arguments.length <= 2 && /^(?:eval|eval_ro|script load)$/i.test(this.#arguments.join(" "));
   }
 
   /** Advances past the next line, and returns the offset at which its text ends; undefined if the line is incomplete. */

@@ -11,6 +11,7 @@ import {
   type Outcome,
 } from "../counter/index.ts";
 import type { Protocol } from "./replies.ts";
+import type { ScriptCall } from "./scripting/job.ts";
 import { ONLY_INTEGERS } from "./unsupported.ts";
 
 /** A command as a list of operations on counters. The operations may share a log entry with those of other commands. */
@@ -48,8 +49,18 @@ export interface AsyncPlan {
   readonly replyBytes?: number;
 }
 
+/** A call of a Lua script. Consecutive calls are sent to the leader together. */
+export interface ScriptPlan {
+  readonly kind: "script";
+  readonly call: ScriptCall;
+  /** The script; undefined if the client sent only its hash. */
+  readonly text: string | undefined;
+  readonly protocol: Protocol;
+  readonly database: number;
+}
+
 /** A plan that is a string is the finished reply. */
-export type Plan = string | OperationPlan | AsyncPlan;
+export type Plan = string | OperationPlan | AsyncPlan | ScriptPlan;
 
 /** Fails one command. The connection stays open. */
 export class CommandError extends Error {

@@ -12,7 +12,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
-import { assert, defined } from "../base/index.ts";
+import { assert, defined, SCRIPTS_VERSION } from "../base/index.ts";
 import {
   type Command,
   type CounterRow,
@@ -33,6 +33,7 @@ import {
   type NodeRefusal,
   type NodeService,
   type ReadResult,
+  type ScriptJob,
   type WritesResult,
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
@@ -50,8 +51,12 @@ const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 /** The pause before a command is retried on an overloaded node, ms. */
 const OVERLOAD_RETRY_MS = 20;
 
+const SCRIPTS_NEED_UPGRADE =
+  `UPGRADEPENDING Lua scripts need cluster version ${SCRIPTS_VERSION}. ` +
+  "Only the built-in scripts work until every member has been upgraded";
+
 /** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
-class Inadmissible extends CommandError {}
+export class Inadmissible extends CommandError {}
 
 /**
  * The result of a `list` operation: the outcome of each operation in the list, and the cluster's time when the list
@@ -111,7 +116,7 @@ export class Runner {
    */
   async run(given: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
-      const restrictions = this.#restrictions();
+      const restrictions = this.restrictions();
       const own = restrictions instanceof Promise ? await restrictions : restrictions;
       return own === undefined ? await this.#runAll(given) : await this.#runAllowed(given, own);
     } catch (refusal) {
@@ -123,7 +128,7 @@ export class Runner {
    * Returns the client's restrictions, and retries while the node cannot verify the token.
    * @throws {CommandError}
    */
-  #restrictions(): Restrictions | undefined | Promise<Restrictions | undefined> {
+  restrictions(): Restrictions | undefined | Promise<Restrictions | undefined> {
     const own = this.#identity.restrictions();
     return own instanceof Promise || isFailed(own) ? this.#restrictionsLater(own) : own;
   }
@@ -202,7 +207,7 @@ export class Runner {
   ): Promise<ListDone | undefined> {
     if (operations.every(isRead)) return await this.#readWatched(operations, watched);
     const list = { kind: "list", operations, ...(watched.length === 0 ? {} : { watched }) } as const;
-    await this.#permit(() => needsOfOperation(list));
+    await this.permit(() => needsOfOperation(list));
     const outcome = await this.#write({ operation: list });
     return outcome.kind === "refused" && outcome.code === "REVISION_MISMATCH"
       ? undefined
@@ -227,7 +232,7 @@ export class Runner {
    * @throws {CommandError}
    */
   async readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
-    await this.#permit(() => needsOfQuery({ kind: "getMany", keys }));
+    await this.permit(() => needsOfQuery({ kind: "getMany", keys }));
     return await this.#readCounters(keys);
   }
 
@@ -241,6 +246,31 @@ export class Runner {
       const row = { key, value: answer.values[at] ?? 0n, revision: answer.revisions[at] ?? 0 };
       return readOutcome(expiresAt === undefined ? row : { ...row, expiresAt });
     });
+  }
+
+  /**
+   * Runs Lua scripts at the leader, and returns the engine's response.
+   * @throws {CommandError} if the scripts have not run or their outcome is unknown.
+   */
+  async runScripts(job: ScriptJob): Promise<string> {
+    const { cluster } = this.#service;
+    const { response } = await this.#withRetries(async () => {
+      const isSupported = cluster.view.clusterVersion >= SCRIPTS_VERSION;
+      const refusal = isSupported ? undefined : await checkClusterVersion(cluster, SCRIPTS_VERSION, 0);
+      if (refusal?.kind === "failed" && refusal.code === "NO_LEADER") return refusal;
+      if (refusal !== undefined) throw new CommandError(SCRIPTS_NEED_UPGRADE);
+      const result = await this.#service.runScripts(job);
+      if (result.kind === "failed" && result.code === "INVALID_BODY")
+        throw new Inadmissible(`ERR ${result.detail}`);
+      return result;
+    });
+    return response;
+  }
+
+  /** Whether the cluster supports Lua scripts, but has no leader to run them. */
+  get scriptsAwaitLeader(): boolean {
+    const { leader, clusterVersion } = this.#service.cluster.view;
+    return leader === undefined && clusterVersion >= SCRIPTS_VERSION;
   }
 
   /** The cluster's time, ms since 1970. */
@@ -341,13 +371,13 @@ export class Runner {
    * @throws {CommandError}
    */
   async read(query: Query): Promise<QueryAnswer> {
-    await this.#permit(() => needsOfQuery(query));
+    await this.permit(() => needsOfQuery(query));
     return await this.#query(query);
   }
 
   /** @throws {CommandError} if the client lacks one of the permissions in `needs`. */
-  async #permit(needs: () => readonly Need[]): Promise<void> {
-    const problem = (await this.#restrictions())?.checkNeeds(needs());
+  async permit(needs: () => readonly Need[]): Promise<void> {
+    const problem = (await this.restrictions())?.checkNeeds(needs());
     if (problem !== undefined) throw new CommandError(problem);
   }
 

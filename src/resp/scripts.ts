@@ -1,10 +1,9 @@
 /**
- * Native implementations of the Lua scripts of popular rate limiters; there is no Lua interpreter. Each script is
+ * Native implementations of the Lua scripts of popular rate limiters. They need no Lua engine. Each script is
  * identified by the SHA-1 of its text and runs atomically. A test compares the hashes with the scripts in the installed
  * packages, because even a change of white space changes a hash.
  */
 
-import { createHash } from "node:crypto";
 import type { Expiry, ListedOperation } from "../counter/index.ts";
 import { makeAdd } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
@@ -98,35 +97,25 @@ const SLIDING = {
 
 export const SCRIPT_HASHES: readonly string[] = [...SCRIPTS.keys(), ...Object.values(SLIDING)];
 
-export function isScript(sha: string): boolean {
-  return SCRIPT_HASHES.includes(sha.toLowerCase());
-}
-
-/** @param text - a latin1 string, with one character per byte. */
-export function sha1(text: string): string {
-  return createHash("sha1").update(text, "latin1").digest("hex");
+export function isBuiltIn(sha: string): boolean {
+  return SCRIPT_HASHES.includes(sha);
 }
 
 /**
- * Runs the native implementation of the script with the hash `sha`.
+ * Plans a call of the built-in script with the hash `sha`.
  * @param args - the number of keys, then the keys, then the other arguments.
- * @throws {CommandError} with the message `context.unknown` if the script is not known. EVALSHA uses NOSCRIPT, which
- * makes clients retry with EVAL, so EVAL needs a different message.
  */
-export function runScript(
+export function planBuiltIn(
   sha: string,
   args: readonly string[],
-  context: Omit<CommandInput, "args"> & { readonly runner: Runner; readonly unknown: string },
+  context: Omit<CommandInput, "args"> & { readonly runner: Runner },
 ): Plan {
-  const { protocol, database, unknown } = context;
-  if (!isScript(sha)) throw new CommandError(unknown);
-  const script = SCRIPTS.get(sha.toLowerCase());
+  const { protocol, database } = context;
+  const script = SCRIPTS.get(sha);
   const count = script === undefined ? 2 : 1;
   if (args[0] !== String(count))
     throw new CommandError(`ERR this script has ${count} key${count === 1 ? "" : "s"}`);
   const [keys, rest] = [args.slice(1, 1 + count), args.slice(1 + count)];
   if (script !== undefined) return script(parseKey(keys[0], database), rest, protocol);
-  return sha.toLowerCase() === SLIDING.read
-    ? slidingWindow(keys, rest, context)
-    : acquireInWindow(keys, rest, context);
+  return sha === SLIDING.read ? slidingWindow(keys, rest, context) : acquireInWindow(keys, rest, context);
 }

@@ -21,6 +21,8 @@ import { Leadership } from "./leadership.ts";
 import { rateLimiter } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { Runner } from "./runner.ts";
+import { ScriptRunner } from "./script-runner.ts";
+import { ScriptTexts } from "./script-texts.ts";
 import { Session } from "./session.ts";
 
 export interface RedisOptions {
@@ -65,6 +67,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const forwardOverHttp = lazyRedisForwarder(service, { timeoutMs: options.writeMs, token: options.token });
   const parts = { service, forwardOverHttp, leadership: new Leadership(service) };
   const keyspace = new Keyspace(service);
+  const texts = new ScriptTexts(service);
   const serve = (socket: Socket): void => {
     accepted += 1;
     const address = socket.remoteAddress ?? "";
@@ -74,7 +77,18 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       errors.report();
       return infoText(service, { ...use(), errors }, sections);
     };
-    const session = new Session({ id: accepted, findCommand, identity, runner, keyspace, info });
+    const scripts = new ScriptRunner(texts, runner, (name, message) =>
+      errors.countInScript(name, message, describeClient(session, address)),
+    );
+    const session: Session = new Session({
+      id: accepted,
+      findCommand,
+      identity,
+      runner,
+      scripts,
+      keyspace,
+      info,
+    });
     const connection = new Connection(socket, {
       session,
       runner,

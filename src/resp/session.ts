@@ -16,6 +16,7 @@ import {
 } from "./plan.ts";
 import { array, bulk, error, integer, map, nil, nilArray, OK, type Protocol, simple } from "./replies.ts";
 import type { Runner } from "./runner.ts";
+import type { ScriptRunner } from "./script-runner.ts";
 
 /** The maximum number of operations in a transaction. Every command counts as at least one operation. */
 const TRANSACTION_MAX = 10_000;
@@ -33,6 +34,7 @@ export interface SessionParts {
   readonly id: number;
   readonly identity: Identity;
   readonly runner: Runner;
+  readonly scripts: ScriptRunner;
   readonly keyspace: Keyspace;
   /** Looks up a request's command in the table of commands.ts. @throws {CommandError} if the name or arity is wrong. */
   readonly findCommand: (request: readonly string[]) => {
@@ -56,6 +58,7 @@ const HELLO_NEEDS_AUTH =
 export class Session {
   readonly keyspace: Keyspace;
   readonly runner: Runner;
+  readonly scripts: ScriptRunner;
   readonly identity: Identity;
   readonly channels: Channels = new Channels();
   readonly #parts: SessionParts;
@@ -78,6 +81,7 @@ export class Session {
     this.#parts = parts;
     this.keyspace = parts.keyspace;
     this.runner = parts.runner;
+    this.scripts = parts.scripts;
     this.identity = parts.identity;
   }
 
@@ -89,6 +93,10 @@ export class Session {
   /** The selected database, for `parseKey`. */
   get database(): number {
     return SINGLE_DATABASE;
+  }
+
+  get isInTransaction(): boolean {
+    return this.#queued !== undefined;
   }
 
   /** Turns a request into a plan, which is a finished reply or the work to execute. Also returns the command's name. */
@@ -157,7 +165,7 @@ export class Session {
       if (!(refusal instanceof CommandError) || refusal.isUnknown) throw refusal;
       plan = error(refusal.message);
     }
-    if (typeof plan === "object" && (plan.kind === "ask" || plan.idempotency !== undefined))
+    if (typeof plan === "object" && (plan.kind !== "count" || plan.idempotency !== undefined))
       plan = error(`ERR '${name}' is not possible in a transaction`);
     this.#size += typeof plan === "object" && plan.kind === "count" ? Math.max(1, plan.operations.length) : 1;
     this.#knownBytes += typeof plan === "string" ? plan.length : 0;

@@ -6,7 +6,7 @@
 
 import type { Configuration, NodeId } from "../raft/index.ts";
 
-/** All fields but `isLeader` have the same meaning as in `NodeStatus`. */
+/** All fields but `isLeader` and `scriptFlushes` have the same meaning as in `NodeStatus`. */
 export interface ClusterView {
   readonly state: "joining" | "forming" | "running";
   readonly apiUrl: string;
@@ -16,6 +16,8 @@ export interface ClusterView {
   readonly clusterVersion: number;
   readonly upgradeAwaits: readonly NodeId[] | undefined;
   readonly settingsChanged: number;
+  /** How often this node's script cache has been flushed, if ever. Front-end threads then drop their copies. */
+  readonly scriptFlushes?: number | undefined;
 }
 
 /** Gives access to the current `ClusterView`, and notifies subscribers when it changes. */
@@ -78,6 +80,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.configuration === b.configuration &&
     a.clusterVersion === b.clusterVersion &&
     a.upgradeAwaits?.join() === b.upgradeAwaits?.join() &&
-    a.settingsChanged === b.settingsChanged
+    a.settingsChanged === b.settingsChanged &&
+    a.scriptFlushes === b.scriptFlushes
   );
 }

@@ -36,6 +36,7 @@ export {
   type ScriptGroup,
   type ScriptJob,
   type ScriptRound,
+  type ScriptSources,
 } from "./scripts.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
 export {
@@ -53,6 +54,7 @@ export {
   type ThreadUse,
   type Traffic,
 } from "./telemetry.ts";
+export { TextCache } from "./text-cache.ts";
 export { threadUse } from "./thread-use.ts";
 export { isTimeZone, type PeriodAt, periodAt } from "./time-zones.ts";
 export { trustOnly } from "./trust.ts";

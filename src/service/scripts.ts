@@ -9,6 +9,9 @@ import type { Change, CounterRow } from "../counter/index.ts";
 export const SCRIPT_KEYS_MAX = 2_000;
 export const SCRIPT_KEY_BYTES_MAX = 200_000;
 
+/** The texts of scripts, as latin1 strings, by their SHA-1 in lower case. */
+export type ScriptSources = Readonly<Record<string, string>>;
+
 /** Consecutive scripts of one connection. They run in order, and no other write comes between them. */
 export interface ScriptJob {
   /** The valid counter keys that the scripts declare. */

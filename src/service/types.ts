@@ -16,7 +16,7 @@ import type { Configuration, Member, NodeId } from "../raft/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest } from "../store/index.ts";
 import type { ClusterWatch } from "./cluster-view.ts";
-import type { ScriptJob } from "./scripts.ts";
+import type { ScriptJob, ScriptSources } from "./scripts.ts";
 import type { ClusterEvent, Counts, DiskSpace, Durations, Tally, ThreadUse, Traffic } from "./telemetry.ts";
 
 /** Requests resolve with a result or a refusal; a refusal is never a rejected promise. */
@@ -44,6 +44,12 @@ export interface NodeService {
    * is known, and the caller must check that the cluster has `SCRIPTS_VERSION`.
    */
   runScripts(job: ScriptJob): Promise<ScriptResult>;
+  /** Adds scripts to the cache of this node and of the members that it can reach. */
+  storeScripts(sources: ScriptSources): Promise<void>;
+  /** Looks up scripts in this node's cache, and then at the other members. The result is cut off after about 1 MB. */
+  findScripts(hashes: readonly string[]): Promise<ScriptSources>;
+  /** Empties the script cache of this node and of the members that it can reach. */
+  flushScripts(): Promise<void>;
   /**
    * Resolves at the latest after the read timeout (3 s by default).
    * @param minIndex - the read waits until this log index has been applied. A client that passes the `index` from a
@@ -88,6 +94,9 @@ export interface NodeService {
  */
 export const FORWARDED_METHODS = [
   "runScripts",
+  "storeScripts",
+  "findScripts",
+  "flushScripts",
   "changeMembership",
   "planMembership",
   "transferLeadership",

@@ -18,6 +18,7 @@ import {
   type RepeatedCommand,
 } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
+import { ScriptCache } from "../../src/node/scripts/cache.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import type {
   BackupResult,
@@ -104,7 +105,7 @@ export class MemoryService implements NodeService {
   }
   readonly cluster: ClusterWatch = new ClusterWatch(() => {
     const status = this.status();
-    return { ...status, isLeader: status.role === "leader" };
+    return { ...status, isLeader: status.role === "leader", scriptFlushes: this.#scriptCache.flushes };
   });
   readonly #gatedWrite = withUpgradeGate(this.cluster, (command) => this.#write(command));
   known: MemberStatus[] = [OWN];
@@ -148,6 +149,11 @@ export class MemoryService implements NodeService {
   countRedisRefusals(refusals: readonly RedisRefusal[]): void {
     this.telemetry.redisRefusals.add(refusals);
   }
+
+  readonly #scriptCache: ScriptCache = new ScriptCache({ publish: () => this.cluster.publish() }, () => []);
+  storeScripts: NodeService["storeScripts"] = (sources) => this.#scriptCache.store(sources);
+  findScripts: NodeService["findScripts"] = (hashes) => this.#scriptCache.find(hashes);
+  flushScripts: NodeService["flushScripts"] = () => this.#scriptCache.flush();
 
   async #write(command: Command): Promise<WriteResult> {
     if (typeof this.instead === "function") return this.instead();

@@ -11,6 +11,8 @@ import { Identity } from "../../src/resp/identity.ts";
 import { Keyspace } from "../../src/resp/keyspace.ts";
 import { Leadership } from "../../src/resp/leadership.ts";
 import { Runner } from "../../src/resp/runner.ts";
+import { ScriptRunner } from "../../src/resp/script-runner.ts";
+import { ScriptTexts } from "../../src/resp/script-texts.ts";
 import { Session } from "../../src/resp/session.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { until } from "../support/until.ts";
@@ -31,6 +33,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
     findCommand,
     identity,
     runner,
+    scripts: new ScriptRunner(new ScriptTexts(service), runner, () => undefined),
     keyspace: new Keyspace(service),
     info,
   });

@@ -31,7 +31,7 @@ const WHOLE: Readonly<Record<string, string>> = { scan: "0", keys: "*" };
 
 /** These are about the connection and what is in others. */
 const APART =
-  /^(?:multi|exec|discard|unwatch|eval|evalsha|script|hello|echo|select|auth|client|.*subscribe|reset|quit|config|wait)$/;
+  /^(?:multi|exec|discard|unwatch|eval(?:sha)?(?:_ro)?|script|hello|echo|select|auth|client|.*subscribe|reset|quit|config|wait)$/;
 
 const TABLE = Object.values(COMMANDS)
   .flat()

@@ -12,6 +12,8 @@ import { Keyspace } from "../../../src/resp/keyspace.ts";
 import { Leadership } from "../../../src/resp/leadership.ts";
 import { ProtocolError, RequestParser } from "../../../src/resp/parser.ts";
 import { Runner } from "../../../src/resp/runner.ts";
+import { ScriptRunner } from "../../../src/resp/script-runner.ts";
+import { ScriptTexts } from "../../../src/resp/script-texts.ts";
 import { Session } from "../../../src/resp/session.ts";
 import { MemoryService } from "../../api/memory-service.ts";
 import { Pool } from "../pool.ts";
@@ -91,6 +93,7 @@ function answered(bytes: Buffer): Promise<string> {
     findCommand,
     identity,
     runner,
+    scripts: new ScriptRunner(new ScriptTexts(service), runner, () => undefined),
     keyspace: new Keyspace(service),
     info: async () => "",
   });
