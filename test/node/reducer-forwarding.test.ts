@@ -2,10 +2,10 @@
 
 import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
-import { joinBundles } from "../../src/counter/index.ts";
+import { type BundleTag, encodeBundle, joinBundles } from "../../src/counter/index.ts";
 import { ForwardedWrites } from "../../src/node/decide/forwarded-writes.ts";
 import { unknown } from "../../src/node/decide/refusals.ts";
-import { type Entry, index, term } from "../../src/raft/index.ts";
+import { type Entry, index, nodeId, term } from "../../src/raft/index.ts";
 import { add, Cluster, type Member, type Setup, TICK_MS } from "./cluster.ts";
 
 const FORWARD = { forward: true } as const;
@@ -295,5 +295,39 @@ describe("a forwarded write", () => {
     const id = cluster.write(n2, add("a"), FORWARD);
     cluster.settle();
     expect([n2.answer(id), n2.forwards]).toMatchObject([{ kind: "redirect", leader: "n1" }, []]);
+  });
+});
+
+describe("a forwarded script", () => {
+  const WRITE = encodeBundle({
+    items: [{ kind: "run", key: "a", by: 1n, count: 1 }],
+    commands: 1,
+    bytes: 50,
+  });
+  const SCRIPT = { ...WRITE, isScript: true } as const;
+
+  /** Forwards the bundles, and returns what an entry with one tag decides. */
+  function commit(bundles: readonly (typeof WRITE)[], tag: Pick<BundleTag, "seq" | "note">) {
+    const forwarded = new ForwardedWrites(7);
+    forwarded.connection(nodeId("n1"), true);
+    for (const bundle of bundles) forwarded.trySend({ bundle }, nodeId("n1"), term(1), 1_000);
+    const data = joinBundles(
+      { format: 3, elapsed: 0, time: 1 },
+      [WRITE],
+      [{ sender: 7, firstItem: 0, ...tag }],
+    );
+    return forwarded.takeContained({ kind: "command", index: index(1), term: term(1), data } as Entry);
+  }
+
+  it("stays pending when a later write is committed first", () => {
+    expect(commit([SCRIPT, WRITE], { seq: 2 })).toMatchObject({
+      found: [{ write: { bundle: WRITE } }],
+      skipped: [],
+    });
+  });
+
+  it("finds its response in the log, and leaves an earlier write pending", () => {
+    const note = "\xff:1\r\n";
+    expect(commit([WRITE, SCRIPT], { seq: 2, note })).toMatchObject({ found: [{ note }], skipped: [] });
   });
 });
