@@ -8,6 +8,7 @@ const ENTRIES = [
   "main",
   "client/index",
   "front-end/thread",
+  "resp/scripting/worker",
   "store/snapshots/snapshot-worker",
   "store/state/commit-worker",
   "store/state/scan-worker",

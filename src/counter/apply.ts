@@ -74,7 +74,7 @@ function applyCommand(transaction: Transaction, { operation, idempotency }: Comm
   return performInSession(transaction, { token: idempotency, operation }, perform);
 }
 
-function perform(transaction: Transaction, operation: Operation): Outcome {
+export function perform(transaction: Transaction, operation: Operation): Outcome {
   if (operation.kind === "openSession") return openSession(transaction);
   if (operation.kind === "setting") return applySetting(transaction, operation);
   if (operation.kind === "batch") return applyBatch(transaction, changesOf(operation));

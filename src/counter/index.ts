@@ -95,6 +95,7 @@ export {
   type PeriodUnit,
   perOf,
 } from "./periods.ts";
+export { ScratchView } from "./scratch.ts";
 export { eachResult } from "./series.ts";
 export { unpackResponses } from "./session-responses.ts";
 export {

@@ -7,6 +7,7 @@ import type { RefusalCounts } from "../access/index.ts";
 import type { ApiOptions, ApiServer } from "../api/index.ts";
 import { defined, InvariantViolation, ListenError } from "../base/index.ts";
 import type { LocalService } from "../node/index.ts";
+import { ThreadedScriptEngine } from "../resp/scripting/threaded-engine.ts";
 import { FORWARDED_METHODS, type ForwardedMethods, type NodeLimits, OwnLimits } from "../service/index.ts";
 import { Link } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
@@ -63,6 +64,8 @@ interface SharedState {
 export async function startFrontEnd(service: LocalService, options: FrontEndOptions): Promise<FrontEnd> {
   const { api, hooks, operatorTokens = [], threads = 1, tls, authorities } = options;
   const { id, version } = service;
+  const scriptEngine = new ThreadedScriptEngine();
+  service.scriptEngine = scriptEngine;
   const hasSeveralThreads = threads > 1;
   const server = hasSeveralThreads
     ? { ...options.server, port: await unusedPort(options.server), reusePort: true }
@@ -93,6 +96,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
   const frontEnds = opened.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
   const close = async (graceMs: number): Promise<void> => {
     await Promise.all(frontEnds.map((frontEnd) => frontEnd.close(graceMs)));
+    await scriptEngine.close();
   };
   const failure = opened.find((one) => one.status === "rejected");
   if (failure !== undefined) {

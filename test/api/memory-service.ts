@@ -48,6 +48,7 @@ import { ClusterWatch, periodAt, withUpgradeGate } from "../../src/service/index
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { answerMany } from "./memory-queries.ts";
+import { runInMemory } from "./memory-scripts.ts";
 
 const TERM = 3;
 const ID = nodeId("n1");
@@ -143,8 +144,7 @@ export class MemoryService implements NodeService {
     return this.write(command);
   }
 
-  /** Set by tests of scripts. */
-  runScripts: NodeService["runScripts"] = () => Promise.reject(new Error("test: no script engine"));
+  runScripts: NodeService["runScripts"] = (job) => runInMemory(this, job);
 
   countRedisRefusals(refusals: readonly RedisRefusal[]): void {
     this.telemetry.redisRefusals.add(refusals);

@@ -1,0 +1,110 @@
+/**
+ * A private copy of some counters, on which operations run through the state machine's own functions. Scripts use it to
+ * compute their effects before anything is proposed. It knows nothing of `once` IDs, holds or periods.
+ */
+
+import { perform } from "./apply.ts";
+import { EXPIRY_MS_MAX } from "./codec.ts";
+import type { Transaction } from "./transaction.ts";
+import type { Change, CounterRow, ListedOperation, OpenTotals, Outcome } from "./types.ts";
+import type { WorkingSet } from "./working-set/working-set.ts";
+import { type OpenCounter, WriteSet } from "./write-set.ts";
+
+/** A write set that takes its counters from a function. It has no table, and is never finished. */
+class DetachedWriteSet extends WriteSet {
+  readonly #load: (key: string) => OpenCounter;
+
+  constructor(totals: OpenTotals, load: (key: string) => OpenCounter) {
+    super({} as WorkingSet, totals, 0);
+    this.#load = load;
+  }
+
+  override at(key: string): OpenCounter {
+    return this.#load(key);
+  }
+}
+
+export class ScratchView {
+  /** The keys outside the view that were used since {@link begin}. Their counters were taken to be absent. */
+  readonly missing: Set<string> = new Set();
+  readonly #rows: readonly CounterRow[];
+  readonly #counters = new Map<string, OpenCounter>();
+  /** The state at {@link begin} of each counter that was used since. */
+  readonly #before = new Map<OpenCounter, OpenCounter>();
+  readonly #transaction: Transaction;
+
+  /** @param rows - the counters as of `time`. A counter that does not exist has revision 0. */
+  constructor(rows: readonly CounterRow[], time: number) {
+    this.#rows = rows;
+    let revision = 0;
+    for (const row of rows) {
+      this.#counters.set(row.key, openCounter(row));
+      revision = Math.max(revision, row.revision);
+    }
+    const totals = { time, revision, ends: 0, holdsEnded: 0 } as OpenTotals;
+    const writeSet: WriteSet = new DetachedWriteSet(totals, (key) => this.#load(key));
+    this.#transaction = { format: 2, totals, writeSet } as Transaction;
+  }
+
+  #load(key: string): OpenCounter {
+    let counter = this.#counters.get(key);
+    if (counter === undefined) {
+      counter = openCounter({ key, value: 0n, revision: 0 });
+      this.#counters.set(key, counter);
+      this.missing.add(key);
+    }
+    if (!this.#before.has(counter)) this.#before.set(counter, { ...counter });
+    return counter;
+  }
+
+  perform(operation: ListedOperation): Outcome {
+    return perform(this.#transaction, operation);
+  }
+
+  /** Sets the point to which {@link undo} returns. If keys are {@link missing}, `undo` must be called first. */
+  begin(): void {
+    this.#before.clear();
+  }
+
+  undo(): void {
+    for (const [counter, before] of this.#before) Object.assign(counter, before);
+    for (const key of this.missing) this.#counters.delete(key);
+    this.missing.clear();
+  }
+
+  /** The net effect so far: for each counter, at most a delete followed by a set. */
+  changes(): Change[] {
+    const changes: Change[] = [];
+    for (const row of this.#rows) {
+      const counter = this.#counters.get(row.key);
+      if (counter === undefined || counter.revision === row.revision) continue;
+      const { key, value, expiry } = counter;
+      // The delete also removes the `once` IDs and holds of a counter that is then created again.
+      if (counter.existed && counter.cleared) changes.push({ kind: "delete", key });
+      if (!counter.exists) continue;
+      changes.push(
+        expiry === undefined
+          ? { kind: "set", key, value }
+          : { kind: "set", key, value, expiry: { at: Math.min(expiry, EXPIRY_MS_MAX) } },
+      );
+    }
+    return changes;
+  }
+}
+
+function openCounter({ key, value, revision, expiresAt }: CounterRow): OpenCounter {
+  const exists = revision > 0;
+  return {
+    key,
+    slot: 0,
+    existed: exists,
+    exists,
+    value,
+    revision,
+    cleared: false,
+    ids: undefined,
+    expired: false,
+    expiry: expiresAt,
+    set: undefined,
+  };
+}

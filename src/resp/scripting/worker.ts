@@ -1,0 +1,11 @@
+/** The entry module of the script thread: runs each round that it receives, and posts the results. */
+
+import { parentPort } from "node:worker_threads";
+import type { ScriptRound } from "../../service/index.ts";
+import { LuaScriptEngine } from "./engine.ts";
+
+// The WebAssembly module prints a line when a script runs out of memory, which would corrupt the node's JSON log.
+console.error = (): void => undefined;
+
+const engine = new LuaScriptEngine();
+parentPort?.on("message", async (round: ScriptRound) => parentPort?.postMessage(await engine.run(round)));

@@ -1,0 +1,174 @@
+/** The Lua engine by itself: effects, undeclared keys, budgets and isolation. */
+
+import { expect, it, onTestFinished, vi } from "vitest";
+import type { CounterRow } from "../../src/counter/index.ts";
+import { LuaScriptEngine } from "../../src/resp/scripting/engine.ts";
+import {
+  decodeJob,
+  encodeJob,
+  type ScriptCall,
+  type ScriptRequest,
+  type ScriptResponse,
+} from "../../src/resp/scripting/job.ts";
+import { ThreadedScriptEngine } from "../../src/resp/scripting/threaded-engine.ts";
+import type { GroupResult, JobResult, ScriptEngine } from "../../src/service/index.ts";
+
+const TIME = 1_700_000_000_123;
+const A: CounterRow = { key: "a", value: 5n, revision: 7, expiresAt: TIME + 900 };
+const B: CounterRow = { key: "b", value: 0n, revision: 0 };
+const INCR = "return redis.call('incr', 'a')";
+const inProcess = new LuaScriptEngine();
+
+function job(
+  sources: readonly string[],
+  call: Partial<ScriptCall> = {},
+  more: Partial<ScriptRequest> = {},
+): string {
+  const calls = sources.map((_, at) => ({ sha: `${at}`, keys: [], args: [], ...call }));
+  return encodeJob({
+    sources: Object.fromEntries(sources.entries()),
+    calls,
+    protocol: 2,
+    database: 0,
+    ...more,
+  });
+}
+
+async function run(requests: readonly string[], engine: ScriptEngine = inProcess): Promise<GroupResult> {
+  const [result] = await engine.run({ time: TIME, groups: [{ counters: [A, B], requests }] });
+  return result as GroupResult;
+}
+
+function response(result: JobResult | undefined): ScriptResponse | undefined {
+  return result?.kind === "ran" ? decodeJob<ScriptResponse>(result.response) : undefined;
+}
+
+async function reply(source: string): Promise<string | undefined> {
+  return response((await run([job([source])])).jobs[0])?.replies[0];
+}
+
+/** Stops the clock, so that a slow machine defers no job. */
+function stopClock(): void {
+  const spy = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => spy.mockRestore());
+}
+
+it("returns the net effects with absolute expiries, and keeps the writes before an error", async () => {
+  stopClock();
+  const { changes, jobs } = await run([
+    job([INCR, "redis.call('set', 'b', 1, 'px', 50) redis.call('incr', 'b') error('no')"]),
+    job(["return {redis.call('pttl', 'b'), redis.call('time')}"]),
+  ]);
+  expect(changes).toEqual([
+    { kind: "set", key: "a", value: 6n, expiry: { at: TIME + 900 } },
+    { kind: "set", key: "b", value: 2n, expiry: { at: TIME + 50 } },
+  ]);
+  expect(jobs.map(response)).toEqual([
+    {
+      replies: [":6\r\n", "-ERR user_script:1: no script: 1, on @user_script:1.\r\n"],
+      failures: [{ kind: "runtime" }],
+    },
+    { replies: ["*2\r\n:50\r\n*2\r\n$10\r\n1700000000\r\n$6\r\n123000\r\n"] },
+  ]);
+});
+
+it("deletes a counter before it creates it again, and limits an expiry to what the log can hold", async () => {
+  const { changes } = await run([job(["redis.call('del', 'a', 'b') redis.call('set', 'a', 5, 'px', 4e15)"])]);
+  expect(changes).toEqual([
+    { kind: "delete", key: "a" },
+    { kind: "set", key: "a", value: 5n, expiry: { at: 4e15 } },
+  ]);
+});
+
+it("undoes a job that uses undeclared keys, and collects them all, even under pcall", async () => {
+  stopClock();
+  const { changes, jobs } = await run([
+    job([INCR, "pcall(redis.call, 'incr', 'x') redis.pcall('get', 'y')"]),
+    job([INCR]),
+    job(["return redis.call('get', 'x')"]),
+  ]);
+  expect([jobs[0], jobs[2]]).toEqual([
+    { kind: "needsKeys", keys: ["x", "y"] },
+    { kind: "needsKeys", keys: ["x"] },
+  ]);
+  expect(changes).toMatchObject([{ key: "a", value: 6n }]);
+});
+
+it("refuses writes of read-only scripts, and forbidden keys before they are loaded", async () => {
+  stopClock();
+  const caller = { token: "app", permissions: { read: ["a"] } };
+  const { changes, jobs } = await run([
+    job([INCR], { isReadOnly: true }),
+    job([`#!lua flags=no-writes\n${INCR}`]),
+    job(["return redis.pcall('get', 'x')"], {}, { caller }),
+    job([INCR], { isCompileOnly: true }),
+  ]);
+  expect(changes).toEqual([]);
+  const readOnly = { name: "incr", error: "ERR Write commands are not allowed from read-only scripts." };
+  expect(jobs.map((result) => response(result)?.failures?.[0])).toMatchObject([
+    readOnly,
+    readOnly,
+    { kind: "command", name: "get", error: expect.stringMatching(/^NOPERM/) },
+    undefined,
+  ]);
+});
+
+it.each([
+  ["while true do end", /instructions|CPU/],
+  ["pcall(function() while true do end end) return 1", /instructions|CPU/],
+  ["while true do pcall(function() while true do end end) end", /instructions|CPU/],
+  ["string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')", /CPU/],
+  ["pcall(function() local s = 'x' while true do s = s .. s end end)", /memory|CPU/],
+  ["local function f() string.gsub('a', 'a', f) end f()", /stack/],
+  ["local t = {} t[1] = t return t", /reply/],
+  ["return string.rep('x', 600000)", /reply/],
+])("fails only the script that exceeds a budget: %s", async (source, budget) => {
+  let waiting = [job([INCR]), job([`redis.call('incr', 'b') ${source}`]), job([INCR])];
+  const replies: string[] = [];
+  while (waiting.length > 0) {
+    const { changes, jobs } = await run(waiting);
+    expect(changes).not.toContainEqual(expect.objectContaining({ key: "b" }));
+    replies.push(...jobs.flatMap((result) => response(result)?.replies ?? []));
+    waiting = waiting.filter((_, at) => jobs[at]?.kind === "deferred");
+  }
+  expect(replies).toEqual([":6\r\n", expect.stringMatching(/^-ERR Script exceeded/), ":6\r\n"]);
+  expect(replies[1]).toMatch(budget);
+});
+
+it("does not count a pause against the time budget", async () => {
+  const cpuUsage = process.threadCpuUsage.bind(process);
+  let calls = 0;
+  const spy = vi.spyOn(process, "threadCpuUsage").mockImplementation((before) => {
+    // The second call marks the start of the script.
+    if (++calls === 2) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500);
+    return cpuUsage(before);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(await reply(INCR)).toBe(":6\r\n");
+  expect(calls).toBeGreaterThan(3);
+});
+
+it("lets no state leak to the next script", async () => {
+  stopClock();
+  const probe = `return {cjson.encode(1/3), tostring(rawget(_G, 'x')), tostring(redis.x), #KEYS, true, #_G.ARGV,
+    loadstring('return #ARGV')()}`;
+  const meddle = `cjson.encode_number_precision(2) rawset(_G, 'x', 1) rawset(redis, 'x', 1) KEYS[1] = 1
+    redis.setresp(3) loadstring('ARGV[1] = 1')() math.randomseed(1) redis = nil return 1`;
+  const random = "return math.random(1e9)";
+  const { jobs } = await run([job([probe, meddle, probe, meddle, random, meddle, random])]);
+  const replies = response(jobs[0])?.replies ?? [];
+  expect(replies[0]).toMatch(/^\*7/);
+  expect(replies.slice(1, 3)).toEqual([":1\r\n", replies[0]]);
+  expect(replies[4]).not.toBe(replies[6]);
+});
+
+it("runs in a thread, which starts again after it has died", async () => {
+  const engine = new ThreadedScriptEngine();
+  onTestFinished(() => engine.close());
+  const interrupted = run([job([INCR]), job([INCR])], engine);
+  await engine.close();
+  const { changes, jobs } = await interrupted;
+  expect([changes, jobs[1]]).toEqual([[], { kind: "deferred" }]);
+  expect(response(jobs[0])?.replies[0]).toMatch(/^-ERR The script engine failed/);
+  expect(response((await run([job([INCR])], engine)).jobs[0])).toEqual({ replies: [":6\r\n"] });
+});
