@@ -221,6 +221,11 @@ it("holds back version 3 while a node of version 2 is a member, and no longer", 
   await untilVersion(cluster, 3);
   await makeLeader(cluster, "n1");
   await useEverything(cluster, "version-3");
+  const builtIn = ["EVALSHA", "628bd136a573a06b346879695681af12ccef300f", "1", "limit", "60", "1"];
+  expect(await redis(cluster, "n1", builtIn, ["EVAL", "return 1", "0"])).toEqual([
+    ":1\r\n",
+    expect.stringMatching(/^-UPGRADEPENDING Lua scripts need cluster version 4/),
+  ]);
   expect(cluster.crashes).toEqual([]);
 });
 

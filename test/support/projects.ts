@@ -21,7 +21,7 @@ export const NOT_QUICK: readonly string[] = [
   "test/client/{browser,combine-real,real-node}.test.ts",
   "test/counter/releases.test.ts",
   "test/node/*.integration.test.ts",
-  "test/resp/{*clients,every-node,follower,like-redis,unauthenticated}.test.ts",
+  "test/resp/{*clients,every-node,follower,like-redis,script-cluster,unauthenticated}.test.ts",
   "test/transport/{detours,encryption,open,snapshots}.test.ts",
 ];
 
@@ -47,7 +47,7 @@ export const LONG: readonly string[] = [
   "test/docs/runbook.test.ts",
   "test/cli/{access,cluster,doctor,https,import,request,scheduled-backups,serve,serve-log}.test.ts",
   "test/{access/file-modes,client/real-node,front-end/threads,node/divergence.integration}.test.ts",
-  "test/resp/{every-node,follower,like-redis}.test.ts",
+  "test/resp/{every-node,follower,like-redis,script-cluster}.test.ts",
   // Tests that start a worker thread or a process for each case.
   "test/store/*crash.test.ts",
   "test/store/{open,recovery,restore,snapshot-receive,snapshot-store,state-commit,state-scans,state-store}.test.ts",

@@ -48,7 +48,9 @@ export class ScriptCache {
     const added = this.#add(sources);
     if (Object.keys(added).length === 0 || this.#stores >= EXCHANGES_MAX) return;
     this.#stores += 1;
-    await waitForPeers(this.#askPeers({ kind: "storeScripts", sources: added }), () => false);
+    // One confirmed copy is enough, because a member that lacks a script asks all others.
+    const responses = this.#askPeers({ kind: "storeScripts", sources: added });
+    await waitForPeers(responses, ({ kind }) => kind === "scripts");
     this.#stores -= 1;
   }
 

@@ -14,6 +14,7 @@ import { ProtocolError, RequestParser } from "../../../src/resp/parser.ts";
 import { Runner } from "../../../src/resp/runner.ts";
 import { ScriptRunner } from "../../../src/resp/script-runner.ts";
 import { ScriptTexts } from "../../../src/resp/script-texts.ts";
+import { encodeJob } from "../../../src/resp/scripting/job.ts";
 import { Session } from "../../../src/resp/session.ts";
 import { MemoryService } from "../../api/memory-service.ts";
 import { Pool } from "../pool.ts";
@@ -27,6 +28,7 @@ const TEXTS: readonly string[] = [
   "*7\r\n$6\r\nINCREX\r\n$1\r\na\r\n$5\r\nBYINT\r\n$1\r\n5\r\n$4\r\nIDMP\r\n$1\r\np\r\n$1\r\n1\r\n",
   'SET a 5 EX 100\r\nget "a"\nECHO \'it\\\'s\' "\\x41\\n"\r\n\r\nSCAN 0 MATCH a* COUNT 5\r\n',
   "*0\r\n*-1\r\nINFO server\r\nCOMMAND COUNT\r\nCLIENT SETNAME x\r\nQUIT\r\n",
+  'EVAL "return 1" 1 a b\r\nSCRIPT LOAD x\r\nEVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0\r\nSCRIPT FLUSH\r\n',
 ];
 
 /** The first byte says where the rest is cut in two. */
@@ -85,6 +87,7 @@ function requestsIn(pieces: readonly Buffer[]): Understood {
 /** Everything that a connection replies before it ends. */
 function answered(bytes: Buffer): Promise<string> {
   const service = new MemoryService();
+  service.runScripts = async () => ({ kind: "ran", response: encodeJob({ replies: [":1\r\n"] }) });
   const forwardOverHttp = () => Promise.reject(new Error("the leader forwards nothing"));
   const identity = new Identity(new Authenticator(service, []));
   const runner = new Runner({ service, forwardOverHttp, leadership: new Leadership(service) }, identity);

@@ -1,0 +1,120 @@
+/** Lua scripts in a cluster of real processes. The tests share the cluster, and run in order. */
+
+import { createHash } from "node:crypto";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { type Cluster, RedisConnection } from "../../chaos/index.ts";
+import { operatorToken } from "../../src/access/index.ts";
+import { until } from "../support/until.ts";
+import { findRoles, startWithDeadUrls } from "./cluster.ts";
+
+const LONG = { timeout: 120_000 };
+const SECRET = "the secret of the test cluster";
+/** Reads and then writes, so an update is lost unless the script is atomic. */
+const ADD = "local n = (redis.call('GET', KEYS[1]) or 0) + 1; redis.call('SET', KEYS[1], n); return n";
+const SHA = createHash("sha1").update(ADD).digest("hex");
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await startWithDeadUrls(() => ({ env: { RAFTALLY_SECRET: SECRET } }));
+}, LONG.timeout);
+afterAll(() => cluster.stop());
+
+function connect(id: string): RedisConnection {
+  const client = new RedisConnection(cluster.node(id).redisPort);
+  onTestFinished(() => void client.socket.destroy());
+  return client;
+}
+
+/** Sends a request in pipelines of five until `stop` is called, and collects the replies. */
+function repeat(clients: readonly RedisConnection[], request: readonly string[]) {
+  const replies: string[] = [];
+  let isRunning = true;
+  const loops = clients.map(async (client) => {
+    while (isRunning && !client.socket.destroyed) {
+      client.send(...Array.from({ length: 5 }, () => request));
+      for (let left = 5; left > 0; left--) replies.push(await client.reply());
+    }
+  });
+  const advance = async (): Promise<void> => {
+    const goal = replies.length + 200;
+    await until(() => replies.length >= goal, "the load makes progress");
+  };
+  const stop = async (): Promise<readonly string[]> => {
+    isRunning = false;
+    await Promise.all(loops);
+    return replies;
+  };
+  return { advance, stop };
+}
+
+it("runs and flushes a script at every node, wherever it was loaded", LONG, async () => {
+  const [first, last] = [connect("n1"), connect("n3")];
+  const clients = [first, connect("n2"), last];
+  expect(await first.ask("SCRIPT", "LOAD", "return (")).toMatch(/^-ERR Error compiling script/);
+  expect(await first.ask("SCRIPT", "LOAD", "while true do end")).toMatch(/^\$40/);
+  expect(await first.ask("SCRIPT", "LOAD", ADD)).toBe(`$40\r\n${SHA}\r\n`);
+  for (const [at, client] of clients.entries())
+    expect(await client.ask("EVALSHA", SHA, "1", "everywhere")).toBe(`:${at + 1}\r\n`);
+  expect(await last.ask("EVALSHA_RO", SHA, "1", "everywhere")).toMatch(
+    /^-ERR Write commands are not allowed/,
+  );
+  expect(await last.ask("SCRIPT", "FLUSH")).toBe("+OK\r\n");
+  for (const client of clients)
+    expect(await client.ask("EVALSHA", SHA, "1", "everywhere")).toMatch(/^-NOSCRIPT/);
+});
+
+it("does not let plain increments starve a script", LONG, async () => {
+  const { leader, follower } = await findRoles(cluster);
+  const load = repeat([leader, leader, follower, follower].map(connect), ["INCR", "hot"]);
+  await load.advance();
+  const client = connect(follower);
+  for (let left = 20; left > 0; left--) expect(await client.ask("EVAL", ADD, "1", "hot")).toMatch(/^:/);
+  const { length } = await load.stop();
+  expect(await client.ask("INCRBY", "hot", "0")).toBe(`:${length + 20}\r\n`);
+});
+
+it("stops an endless loop without any effect, and serves other clients", LONG, async () => {
+  const { leader } = await findRoles(cluster);
+  const [looping, other] = [connect(leader), connect(leader)];
+  const load = repeat([connect(leader)], ["INCR", "served"]);
+  const reply = looping.ask("EVAL", "redis.call('INCR', KEYS[1]); while true do end", "1", "endless");
+  expect(await other.ask("EVAL", ADD, "1", "beside")).toBe(":1\r\n");
+  expect(await reply).toMatch(/^-/);
+  expect((await load.stop()).filter((text) => !text.startsWith(":"))).toEqual([]);
+  expect(await looping.ask("EXISTS", "endless")).toBe(":0\r\n");
+});
+
+it("counts each script once when the leader, at which it was loaded, is killed", LONG, async () => {
+  const { leader } = await findRoles(cluster);
+  await connect(leader).ask("SCRIPT", "FLUSH");
+  await connect(leader).ask("SCRIPT", "LOAD", ADD);
+  const followers = cluster.nodes.map(({ id }) => id).filter((id) => id !== leader);
+  const load = repeat([...followers, ...followers].map(connect), ["EVALSHA", SHA, "1", "once"]);
+  await load.advance();
+  await cluster.kill(leader);
+  await load.advance();
+  const replies = await load.stop();
+  expect(replies.toSorted()).toEqual(replies.map((_, at) => `:${at + 1}\r\n`).toSorted());
+  // The restarted node has an empty cache, and fetches the script from a peer.
+  await cluster.startNode(leader);
+  const client = connect(leader);
+  await until(
+    async () => (await client.ask("SCRIPT", "EXISTS", SHA)) === "*1\r\n:1\r\n",
+    "the script is found",
+  );
+  expect(await client.ask("EVALSHA", SHA, "1", "once")).toBe(`:${replies.length + 1}\r\n`);
+  expect(cluster.crashes).toEqual([]);
+});
+
+it("checks the client's permissions for each command inside a script", LONG, async () => {
+  const { leader, follower } = await findRoles(cluster);
+  const operator = cluster.clientOf(leader, { token: operatorToken(SECRET) });
+  await operator.setAccess({});
+  const { token } = await operator.createToken("shop", { count: ["shop:"] });
+  const client = connect(follower);
+  expect(await client.ask("AUTH", token)).toBe("+OK\r\n");
+  const incr = "return redis.call('INCR', ARGV[1])";
+  expect(await client.ask("EVAL", incr, "1", "bank:a", "shop:a")).toBe(":1\r\n");
+  expect(await client.ask("EVAL", incr, "1", "bank:a", "bank:a")).toMatch(/^-.*the token shop/);
+  expect(await client.ask("EVAL", ADD, "1", "shop:a")).toMatch(/^-.*the token shop/);
+});
