@@ -29,6 +29,7 @@ export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
 export {
+  DATABASES_VERSION,
   FIRST_VERSION,
   FORWARDING_VERSION,
   NEWEST_VERSION,

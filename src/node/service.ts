@@ -311,6 +311,7 @@ export class LocalService implements NodeService, NodeView {
       leader: leader === undefined ? undefined : { id: leader.id, url: leader.api },
       configuration,
       clusterVersion,
+      isNewCluster: reducer.isNewCluster,
       upgradeAwaits: isLeader ? reducer.upgradeAwaits : undefined,
       settingsChanged: driver.totals.settingsChanged,
       scriptFlushes: this.scriptCache.flushes,

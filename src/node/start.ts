@@ -4,6 +4,7 @@
  */
 
 import { randomBytes } from "node:crypto";
+import { DATABASES_VERSION } from "../base/index.ts";
 import { type Member, memberOf, type NodeId, nodeId, type RaftSettings } from "../raft/index.ts";
 import { periodAt } from "../service/index.ts";
 import {
@@ -164,6 +165,8 @@ class Start {
   #joinHandler: JoinHandler | undefined;
   /** The protocol version of each peer whose link is up. */
   readonly #linked = new Map<NodeId, number>();
+  /** Whether this process bootstraps the cluster, and has met no member of a release without databases. */
+  #isNewCluster: boolean;
   /** Each peer's latest state digest, among those received before the driver started. */
   readonly #earlyDigests = new Map<NodeId, Packet>();
 
@@ -171,6 +174,7 @@ class Start {
     this.#options = options;
     this.#directory = directory;
     this.#self = self;
+    this.#isNewCluster = !directory.identity.formed;
     this.#parts = options.parts ?? REAL_PARTS;
     this.#telemetry = options.service.telemetry;
     this.#peerRequests = new PeerRequests(options.service);
@@ -295,6 +299,7 @@ class Start {
   #reachable(peer: NodeId, version: number): void {
     this.#telemetry.report({ kind: "linked", peer });
     this.#linked.set(peer, version);
+    if (version < DATABASES_VERSION) this.#isNewCluster = false;
     this.#formation.met(peer);
     this.#driver?.linked(peer, version);
   }
@@ -343,6 +348,7 @@ class Start {
         ...recovered,
         settings: { ...RAFT_SETTINGS, ...settings?.raft },
       },
+      isNewCluster: this.#isNewCluster,
       periodAt,
       senderId: randomBytes(6).readUIntBE(0, 6),
       settings: {

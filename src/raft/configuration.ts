@@ -176,6 +176,8 @@ export function configurationAfter(current: Configuration, change: Configuration
   const moved = new Map(change.move.map((member) => [member.id, member]));
   const known = [...current.members, ...change.add].map((member) => moved.get(member.id) ?? member);
   const next = { ...current, voters, outgoing, learners, members: known };
+  if (change.version !== undefined && change.databases === true)
+    return narrowed({ ...next, version: change.version, databases: true });
   return narrowed(change.version === undefined ? next : { ...next, version: change.version });
 }
 

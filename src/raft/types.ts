@@ -101,6 +101,8 @@ export interface Configuration {
    * this field yet.
    */
   readonly version?: number;
+  /** Set if the cluster was created with Redis databases enabled. Needs cluster version 4. Raft only carries it. */
+  readonly databases?: true;
 }
 
 /**
@@ -118,6 +120,8 @@ export interface ConfigurationChange {
   readonly move: readonly Member[];
   /** The cluster version to upgrade to. */
   readonly version?: number;
+  /** Sets `Configuration.databases`, together with `version`. */
+  readonly databases?: true;
 }
 
 export interface Envelope {
@@ -280,5 +284,6 @@ function canonical(configuration: Configuration): unknown {
   const { voters, outgoing, learners, members, removed, version } = configuration;
   const all = members.map((m) => [m.id, m.incarnation, m.peer, m.api]);
   const lists = [voters, outgoing, learners, all, removed.map((r) => [r.id, r.incarnation])];
+  if (configuration.databases === true) return [...lists, version, true];
   return version === undefined ? lists : [...lists, version];
 }

@@ -6,7 +6,7 @@
 import type { Permission } from "../access/index.ts";
 import * as counting from "./counting.ts";
 import { CommandError, type CommandInput, type Plan, SHOWN_MAX, shown, unknownSubcommand } from "./plan.ts";
-import { array, bulk, bytesOf, integer, map, OK, type Protocol, simple } from "./replies.ts";
+import { array, bulk, bytesOf, integer, map, type Protocol, simple } from "./replies.ts";
 import * as scripts from "./script-commands.ts";
 import type { Session } from "./session.ts";
 import { findDataType, ONLY_INTEGERS } from "./unsupported.ts";
@@ -103,8 +103,8 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
     row("keys", 2, [["readonly"], NO_KEYS, "read"], "keys by a glob, 100,000 at most", (input, session) =>
       session.keyspace.keys(input, session.runner),
     ),
-    row("dbsize", 1, [READ, NO_KEYS, "read"], "how many counters there are", (_, session) =>
-      session.keyspace.size(session.runner),
+    row("dbsize", 1, [READ, NO_KEYS, "read"], "the number of keys in the database", (input, session) =>
+      session.keyspace.size(input, session.runner),
     ),
   ],
   transactions: [
@@ -133,10 +133,9 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       return channels.pong(protocol, text ?? "") ?? (text === undefined ? simple("PONG") : bulk(text));
     }),
     row("echo", 2, free, "answers the same", ({ args }) => bulk(args[0] ?? "")),
-    row("select", 2, free, "only database 0", ({ args }) => {
-      if (args[0] !== "0") throw new CommandError("ERR DB index is out of range");
-      return OK;
-    }),
+    row("select", 2, free, "selects a [database](#databases), 0 to 15", (input, session) =>
+      session.select(input),
+    ),
     row("auth", -2, free, "signs in with a token; the user name does not matter", (input, session) =>
       session.auth(input),
     ),

@@ -3,6 +3,7 @@
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
 import { LIST_BYTES_MAX, listBytes } from "../counter/index.ts";
+import { isSelect } from "./databases.ts";
 import { ErrorTracker, type OnErrorReply } from "./error-tracker.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
 import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
@@ -49,6 +50,7 @@ const UNREAD_MS = 30_000;
 const LINGER_MS = 100;
 
 const OVERLOADED = error("OVERLOADED Too many commands wait for a leader. Nothing was changed");
+const DATABASES_UNKNOWN = error("CLUSTERDOWN No leader, nothing was changed");
 /**
  * Matches the first word of an HTTP POST line or Host header. A malicious web page can make a browser send an HTTP
  * request with Redis commands in its body to this port, so such a line closes the connection.
@@ -192,8 +194,11 @@ export class Connection {
         clearTimeout(this.#authTimer);
         this.#authTimer = undefined;
       }
-      if (admit === undefined) this.#planBuffered();
-      else await this.#chargeBuffered(admit);
+      if (admit !== undefined) await this.#chargeBuffered(admit);
+      else {
+        const unchecked = this.#planBuffered();
+        if (unchecked !== undefined) await this.#checkAndPlan(unchecked);
+      }
       if (this.#waiting >= WAITING_MAX) this.#pause();
       this.#begin();
       if (this.#mustDrain || this.#receivedBytes >= RECEIVED_BYTES_MAX) await this.#drained;
@@ -206,12 +211,31 @@ export class Connection {
     if (this.#isEnding || this.#isOver) this.end();
   }
 
-  #planBuffered(): void {
+  /** Queues the buffered requests. Stops at a request that needs `#checkAndPlan`, and returns that request. */
+  #planBuffered(): readonly string[] | undefined {
     while (!this.#mustDrain && !this.#isOver) {
       const request = this.#nextRequest();
-      if (request === undefined) return;
-      this.#plan(request);
+      if (request === undefined || this.#needsCheck(request)) return request;
+      this.#plan(request, true);
     }
+    return undefined;
+  }
+
+  #needsCheck(request: readonly string[]): boolean {
+    const { keyspace, identity } = this.#parts.session;
+    return keyspace.databases.needsCheck(request) && !identity.needsAuth;
+  }
+
+  /** Queues a request after reading whether databases are enabled. */
+  async #checkAndPlan(request: readonly string[]): Promise<void> {
+    const { session } = this.#parts;
+    this.#begin();
+    if (await session.keyspace.databases.check("linearizable")) return this.#plan(request, false);
+    this.#push(session.refuse(request, DATABASES_UNKNOWN));
+    if (!isSelect(request)) return;
+    // Many clients ignore a failed SELECT, and would count in the wrong database. Closing makes them select again.
+    session.quit();
+    this.#isOver = true;
   }
 
   /**
@@ -234,8 +258,9 @@ export class Connection {
       // Commands after a QUIT are not carried out.
       if (session.isOver || this.#socket.destroyed) break;
       const refusal = refusals[at];
-      if (refusal === undefined) this.#plan(request);
-      else this.#push(session.refuse(request, refusal));
+      if (refusal !== undefined) this.#push(session.refuse(request, refusal));
+      else if (this.#needsCheck(request)) await this.#checkAndPlan(request);
+      else this.#plan(request, false);
     }
   }
 
@@ -260,7 +285,8 @@ export class Connection {
     this.#socket.destroy();
   }
 
-  #plan(request: readonly string[]): void {
+  /** @param mayCombine - whether the parser has just returned the request, so that its repetitions can be taken too. */
+  #plan(request: readonly string[], mayCombine: boolean): void {
     const { session, runner } = this.#parts;
     // The queue is full. Normally the socket would be paused, but a paused socket does not report a disconnect. While
     // commands wait for a leader, the socket is therefore still read, and excess commands are refused.
@@ -272,12 +298,12 @@ export class Connection {
     }
     const { name, plan } = session.plan(request);
     // Identical consecutive increments are queued as one entry with a repeat count.
-    const combines = isPlainAdd(plan) && this.#parts.admit === undefined;
+    const combines = mayCombine && isPlainAdd(plan);
     const times = combines ? 1 + this.#parser.repeats(BATCH_OPERATIONS_MAX - 1) : 1;
     this.#parts.count(name, times);
     this.#push(times === 1 ? plan : { ...(plan as OperationPlan), times }, name);
     if (session.isOver) this.#isOver = true;
-    if (CHANGES_IDENTITY.test(name)) this.#mustDrain = true;
+    if (CHANGES_IDENTITY.test(name) || session.isSelectPending) this.#mustDrain = true;
   }
 
   #push(plan: Plan, name: string = ""): void {

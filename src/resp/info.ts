@@ -2,6 +2,7 @@
 
 import type { NodeService } from "../service/index.ts";
 import type { ErrorCounts } from "./error-stats.ts";
+import type { Keyspace } from "./keyspace.ts";
 import { REDIS_VERSION } from "./session.ts";
 
 /** The statistics of the Redis port in one thread. */
@@ -15,7 +16,7 @@ type Section = readonly (readonly [name: string, value: string | number])[];
 
 export async function infoText(
   service: NodeService,
-  use: PortUse & { readonly errors: ErrorCounts },
+  use: PortUse & { readonly errors: ErrorCounts; readonly keyspace: Keyspace },
   requested: readonly string[],
 ): Promise<string> {
   const status = await service.status();
@@ -61,10 +62,7 @@ export async function infoText(
       `count=${count}`,
     ]),
     Cluster: [["cluster_enabled", 0]],
-    Keyspace:
-      status.counters === 0
-        ? []
-        : [["db0", `keys=${status.counters},expires=${Math.min(status.counters, status.ends)},avg_ttl=0`]],
+    Keyspace: keyspaceSection(await use.keyspace.sizes(status.counters), status.ends),
   };
   const wanted = new Set(requested.map((name) => name.toLowerCase()));
   const isAll = wanted.size === 0 || ["all", "default", "everything"].some((name) => wanted.has(name));
@@ -74,6 +72,13 @@ export async function infoText(
       ([name, fields]) => `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join("")}`,
     )
     .join("\r\n");
+}
+
+/** @param expiries - the number of expiries in all databases, which is an upper limit for each database. */
+function keyspaceSection(sizes: readonly number[], expiries: number): Section {
+  return sizes.flatMap((keys, database) =>
+    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${Math.min(keys, expiries)},avg_ttl=0`]],
+  );
 }
 
 function commandStats(name: string, received: number, { byCommand }: ErrorCounts): Section[number] {

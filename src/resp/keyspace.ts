@@ -4,7 +4,11 @@
  */
 
 import { compileGlob, GLOB_BYTES_MAX, hash52 } from "../base/index.ts";
+import { DATABASE_PREFIX, KEY_BYTES_MAX } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
+import { countKeys, DatabaseSizes } from "./database-sizes.ts";
+import { Databases } from "./databases.ts";
+import { databasePrefix } from "./keys.ts";
 import { type AsyncPlan, CommandError, type CommandInput, SYNTAX } from "./plan.ts";
 import { array, bulk, bytesOf, integer } from "./replies.ts";
 import type { Runner } from "./runner.ts";
@@ -23,37 +27,55 @@ const CURSORS_MAX = 10_000;
 type Reader = Pick<Runner, "read">;
 
 interface Pattern {
+  readonly database: number;
   /** Every matching key starts with this. */
   readonly prefix: string;
   /** Undefined if every key with the prefix matches, so that the index of keys is enough. */
   readonly match: string | undefined;
 }
 
-const ALL_KEYS: Pattern = { prefix: "", match: undefined };
+/** Sorts after every name with the reserved prefix, and before all later names. */
+const RESERVED_END = DATABASE_PREFIX + "\u{10ffff}".repeat(KEY_BYTES_MAX / 4);
 
 export class Keyspace {
+  readonly databases: Databases;
+  readonly #sizes: DatabaseSizes;
   readonly #service: Pick<NodeService, "status">;
   /** Maps each recent `SCAN` cursor to the key after which the scan continues. */
   readonly #cursors = new Map<number, string>();
 
-  constructor(service: Pick<NodeService, "status">) {
+  constructor(service: Pick<NodeService, "cluster" | "read" | "status">) {
     this.#service = service;
+    this.databases = new Databases(service);
+    this.#sizes = new DatabaseSizes(service);
   }
 
-  size(runner: Reader): AsyncPlan {
+  /** The number of keys in each database, for INFO. Needs no leader. @param total - the number of all counters. */
+  async sizes(total: number): Promise<readonly number[]> {
+    if (total === 0) return [];
+    await this.databases.check("stale");
+    return this.databases.isEnabled ? await this.#sizes.estimate(total) : [total];
+  }
+
+  size({ database }: CommandInput, runner: Reader): AsyncPlan {
     return {
       kind: "ask",
       ask: async () => {
+        const read: Reader["read"] = (query) => runner.read(query);
+        if (database > 0) return integer(await countKeys(read, databasePrefix(database)));
         // The result of this read is not used. After a linearizable read, this node has applied every acknowledged
         // write, so the number of counters in its status is current.
-        await readPage(runner, ALL_KEYS, undefined, 1);
-        return integer((await this.#service.status()).counters);
+        await readPage(runner, parsePattern("*", database), undefined, 1);
+        const { counters } = await this.#service.status();
+        return integer(
+          database === 0 ? Math.max(0, counters - (await countKeys(read, DATABASE_PREFIX))) : counters,
+        );
       },
     };
   }
 
-  keys({ args }: CommandInput, runner: Reader): AsyncPlan {
-    const pattern = parsePattern(args[0] ?? "");
+  keys({ args, database }: CommandInput, runner: Reader): AsyncPlan {
+    const pattern = parsePattern(args[0] ?? "", database);
     return {
       kind: "ask",
       ask: async () => {
@@ -61,7 +83,7 @@ export class Keyspace {
         for await (const key of readAll(runner, pattern)) {
           if (found.length === KEYS_MAX)
             throw new CommandError(`ERR more than ${KEYS_MAX} keys match; use SCAN`);
-          found.push(bulk(bytesOf(key)));
+          found.push(formatKey(key, database));
         }
         return array(found);
       },
@@ -73,14 +95,14 @@ export class Keyspace {
    * scan is returned exactly once. A cursor is a hash of the last key examined. This node caches the key of each
    * cursor, and other nodes find the key by searching.
    */
-  scan({ args }: CommandInput, runner: Reader): AsyncPlan {
+  scan({ args, database }: CommandInput, runner: Reader): AsyncPlan {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
     if (!Number.isSafeInteger(cursor)) throw new CommandError("ERR invalid cursor");
-    let [pattern, count, matchesType] = [ALL_KEYS, PAGE_DEFAULT, true];
+    let [pattern, count, matchesType] = [parsePattern("*", database), PAGE_DEFAULT, true];
     for (let at = 1; at < args.length; at += 2) {
       const [word, value] = [(args[at] ?? "").toUpperCase(), args[at + 1]];
       if (value === undefined) throw new CommandError(SYNTAX);
-      if (word === "MATCH") pattern = parsePattern(value);
+      if (word === "MATCH") pattern = parsePattern(value, database);
       else if (word === "TYPE") matchesType = value.toLowerCase() === "string";
       else if (word === "COUNT" && /^[1-9][0-9]{0,9}$/.test(value)) count = Math.min(Number(value), PAGE_MAX);
       else throw new CommandError(SYNTAX);
@@ -88,10 +110,13 @@ export class Keyspace {
     return {
       kind: "ask",
       ask: async () => {
-        const after = cursor === 0 ? undefined : await this.#keyAt(cursor, runner, pattern.prefix);
+        const after = cursor === 0 ? undefined : await this.#keyAt(cursor, runner, pattern);
         const { keys, last } = await readPage(runner, pattern, after, count);
         const next = last === undefined ? 0 : this.#remember(last);
-        return array([bulk(`${next}`), array(matchesType ? keys.map((key) => bulk(bytesOf(key))) : [])]);
+        return array([
+          bulk(`${next}`),
+          array(matchesType ? keys.map((key) => formatKey(key, database)) : []),
+        ]);
       },
     };
   }
@@ -109,10 +134,11 @@ export class Keyspace {
    * Resolves a cursor to its key. Returns undefined if that key was deleted: the scan then restarts, so the client may get keys
    * twice but misses none.
    */
-  async #keyAt(cursor: number, runner: Reader, prefix: string): Promise<string | undefined> {
+  async #keyAt(cursor: number, runner: Reader, pattern: Pattern): Promise<string | undefined> {
     const known = this.#cursors.get(cursor);
     if (known !== undefined) return known;
-    for await (const key of readAll(runner, { prefix, match: undefined }))
+    if (cursor === cursorOf(RESERVED_END)) return RESERVED_END;
+    for await (const key of readAll(runner, { ...pattern, match: undefined }))
       if (cursorOf(key) === cursor) return key;
     return undefined;
   }
@@ -139,7 +165,7 @@ interface Page {
  */
 async function readPage(
   runner: Reader,
-  { prefix, match }: Pattern,
+  { database, prefix, match }: Pattern,
   after: string | undefined,
   limit: number,
 ): Promise<Page> {
@@ -156,8 +182,18 @@ async function readPage(
   if (answer.kind !== "list" && answer.kind !== "scan")
     throw new CommandError("ERR the node gave another answer");
   const keys = answer.rows.map(({ key }) => key);
-  if (answer.kind === "scan") return { keys, last: answer.last };
-  return { keys, last: answer.more ? keys.at(-1) : undefined };
+  const lastListed = answer.more ? keys.at(-1) : undefined;
+  const last = answer.kind === "scan" ? answer.last : lastListed;
+  if (database !== 0) return { keys, last };
+  // Database 0 skips the keys of all other databases in one step.
+  return {
+    keys: keys.filter((key) => !key.startsWith(DATABASE_PREFIX)),
+    last: last?.startsWith(DATABASE_PREFIX) ? RESERVED_END : last,
+  };
+}
+
+function formatKey(name: string, database: number): string {
+  return bulk(bytesOf(name.slice(databasePrefix(database).length)));
 }
 
 /**
@@ -169,10 +205,11 @@ function cursorOf(key: string): number {
 }
 
 /** @throws {CommandError} if the pattern is too long. */
-function parsePattern(argument: string): Pattern {
-  if (argument.length > GLOB_BYTES_MAX)
-    throw new CommandError(`ERR a pattern has at most ${GLOB_BYTES_MAX} bytes`);
-  const match = Buffer.from(argument, "latin1").toString("utf8");
+function parsePattern(argument: string, database: number): Pattern {
+  const start = databasePrefix(database);
+  const bytesMax = GLOB_BYTES_MAX - start.length;
+  if (argument.length > bytesMax) throw new CommandError(`ERR a pattern has at most ${bytesMax} bytes`);
+  const match = start + Buffer.from(argument, "latin1").toString("utf8");
   const { prefix } = compileGlob(match);
-  return { prefix, match: match === `${prefix}*` ? undefined : match };
+  return { database, prefix, match: match === `${prefix}*` ? undefined : match };
 }

@@ -75,7 +75,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     const runner = new Runner(parts, identity, () => socket.destroyed || socket.readableEnded);
     const info = (sections: readonly string[]): Promise<string> => {
       errors.report();
-      return infoText(service, { ...use(), errors }, sections);
+      return infoText(service, { ...use(), errors, keyspace }, sections);
     };
     const scripts = new ScriptRunner(texts, runner, (name, message) =>
       errors.countInScript(name, message, describeClient(session, address)),

@@ -46,7 +46,7 @@ export interface SessionParts {
 
 const ABORTED = "EXECABORT Transaction discarded because of previous errors.";
 /** These commands concern the connection's state, so in a transaction they are not evaluated until EXEC. */
-const DEFERRED: ReadonlySet<string> = new Set(["hello", "ping", "select", "auth"]);
+const DEFERRED: ReadonlySet<string> = new Set(["hello", "ping", "auth"]);
 /** These commands run at once inside a transaction, instead of being queued. */
 const NEVER_QUEUED: ReadonlySet<string> = new Set(["exec", "discard", "multi", "watch", "quit", "reset"]);
 /** The commands that Redis allows before authentication. */
@@ -68,6 +68,10 @@ export class Session {
   #library = "";
   /** The queued commands of the open transaction; undefined outside a transaction. */
   #queued: (string | OperationPlan | (() => string))[] | undefined;
+  #database = 0;
+  /** The database of the next command in the open transaction. It becomes `#database` only if the transaction runs. */
+  #queuedDatabase = 0;
+  #isSelectPending = false;
   #size = 0;
   #knownBytes = 0;
   #isBroken = false;
@@ -92,7 +96,13 @@ export class Session {
 
   /** The selected database, for `parseKey`. */
   get database(): number {
-    return SINGLE_DATABASE;
+    if (!this.keyspace.databases.isEnabled) return SINGLE_DATABASE;
+    return this.#queued === undefined ? this.#database : this.#queuedDatabase;
+  }
+
+  /** Whether a transaction with a SELECT has yet to run. Later requests cannot be planned until it has. */
+  get isSelectPending(): boolean {
+    return this.#isSelectPending;
   }
 
   get isInTransaction(): boolean {
@@ -190,6 +200,7 @@ export class Session {
   multi(): string {
     if (this.#queued !== undefined) throw new CommandError("ERR MULTI calls can not be nested");
     this.#queued = [];
+    this.#queuedDatabase = this.#database;
     this.#size = 0;
     this.#knownBytes = 0;
     this.#isBroken = false;
@@ -216,8 +227,13 @@ export class Session {
     };
     const operations = plans.flatMap((plan) => (typeof plan === "object" ? plan.operations : []));
     const replyBytes = plans.reduce((sum, plan) => sum + (typeof plan === "string" ? plan.length : 0), 0);
-    if (!this.#watches) {
-      if (operations.length === 0) return reply([], 0);
+    const database = this.#queuedDatabase;
+    if (!this.#watches && operations.length === 0) {
+      this.#database = database;
+      return reply([], 0);
+    }
+    this.#isSelectPending = database !== this.#database;
+    if (!this.#watches && !this.#isSelectPending) {
       const needsTime = plans.some((plan) => typeof plan === "object" && plan.needsTime === true);
       return {
         kind: "count",
@@ -229,16 +245,28 @@ export class Session {
       };
     }
     this.#watches = false;
+    const selected = this.#isSelectPending ? database : undefined;
     return {
       kind: "ask",
       replyBytes,
       ask: async () => {
-        const watched: Watched[] = [...this.#watched].map(([key, revision]) => ({ key, revision }));
-        this.#watched.clear();
-        const done = await this.runner.transact(operations, watched);
+        const done = await this.#transact(operations, selected);
         return done === undefined ? nilArray(protocol) : reply(done.parts, done.time);
       },
     };
+  }
+
+  /** Runs a transaction unless a watched key has changed, and then switches to the database that it selects, if any. */
+  async #transact(
+    operations: OperationPlan["operations"],
+    selected: number | undefined,
+  ): ReturnType<Runner["transact"]> {
+    const watched: Watched[] = [...this.#watched].map(([key, revision]) => ({ key, revision }));
+    this.#watched.clear();
+    if (selected !== undefined) this.#isSelectPending = false;
+    const done = await this.runner.transact(operations, watched);
+    if (done !== undefined && selected !== undefined) this.#database = selected;
+    return done;
   }
 
   /**
@@ -287,6 +315,13 @@ export class Session {
   }
 
   /* The connection. */
+
+  select({ args }: CommandInput): string {
+    const database = this.keyspace.databases.parseIndex(args[0]);
+    if (this.#queued === undefined) this.#database = database;
+    else this.#queuedDatabase = database;
+    return OK;
+  }
 
   auth({ args }: CommandInput): Plan {
     const [, , rest] = args;
@@ -383,6 +418,7 @@ export class Session {
     this.#queued = undefined;
     this.channels.clear();
     this.#protocol = 2;
+    this.#database = 0;
     this.#name = "";
     this.#watches = false;
     return {

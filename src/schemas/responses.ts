@@ -101,6 +101,7 @@ const configuration = z.object({
   version: whole
     .describe("What every member understands, raised once all are upgraded; 2 if absent")
     .optional(),
+  databases: z.boolean().describe("True if the cluster was created with Redis databases enabled").optional(),
 });
 const memberStatus = member.extend({
   /** A `joining` or `leaving` member votes in only the new or only the old voter set of a Raft joint configuration. */

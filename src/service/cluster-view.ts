@@ -11,6 +11,8 @@ export interface ClusterView {
   readonly state: "joining" | "forming" | "running";
   readonly apiUrl: string;
   readonly isLeader: boolean;
+  /** Whether this process has bootstrapped the cluster, and has met no member of an older release. */
+  readonly isNewCluster?: boolean;
   readonly leader: { readonly id: NodeId; readonly url: string } | undefined;
   readonly configuration: Configuration;
   readonly clusterVersion: number;
@@ -75,6 +77,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.state === b.state &&
     a.apiUrl === b.apiUrl &&
     a.isLeader === b.isLeader &&
+    a.isNewCluster === b.isNewCluster &&
     a.leader?.id === b.leader?.id &&
     a.leader?.url === b.leader?.url &&
     a.configuration === b.configuration &&

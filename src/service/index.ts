@@ -19,6 +19,7 @@
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
 export { Bundler, resultOf, unpackResult } from "./bundler.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
+export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
 export {
   type Charge,
   type NodeLimits,

@@ -19,10 +19,10 @@ export class MalformedJson extends Error {
 
 /** Serializes a configuration as JSON. Equal configurations produce identical text. */
 export function configurationText(configuration: Configuration): string {
-  const { voters, outgoing, learners, members, removed, version } = configuration;
+  const { voters, outgoing, learners, members, removed, version, databases } = configuration;
   const plain = members.map(({ id, incarnation, peer, api }) => ({ id, incarnation, peer, api }));
   const gone = removed.map(({ id, incarnation }) => ({ id, incarnation }));
-  return JSON.stringify({ voters, outgoing, learners, members: plain, removed: gone, version });
+  return JSON.stringify({ voters, outgoing, learners, members: plain, removed: gone, version, databases });
 }
 
 /** @throws {MalformedJson} */
@@ -36,6 +36,7 @@ export function parseConfiguration(value: unknown): Configuration {
     members: listField(fields, "members").map(parseMember),
     removed: listField(fields, "removed").map(parseRemovedMember),
     ...version,
+    ...(fields.get("databases") === true ? { databases: true } : {}),
   };
 }
 

@@ -369,6 +369,7 @@ function encodeConfiguration(configuration: Configuration): unknown[] {
   const { voters, outgoing, learners, members, removed, version } = configuration;
   const gone = removed.map(({ id, incarnation }) => [id, incarnation]);
   const lists = [voters, outgoing, learners, members.map(encodeMember), gone];
+  if (configuration.databases === true) return [...lists, version, true];
   return version === undefined ? lists : [...lists, version];
 }
 
@@ -385,6 +386,7 @@ function decodeConfiguration(value: unknown): Configuration {
     members: fields.list("members", decodeMember),
     removed: fields.list("removed", decodeRemoved),
     ...(fields.isAtEnd ? {} : { version: fields.integer("version") }),
+    ...(fields.isAtEnd || !fields.flag("databases") ? {} : { databases: true }),
   };
 }
 

@@ -320,7 +320,9 @@ export class ClusterChanges {
     if (!this.#raft.isLeader) return;
     const version = this.#versions.next(this.#raft.configuration);
     if (version === undefined || this.#freeToChange() === undefined) return;
-    this.#proposeOwn({ kind: "raise", version }, nowMs);
+    // A new cluster has no clients that rely on a single Redis database, so it starts with databases enabled.
+    const databases = this.#versions.isNewCluster ? ({ databases: true } as const) : {};
+    this.#proposeOwn({ kind: "raise", version, ...databases }, nowMs);
   }
 
   #removeSilent(nowMs: number): void {

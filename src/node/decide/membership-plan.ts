@@ -25,7 +25,9 @@ import type {
 } from "../../service/index.ts";
 
 /** A configuration change, either requested by a client or initiated by the leader. */
-export type Change = MembershipRequest | { readonly kind: "raise"; readonly version: number };
+export type Change =
+  | MembershipRequest
+  | { readonly kind: "raise"; readonly version: number; readonly databases?: true };
 
 /** The cluster as its leader sees it. */
 export interface LeaderView {
@@ -142,7 +144,7 @@ function toConfigurationChange(configuration: Configuration, request: Change): C
     case "move":
       return { ...none, move: [request.member] };
     case "raise":
-      return { ...none, version: request.version };
+      return { ...none, version: request.version, ...(request.databases && { databases: true }) };
   }
 }
 

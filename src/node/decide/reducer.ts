@@ -66,6 +66,8 @@ export interface ReducerOptions {
   readonly periodAt: PeriodAt;
   /** Identifies this process in the writes that it forwards. It must be a new random number at each start. */
   readonly senderId: number;
+  /** See {@link Versions.isNewCluster}. */
+  readonly isNewCluster?: boolean;
 }
 
 export class NodeReducer {
@@ -105,7 +107,7 @@ export class NodeReducer {
     this.#settings = options.settings;
     this.#self = options.raft.self;
     this.electionTicks = options.raft.settings.electionTicks;
-    this.#versions = new Versions(options.raft.self);
+    this.#versions = new Versions(options.raft.self, options.isNewCluster);
     this.#clusterChanges = new ClusterChanges({
       raft: this.#raft,
       versions: this.#versions,
@@ -288,6 +290,10 @@ export class NodeReducer {
   /** The latest committed configuration, which cannot be rolled back. */
   get committedConfiguration(): Configuration {
     return this.#raft.committedConfiguration;
+  }
+
+  get isNewCluster(): boolean {
+    return this.#versions.isNewCluster;
   }
 
   /** The cluster version of the committed configuration. */

@@ -8,7 +8,7 @@
  * those members elect their own leader, whose log overwrites the uncommitted version change.
  */
 
-import { NEWEST_VERSION } from "../../base/index.ts";
+import { DATABASES_VERSION, NEWEST_VERSION } from "../../base/index.ts";
 import {
   type Configuration,
   type Message,
@@ -33,13 +33,21 @@ export class Versions {
   readonly #self: NodeId;
   /** The protocol version of each link that is up. */
   readonly #links: Map<NodeId, number> = new Map();
+  #isNewCluster: boolean;
 
-  constructor(self: NodeId) {
+  constructor(self: NodeId, isNewCluster: boolean = false) {
     this.#self = self;
+    this.#isNewCluster = isNewCluster;
+  }
+
+  /** Whether this process has bootstrapped the cluster, and has met no member of a release without databases. */
+  get isNewCluster(): boolean {
+    return this.#isNewCluster;
   }
 
   linked(peer: NodeId, version: number): void {
     this.#links.set(peer, version);
+    if (version < DATABASES_VERSION) this.#isNewCluster = false;
   }
 
   unlinked(peer: NodeId): void {

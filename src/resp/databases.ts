@@ -1,0 +1,68 @@
+/** Tracks whether the cluster has numbered databases. All connections of one thread share this state. */
+
+import { DATABASE_PREFIX } from "../counter/index.ts";
+import { type Consistency, type NodeService, readDatabasesEnabled } from "../service/index.ts";
+import { DATABASE_COUNT } from "./keys.ts";
+import { CommandError, parseInt64 } from "./plan.ts";
+
+type Service = Pick<NodeService, "cluster" | "read" | "status">;
+
+const OUT_OF_RANGE = "ERR DB index is out of range";
+/** The commands that can reach keys that are not among their arguments. */
+const FINDS_KEYS = /^(?:(scan|keys|dbsize|select)|eval\w*)$/i;
+const OTHER_DATABASE = /^(?:[1-9]|1[0-5])$/;
+
+export class Databases {
+  readonly #service: Service;
+  #isEnabled = false;
+  /** The value of `settingsChanged` before the latest linearizable read. */
+  #checkedAt: number | undefined;
+
+  constructor(service: Service) {
+    this.#service = service;
+  }
+
+  /** Whether databases are known to be enabled. They are never disabled again. */
+  get isEnabled(): boolean {
+    return this.#isEnabled;
+  }
+
+  /** Whether the request depends on the setting, so that `check` must succeed before the request is planned. */
+  needsCheck(request: readonly string[]): boolean {
+    if (this.#isEnabled) return false;
+    if (request.some(isReserved)) return true;
+    const match = FINDS_KEYS.exec(request[0] ?? "");
+    if (match === null) return false;
+    // A read before every script would be too slow, so scripts only follow the changes that this node has applied.
+    if (match[1] === undefined) return this.#checkedAt !== this.#service.cluster.view.settingsChanged;
+    return !isSelect(request) || OTHER_DATABASE.test(request[1] ?? "");
+  }
+
+  /** Updates `isEnabled`. Returns false if the setting cannot be read now. */
+  async check(consistency: Consistency): Promise<boolean> {
+    if (this.#isEnabled) return true;
+    const { settingsChanged } = this.#service.cluster.view;
+    const result = await readDatabasesEnabled(this.#service, consistency);
+    if (typeof result !== "boolean") return false;
+    if (result) this.#isEnabled = true;
+    if (consistency === "linearizable") this.#checkedAt = settingsChanged;
+    return true;
+  }
+
+  /** Parses the argument of SELECT. @throws {CommandError} if there is no such database. */
+  parseIndex(argument: string | undefined): number {
+    if (argument === "0") return 0;
+    if (!this.#isEnabled) throw new CommandError(OUT_OF_RANGE);
+    const index = Number(parseInt64(argument));
+    if (index < 0 || index >= DATABASE_COUNT) throw new CommandError(OUT_OF_RANGE);
+    return index;
+  }
+}
+
+export function isSelect(request: readonly string[]): boolean {
+  return request[0]?.toLowerCase() === "select";
+}
+
+function isReserved(argument: string): boolean {
+  return argument.startsWith(DATABASE_PREFIX);
+}
