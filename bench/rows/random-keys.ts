@@ -79,8 +79,14 @@ export class RandomKeys {
       const load = ["-h", "127.0.0.1", "-p", String(redisPort), "SCRIPT", "LOAD", LIMITER_SCRIPT];
       const script = (await output("redis-cli", load, { signal: timing.signal })).trim();
       const where =
-        keys === "one" ? { key: `scripted:${markDigits(0)}`, keys: 1 } : { key: "scripted", keys: this.#keys };
-      return await redisBenchmark(redisPort, { ...where, connections: REDIS_CONNECTIONS, pipeline: 1, script }, timing);
+        keys === "one"
+          ? { key: `scripted:${markDigits(0)}`, keys: 1 }
+          : { key: "scripted", keys: this.#keys };
+      return await redisBenchmark(
+        redisPort,
+        { ...where, connections: REDIS_CONNECTIONS, pipeline: 1, script },
+        timing,
+      );
     });
   }
 
