@@ -120,6 +120,7 @@ it.each([
   ["string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')", /CPU/],
   ["pcall(function() local s = 'x' while true do s = s .. s end end)", /memory|CPU/],
   ["local function f() string.gsub('a', 'a', f) end f()", /stack/],
+  ["local function f(n) if n > 0 then string.gsub('a', 'a', function() f(n - 1) end) end end f(50)", /stack/],
   ["local t = {} t[1] = t return t", /reply/],
   ["return string.rep('x', 600000)", /reply/],
 ])("fails only the script that exceeds a budget: %s", async (source, budget) => {
@@ -133,6 +134,10 @@ it.each([
   }
   expect(replies).toEqual([":6\r\n", expect.stringMatching(/^-ERR Script exceeded/), ":6\r\n"]);
   expect(replies[1]).toMatch(budget);
+});
+
+it("keeps working when many different scripts have filled its cache", async () => {
+  for (let n = 0; n < 80; n++) expect(await reply(`return ${n} --${"x".repeat(60_000)}`)).toBe(`:${n}\r\n`);
 });
 
 it("does not count a pause against the time budget", async () => {
@@ -152,8 +157,10 @@ it("lets no state leak to the next script", async () => {
   stopClock();
   const probe = `return {cjson.encode(1/3), tostring(rawget(_G, 'x')), tostring(redis.x), #KEYS, true, #_G.ARGV,
     loadstring('return #ARGV')()}`;
-  const meddle = `cjson.encode_number_precision(2) rawset(_G, 'x', 1) rawset(redis, 'x', 1) KEYS[1] = 1
-    redis.setresp(3) loadstring('ARGV[1] = 1')() math.randomseed(1) redis = nil return 1`;
+  const meddle = `cjson.encode_number_precision(2) KEYS[1] = 1 redis.setresp(3) loadstring('ARGV[1] = 1')()
+    math.randomseed(1)
+    for _, t in ipairs({_G, redis, string, math, getmetatable('')}) do assert(not pcall(rawset, t, 'x', 1)) end
+    return 1`;
   const random = "return math.random(1e9)";
   const { jobs } = await run([job([probe, meddle, probe, meddle, random, meddle, random])]);
   const replies = response(jobs[0])?.replies ?? [];

@@ -1,9 +1,6 @@
 /**
- * The Lua program that runs the scripts of a round (see interpreter.ts). It compiles each script once per round, and makes
- * the conversions between Lua and RESP itself, because those of lua-redis-wasm differ from Redis's.
- *
- * The real globals are read-only. The ones that the driver replaces are declared as locals in front of each script, on its
- * first line, so that line numbers stay correct.
+ * The Lua program that each new interpreter runs once (see interpreter.ts). It replaces the library functions of
+ * lua-redis-wasm that differ from Redis's, and installs the loop that compiles, caches and runs scripts.
  */
 
 export const REPLY_BYTES_MAX = 500_000;
@@ -70,7 +67,7 @@ end`;
 
 /** The fields of `redis` that differ from those of lua-redis-wasm. */
 const REDIS = `
-local api = setmetatable({}, {__index = redis})
+local api = redis
 function api.pcall(...)
   local args, n = {...}, select('#', ...)
   for i = 1, n do
@@ -108,51 +105,49 @@ function api.set_repl() end
 api.REPL_NONE, api.REPL_AOF, api.REPL_SLAVE, api.REPL_REPLICA, api.REPL_ALL = 0, 1, 2, 2, 3
 api.REDIS_VERSION, api.REDIS_VERSION_NUM = '7.0.0', 0x070000`;
 
-/** The other replaced globals, through which a script could otherwise affect the next script. */
-const SANDBOX = `
-local function readOnly(index)
-  local function refuse() error('Attempt to modify a readonly table', 2) end
-  return setmetatable({}, {__index = index, __newindex = refuse, __metatable = false})
-end
-local own = {redis = readOnly(api)}
-own._G = readOnly(function(_, name) return own[name] or _G[name] end)
-own.cjson = readOnly(function(_, name)
-  json = json or cjson.new()
-  return json[name]
-end)
+/**
+ * WebAssembly has a 32-bit `long`, so the original `string.format` would clamp a timestamp in `%d`. The replacement formats
+ * large integers as floats, or in two halves.
+ */
+const FORMAT = `
+function string.format(pattern, ...)
+  local args, i = {...}, 0
+  pattern = gsub(pattern, '%%([-+ #0]*)(%d*)%.?%d*(.)', function(flags, width, kind)
+    if kind == '%' then return end
+    i = i + 1
+    local n = match(kind, '[diuxX]') and tonumber(args[i] or '')
+    if not n or n >= 0 and n < 2^31 then return end
+    n = n >= -2^63 and n < 2^64 and math.modf(n) or -2^63
+    if kind ~= 'x' and kind ~= 'X' then
+      args[i] = n == 0 and 0 or n
+      return '%' .. flags .. width .. '.0f'
+    end
+    local digits = match(format('%' .. kind .. '%08' .. kind, math.floor(n / 2^32) % 2^32, n % 2^32), '^0*(.+)')
+    args[i] = match(flags, '0') and string.rep('0', (tonumber(width) or 0) - #digits) .. digits or digits
+    return '%' .. flags .. width .. 's'
+  end)
+  return (format(pattern, unpack(args, 1, select('#', ...))))
+end`;
+
+/**
+ * The globals and libraries are read-only. The globals in `own` belong to one script. They include `cjson`, which has settings.
+ * As in Redis, `pcall` returns the text of an error table.
+ */
+const GLOBALS = `
+local newJson, collect = cjson.new, collectgarbage
+cjson = nil
 local function caught(ok, ...)
   if not ok and type((...)) == 'table' and type((...).err) == 'string' then return false, (...).err end
   return ok, ...
 end
-function own.pcall(...) return caught(pcall(...)) end
-function own.collectgarbage(what)
-  return (what == nil or what == 'collect' or what == 'count') and collectgarbage(what) or 0
+function _G.pcall(...) return caught(pcall(...)) end
+function collectgarbage(what)
+  return (what == nil or what == 'collect' or what == 'count') and collect(what) or 0
 end
-local function compile(source, name)
-  local ok, problem = loadstring(source, name)
-  if not ok then return nil, problem end
-  return loadstring('local KEYS, ARGV, redis, cjson, _G, pcall, collectgarbage, loadstring, load = ... ' ..
-    'return function(...) ' .. source .. '\\nend', name)
-end
-local function bind(chunk)
-  return chunk(own.KEYS, own.ARGV, own.redis, own.cjson, own._G, own.pcall, own.collectgarbage, own.loadstring, own.load)
-end
-function own.loadstring(source, name)
-  local chunk, problem = compile(source, name or source)
-  if chunk then return bind(chunk) end
-  return nil, problem
-end
-function own.load(read, name)
-  local parts = {}
-  for part in read do
-    if part == '' then break end
-    parts[#parts + 1] = part
-  end
-  return own.loadstring(concat(parts), name or '=(load)')
-end
-local function wipe(t)
-  if next(t) ~= nil then for key in pairs(t) do rawset(t, key, nil) end end
-end`;
+setmetatable(_G, {__metatable = false, __index = function(_, name)
+  if name == 'cjson' and not own.cjson then own.cjson = newJson() end
+  return own[name] or error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+end})`;
 
 /**
  * Each control call reports the result of one script and fetches the next. Once the instruction budget is used up, the
@@ -168,41 +163,52 @@ local function describe(problem)
   if type(text) ~= 'string' then text = 'ERR ' .. tostring(problem) end
   return (at or '0') .. ' ' .. text
 end
-local chunks, kind, result = {}, 'start', ''
-while true do
-  local job = host(secret, kind, result)
-  if job == 0 then
-    for _ = 1, 1001 do end
-    job = host(secret, 'checked', '')
-  end
-  if not job then return end
-  local id, ok = job[1], true
-  if not chunks[id] then chunks[id], result = compile(host(secret, 'source', ''), '@user_script') end
-  if not chunks[id] then kind = 'compile'
-  elseif not job[4] then kind, result = 'reply', '+OK\r\n'
-  else
-    protocol, resp, json, own.KEYS, own.ARGV = job[2], 2, nil, job[4], job[5]
-    math.randomseed(job[3])
-    ok, result = xpcall(bind(chunks[id]), describe)
-    kind = 'runtime'
-    if ok then
-      ok, result = pcall(encode, result, 0)
-      kind = ok and #result <= ${REPLY_BYTES_MAX} and 'reply' or 'large'
+local chunks = {}
+local function run(id, version, seed, keys, args)
+  local ok, result
+  if not chunks[id] then chunks[id], result = loadstring(host(secret, 'source', ''), '@user_script') end
+  if not chunks[id] then return 'compile', result end
+  if not keys then return 'reply', '+OK\r\n' end
+  protocol, resp, own.KEYS, own.ARGV, own.cjson = version, 2, keys, args, nil
+  math.randomseed(seed)
+  ok, result = xpcall(chunks[id], describe)
+  if not ok then return 'runtime', tostring(result):sub(1, 4096) end
+  ok, result = pcall(encode, result, 0)
+  if ok and #result <= ${REPLY_BYTES_MAX} then return 'reply', result end
+  return 'large', ''
+end
+rawset(_G, '__run', function(given)
+  if given ~= secret then return end
+  host(secret, 'unlock', globals)
+  KEYS, ARGV = nil, nil
+  host(secret, 'lock', globals)
+  local kind, result = 'start', ''
+  while true do
+    local job = host(secret, kind, result)
+    if job == 0 then
+      for _ = 1, 1001 do end
+      job = host(secret, 'checked', '')
     end
-    result = kind == 'large' and '' or kind == 'runtime' and result:sub(1, 4096) or result
-    wipe(own.redis) wipe(own.cjson) wipe(own._G)
+    if not job then return end
+    kind, result = run(unpack(job))
   end
-end`;
+end)`;
+
+/** Runs scripts until the host has no more. `ARGV[1]` is the secret. */
+export const RUN = "return __run(ARGV[1])";
 
 /**
- * `ARGV[1]` is the text of the driver. The interpreter calls every chunk that it runs `user_script`, so the driver is loaded
- * under another name, which tells its stack frames from those of a script.
+ * Runs the driver, which is in `ARGV[2]`. lua-redis-wasm calls every chunk `user_script`, so the driver is loaded under another
+ * name, which tells its stack frames from those of a script.
  */
-export const BOOTSTRAP = "return loadstring(ARGV[1], '=driver')()";
+export const INSTALL = "return loadstring(ARGV[2], '=driver')()";
 
-/** `ARGV[2]` is a secret that marks the driver's control calls. Scripts cannot read it. */
+/** `ARGV[1]` is a secret that marks the driver's control calls. Scripts cannot read it. */
 export const DRIVER: string = `
-local secret, host, type, rawget = ARGV[2], redis.pcall, type, rawget
+local secret, host, type, rawget, pcall = ARGV[1], redis.pcall, type, rawget, pcall
 local format, gsub, match, concat = string.format, string.gsub, string.match, table.concat
-local protocol, resp, json
-${REPLIES}${REDIS}${SANDBOX}${MAIN}`.replace(/\n\s+/g, "\n");
+local globals, own, protocol, resp = tostring(_G), {}
+for _, t in ipairs({_G, redis, string}) do host(secret, 'unlock', tostring(t)) end
+${REPLIES}${REDIS}${FORMAT}${GLOBALS}${MAIN}
+for _, t in ipairs({_G, redis, string}) do host(secret, 'lock', tostring(t)) end
+return 1`;

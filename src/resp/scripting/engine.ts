@@ -37,7 +37,7 @@ export class LuaScriptEngine implements ScriptEngine {
   async #run(round: ScriptRound): Promise<readonly GroupResult[]> {
     let cutoff: Cutoff | undefined;
     let timeoutMs = FIRST_TIMEOUT_MS;
-    for (;;) {
+    for (let attempts = 1; ; attempts++) {
       const attempt = new Attempt(round, cutoff);
       const interruption = await this.#interpreter.run(attempt.tasks(), timeoutMs);
       if (interruption === undefined) return attempt.results;
@@ -47,6 +47,8 @@ export class LuaScriptEngine implements ScriptEngine {
       if (interruption === "time" && (!hasBegun || user + system < CPU_MS * 1_000)) {
         // The machine was busy, or the process was paused.
         timeoutMs *= 2;
+      } else if (interruption === "memory" && position <= 0 && attempts === 1) {
+        // The garbage of earlier rounds may have filled the memory. The next attempt has a new interpreter.
       } else if (!hasBegun) {
         throw new Error(`the interpreter exceeded its budget of ${BUDGETS[interruption]} outside a script`);
       } else if (position > 0 && (interruption === "instructions" || interruption === "memory")) {

@@ -2,10 +2,11 @@
 
 import { randomUUID } from "node:crypto";
 import { createContext, Script } from "node:vm";
-import { type LuaEngine, load, type ReplyValue } from "lua-redis-wasm";
-import { defined } from "../../base/index.ts";
+import { type LuaEngine, type LuaWasmModule, load, type ReplyValue } from "lua-redis-wasm";
+import { assert, defined } from "../../base/index.ts";
 import type { Protocol } from "../replies.ts";
-import { BOOTSTRAP, DRIVER } from "./driver.ts";
+import { DRIVER, INSTALL, RUN } from "./driver.ts";
+import { LuaMemory } from "./lua-memory.ts";
 
 export const INSTRUCTIONS_MAX = 30_000_000;
 /** The interpreter cannot execute `INSTRUCTIONS_MAX` instructions in less than this many ms. */
@@ -34,73 +35,98 @@ export type Interruption = "instructions" | "time" | "memory" | "reply";
 
 /** A timeout of `node:vm` also stops WebAssembly, for example inside a library function that counts no instructions. */
 const CALL = new Script("run()");
-const DRIVER_BYTES = Buffer.from(DRIVER);
+/** The interpreter is replaced once the scripts that it has compiled take this many bytes. */
+const CACHE_BYTES_MAX = 2_000_000;
+const CACHE_ENTRY_BYTES = 500;
 
 export class Interpreter {
-  readonly #secret = randomUUID();
-  readonly #context = createContext({
-    run: () => this.#lua?.evalWithArgs(BOOTSTRAP, [], [DRIVER_BYTES, this.#secret]),
-  });
-  #lua: LuaEngine | undefined;
-  #sequence: Sequence | undefined;
+  readonly #context = createContext({ run: () => this.#instance?.run() });
+  #instance: Instance | undefined;
 
   /**
    * Runs the tasks in order. They share the instruction budget and the timeout. An interruption can come at any point, even
    * inside `tasks` or a command, so the caller must then discard all state that those change.
    */
   async run(tasks: LuaTasks, timeoutMs: number): Promise<Interruption | undefined> {
-    this.#lua ??= await this.#load();
-    const sequence = new Sequence(tasks);
-    this.#sequence = sequence;
-    let interruption: Interruption | undefined;
+    this.#instance ??= new Instance(
+      await load({ profile: "redis-7.0", limits: { maxFuel: INSTRUCTIONS_MAX } }),
+    );
+    const instance = this.#instance;
+    const sequence = new Sequence(tasks, instance);
+    instance.sequence = sequence;
+    let end: Sequence["end"];
     try {
-      const result: unknown = CALL.runInContext(this.#context, { timeout: timeoutMs });
-      if (sequence.end === undefined)
-        interruption = `${(result as { err?: Buffer } | null)?.err}`.includes("fuel")
-          ? "instructions"
-          : "memory";
-      else if (sequence.end === "large") interruption = "reply";
+      const result = CALL.runInContext(this.#context, { timeout: timeoutMs }) as { err?: Buffer } | null;
+      end = sequence.end ?? (`${result?.err}`.includes("fuel") ? "instructions" : "memory");
     } catch (thrown) {
-      interruption =
-        (thrown as { code?: string }).code === "ERR_SCRIPT_EXECUTION_TIMEOUT" ? "time" : "memory";
+      end = (thrown as { code?: string }).code === "ERR_SCRIPT_EXECUTION_TIMEOUT" ? "time" : "memory";
     }
-    this.#sequence = undefined;
-    if (interruption !== undefined) this.#lua = undefined;
+    instance.sequence = undefined;
+    if (end !== "done" || instance.cacheBytes > CACHE_BYTES_MAX) this.#instance = undefined;
     if (sequence.bug !== undefined) throw sequence.bug;
-    return interruption;
+    return end === "done" ? undefined : end;
+  }
+}
+
+/** One instance of the WebAssembly module, with the driver installed. */
+class Instance {
+  sequence: Sequence | undefined;
+  cacheBytes = 0;
+  readonly memory: LuaMemory;
+  readonly #lua: LuaEngine;
+  readonly #secret = randomUUID();
+  /** A number for each source, under which the driver caches the compiled script. */
+  readonly #ids = new Map<string, number>();
+
+  constructor(module: LuaWasmModule) {
+    const call = (args: Buffer[]): ReplyValue => this.#call(args.map((arg) => arg.toString("latin1")));
+    this.#lua = module.create({ redisCall: call, redisPcall: call, log: () => undefined });
+    this.memory = new LuaMemory(this.#lua);
+    const result = this.#lua.evalWithArgs(INSTALL, [], [this.#secret, DRIVER]);
+    assert(result === 1, "lua: the driver is installed");
   }
 
-  async #load(): Promise<LuaEngine> {
-    const module = await load({ profile: "redis-7.0", limits: { maxFuel: INSTRUCTIONS_MAX } });
-    const call = (args: Buffer[]): ReplyValue => {
-      const sequence = defined(this.#sequence, "lua: calls come from a running script");
-      const request = args.map((arg) => arg.toString("latin1"));
-      try {
-        if (request[0] !== this.#secret) return sequence.command(request);
-        return sequence.control(request[1] ?? "", request[2] ?? "");
-      } catch (bug) {
-        // lua-redis-wasm would turn the exception into an error that the script can catch.
-        sequence.bug ??= bug;
-        return null;
-      }
-    };
-    return module.create({ redisCall: call, redisPcall: call, log: () => undefined });
+  run(): ReplyValue {
+    return this.#lua.evalWithArgs(RUN, [], [this.#secret]);
+  }
+
+  scriptId(source: string): number {
+    const known = this.#ids.get(source);
+    if (known !== undefined) return known;
+    this.cacheBytes += source.length + CACHE_ENTRY_BYTES;
+    return this.#ids.set(source, this.#ids.size + 1).size;
+  }
+
+  #call(request: readonly string[]): ReplyValue {
+    const [first, kind = "", text = ""] = request;
+    if (first === this.#secret && (kind === "lock" || kind === "unlock")) {
+      this.memory.setReadOnly(text, kind === "lock");
+      return null;
+    }
+    const sequence = defined(this.sequence, "lua: calls come from a running script");
+    try {
+      return first === this.#secret ? sequence.control(kind, text) : sequence.command(request);
+    } catch (bug) {
+      // lua-redis-wasm would turn the exception into an error that the script can catch.
+      sequence.bug ??= bug;
+      return null;
+    }
   }
 }
 
 /** The host's side of one run of the driver. */
 class Sequence {
-  end: "done" | "large" | undefined;
+  end: "done" | Interruption | undefined;
   /** An unexpected exception in a call from Lua. */
   bug: unknown;
   readonly #tasks: LuaTasks;
   readonly #startMs = performance.now();
-  /** A number for each source, under which the driver caches the compiled script. */
-  readonly #ids = new Map<string, number>();
+  readonly #instance: Instance;
   #task: LuaTask | undefined;
   #unchecked: readonly [kind: string, text: string] = ["", ""];
 
-  constructor(tasks: LuaTasks) {
+  constructor(tasks: LuaTasks, instance: Instance) {
+    this.#instance = instance;
     this.#tasks = tasks;
   }
 
@@ -118,15 +144,17 @@ class Sequence {
   }
 
   #next(kind: string, text: string): ReplyValue {
-    const step = kind === "large" ? undefined : this.#tasks.next(parseResult(kind, text));
-    if (step === undefined || step.done === true || this.bug !== undefined) {
-      this.end = step === undefined ? "large" : "done";
+    if (kind === "large") this.end = "reply";
+    if (this.bug !== undefined || this.#instance.memory.hasStackOverflowed()) this.end = "memory";
+    if (this.end !== undefined) return null;
+    const step = this.#tasks.next(parseResult(kind, text));
+    if (step.done === true) {
+      this.end = "done";
       return null;
     }
     this.#task = step.value;
     const { source, protocol, input } = step.value;
-    const id = this.#ids.get(source) ?? this.#ids.size + 1;
-    this.#ids.set(source, id);
+    const id = this.#instance.scriptId(source);
     if (input === undefined) return [id];
     const seed = Math.floor(Math.random() * 2 ** 31);
     return [id, protocol, seed, input.keys.map(bytes), input.args.map(bytes)];
@@ -141,13 +169,11 @@ function parseResult(kind: string, text: string): LuaResult {
   if (kind === "compile") return { kind, message: text, line: 0 };
   if (kind !== "runtime") return { kind: "reply", reply: text };
   const [, line = "0", message = `ERR ${text}`] = /^(\d+) (.*)/s.exec(text) ?? [];
+  // An error in a replaced library function names a line of the driver, which means nothing to the script's author.
   return {
     kind,
     line: Number(line),
-    message: message
-      .replace(/__RLUA_E__:global-read:(.*)/s, "Script attempted to access nonexistent global variable '$1'")
-      // A replaced global reports a position in the driver, which means nothing to the script's author.
-      .replace(/^ERR driver:\d+: /, "ERR "),
+    message: message.replace(/^ERR driver:\d+:/, `ERR user_script:${Number(line) || 1}:`),
   };
 }
 
