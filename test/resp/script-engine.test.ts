@@ -179,3 +179,12 @@ it("runs in a thread, which starts again after it has died", async () => {
   expect(response(jobs[0])?.replies[0]).toMatch(/^-ERR The script engine failed/);
   expect(response((await run([job([INCR])], engine)).jobs[0])).toEqual({ replies: [":6\r\n"] });
 });
+
+it("stops a slow library function in a thread that has run scripts before", async () => {
+  const engine = new ThreadedScriptEngine();
+  onTestFinished(() => engine.close());
+  const replies = [];
+  for (const source of [INCR, INCR, "string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')", INCR])
+    replies.push(response((await run([job([source])], engine)).jobs[0])?.replies[0]);
+  expect(replies).toEqual([":6\r\n", ":6\r\n", expect.stringMatching(/budget of 250 ms/), ":6\r\n"]);
+});

@@ -26,20 +26,21 @@ const BUDGETS: Readonly<Record<Interruption, string>> = {
 export class LuaScriptEngine implements ScriptEngine {
   readonly #interpreter = new Interpreter();
 
-  async run(round: ScriptRound): Promise<readonly GroupResult[]> {
+  /** @param isSupervised - the caller ends this thread if the round takes too long, so the engine needs no timeout. */
+  async run(round: ScriptRound, isSupervised: boolean = false): Promise<readonly GroupResult[]> {
     try {
-      return await this.#run(round);
+      return await this.#run(round, isSupervised);
     } catch (cause) {
       return failRound(round, cause);
     }
   }
 
-  async #run(round: ScriptRound): Promise<readonly GroupResult[]> {
+  async #run(round: ScriptRound, isSupervised: boolean): Promise<readonly GroupResult[]> {
     let cutoff: Cutoff | undefined;
     let timeoutMs = FIRST_TIMEOUT_MS;
     for (let attempts = 1; ; attempts++) {
       const attempt = new Attempt(round, cutoff);
-      const interruption = await this.#interpreter.run(attempt.tasks(), timeoutMs);
+      const interruption = await this.#interpreter.run(attempt.tasks(), isSupervised ? undefined : timeoutMs);
       if (interruption === undefined) return attempt.results;
       const { position, missing } = attempt;
       const { user, system } = process.threadCpuUsage(attempt.cpuAtStart);

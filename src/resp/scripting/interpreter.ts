@@ -47,7 +47,7 @@ export class Interpreter {
    * Runs the tasks in order. They share the instruction budget and the timeout. An interruption can come at any point, even
    * inside `tasks` or a command, so the caller must then discard all state that those change.
    */
-  async run(tasks: LuaTasks, timeoutMs: number): Promise<Interruption | undefined> {
+  async run(tasks: LuaTasks, timeoutMs: number | undefined): Promise<Interruption | undefined> {
     this.#instance ??= new Instance(
       await load({ profile: "redis-7.0", limits: { maxFuel: INSTRUCTIONS_MAX } }),
     );
@@ -56,7 +56,10 @@ export class Interpreter {
     instance.sequence = sequence;
     let end: Sequence["end"];
     try {
-      const result = CALL.runInContext(this.#context, { timeout: timeoutMs }) as { err?: Buffer } | null;
+      const result = CALL.runInContext(
+        this.#context,
+        timeoutMs === undefined ? {} : { timeout: timeoutMs },
+      ) as { err?: Buffer } | null;
       end = sequence.end ?? (`${result?.err}`.includes("fuel") ? "instructions" : "memory");
     } catch (thrown) {
       end = (thrown as { code?: string }).code === "ERR_SCRIPT_EXECUTION_TIMEOUT" ? "time" : "memory";

@@ -8,4 +8,6 @@ import { LuaScriptEngine } from "./engine.ts";
 console.error = (): void => undefined;
 
 const engine = new LuaScriptEngine();
-parentPort?.on("message", async (round: ScriptRound) => parentPort?.postMessage(await engine.run(round)));
+parentPort?.on("message", async ([round, isSupervised]: [ScriptRound, boolean]) =>
+  parentPort?.postMessage(await engine.run(round, isSupervised)),
+);
