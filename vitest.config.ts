@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { TestProjectInlineConfiguration, ViteUserConfig } from "vitest/config";
 import { IS_QUICK } from "./test/support/cases.ts";
 import { LongFirst } from "./test/support/long-first.ts";
-import { LONG, NOT_QUICK, QUICK, TEST_FILES } from "./test/support/projects.ts";
+import { INSTALLED, LONG, NOT_QUICK, QUICK, TEST_FILES } from "./test/support/projects.ts";
 import { SkipReporter } from "./test/support/skip-reporter.ts";
 
 const all = process.env["RAFTALLY_TEST_ALL"] === "1";
@@ -53,7 +53,7 @@ const config: ViteUserConfig = {
   test: {
     projects: [
       project("quick", quick),
-      project("standard", [TEST_FILES], [...quick, ...LONG]),
+      project("standard", [TEST_FILES], [...quick, ...LONG, INSTALLED]),
       project("long", LONG),
     ],
     sequence: { sequencer: LongFirst },

@@ -1,13 +1,15 @@
 import { globSync } from "node:fs";
 import { expect, it } from "vitest";
-import { LONG, NOT_QUICK, QUICK, TEST_FILES } from "../support/projects.ts";
+import { INSTALLED, LONG, NOT_QUICK, QUICK, TEST_FILES } from "../support/projects.ts";
 import { ALWAYS_FILES, allCommands, balance, jobsOfPart, PARTS } from "./plan.ts";
 
 it("runs every job in the course of one rotation, except the commands reserved for a full run", () => {
   const jobs = Array.from({ length: PARTS }, (_, at) => jobsOfPart(at + 1)).flat();
   const unsharded = jobs.map((job) => job.replace(/ --shard .*/, ""));
   const rotating = allCommands().filter((command) => command !== "npm run containers");
-  expect(new Set(unsharded)).toEqual(new Set([...globSync(TEST_FILES), ...rotating]));
+  expect(new Set(unsharded)).toEqual(
+    new Set([...globSync(TEST_FILES, { exclude: [INSTALLED] }), ...rotating]),
+  );
   expect(allCommands()).toContain("npm run containers");
   expect(new Set(jobs.filter((job) => job.includes("--shard"))).size).toBe(PARTS);
 });

@@ -6,7 +6,7 @@
  */
 
 import { globSync } from "node:fs";
-import { TEST_FILES } from "../support/projects.ts";
+import { INSTALLED, TEST_FILES } from "../support/projects.ts";
 import { readDurations } from "./durations.ts";
 
 /** The number of parts in the rotation. More parts make each run shorter. */
@@ -69,7 +69,7 @@ export function allCommands(): readonly string[] {
  */
 export function jobsOfPart(part: number): readonly string[] {
   const always = globSync([...ALWAYS_FILES]);
-  const files = globSync(TEST_FILES).filter((file) => !always.includes(file));
+  const files = globSync(TEST_FILES, { exclude: [INSTALLED] }).filter((file) => !always.includes(file));
   const durations = readDurations();
   // Two test files run at a time, but a command runs alone.
   const seconds = (job: string): number =>

@@ -11,7 +11,7 @@
  */
 
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmdirSync } from "node:fs";
+import { existsSync, mkdtempSync, rmdirSync } from "node:fs";
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "vitest";
@@ -49,6 +49,10 @@ export type Capability =
   | "redis-tools"
   | "redis-py"
   | "limits"
+  | "django-redis"
+  | "rack-attack"
+  | "npm-limiters"
+  | "conda-limiters"
   | "redis-rb"
   | "phpredis"
   | "terminal"
@@ -59,6 +63,9 @@ export type Capability =
 
 /** The browser of Debian. The tests do not install one. */
 export const CHROMIUM: string = "/usr/bin/chromium";
+
+/** The Python of the conda environment that `.ci/run --all` creates. */
+export const CONDA_PYTHON: string = join(import.meta.dirname, "../../.build/conda/bin/python");
 
 export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
   root: { lack: "root", package: undefined, probe: () => (isRoot() ? "present" : "refused") },
@@ -114,6 +121,27 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     lack: "the rate limiter limits for Python",
     package: "python3-limits",
     probe: () => probeModule("/usr/bin/python3", ["-c", "import limits, redis"]),
+  },
+  "django-redis": {
+    lack: "django-redis",
+    package: "python3-django-redis",
+    probe: () => probeModule("/usr/bin/python3", ["-c", "import django_redis"]),
+  },
+  "rack-attack": {
+    lack: "Rack::Attack",
+    package: "ruby-rack-attack",
+    probe: () => probeModule("/usr/bin/ruby", ["-e", "gem 'rack-attack'"]),
+  },
+  "npm-limiters": {
+    lack: "the rate limiters that `npm ci --prefix test/resp/limiters` installs",
+    package: undefined,
+    probe: () =>
+      existsSync(join(import.meta.dirname, "../resp/limiters/node_modules")) ? "present" : "refused",
+  },
+  "conda-limiters": {
+    lack: "the rate limiters from conda-forge that `.ci/run --all` installs with micromamba",
+    package: undefined,
+    probe: () => (existsSync(CONDA_PYTHON) ? "present" : "refused"),
   },
   "redis-rb": {
     lack: "Redis's client for Ruby",

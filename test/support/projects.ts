@@ -5,6 +5,9 @@
 
 export const TEST_FILES = "test/**/*.test.ts";
 
+/** Installed packages can contain files that match {@link TEST_FILES}. */
+export const INSTALLED = "test/**/node_modules/**";
+
 /** Files for `npm run quick`. They start no process or thread and write to no disk. */
 export const QUICK: readonly string[] = [
   "test/{access,api,base,client,counter,legacy-forwarding,mutants,node,paper,raft,resp,service,transport}/*.test.ts",

@@ -44,7 +44,7 @@ export const machinePaths: Rule = ban({
 
 function checkRegistry(tree: Tree): ReturnType<Rule["check"]> {
   return tree.files.flatMap((file) => {
-    if (file.path === LOCKFILE) {
+    if (file.path.endsWith(LOCKFILE)) {
       return [...file.text.matchAll(/"resolved":\s*"([^"]*)"/g)].map((match) =>
         violation(file, match.index, `resolves from ${match[1]}`),
       );
@@ -62,6 +62,9 @@ export const registries: Rule = {
   offenders: {
     "a lockfile bound to a mirror": { [LOCKFILE]: '{ "resolved": "https://mirror.example/hono.tgz" }' },
     "a lockfile bound to a disk": { [LOCKFILE]: '{ "resolved": "file:../hono.tgz" }' },
+    "a nested lockfile bound to a mirror": {
+      [`test/${LOCKFILE}`]: '{ "resolved": "https://mirror.example/hono.tgz" }',
+    },
     "a registry in .npmrc": { ".npmrc": "registry=https://mirror.example/" },
   },
   clean: { [LOCKFILE]: '{ "integrity": "sha512-abc" }', ".npmrc": "fund=false" },
