@@ -34,7 +34,6 @@ export {
   SCRIPT_KEY_BYTES_MAX,
   SCRIPT_KEYS_MAX,
   type ScriptEngine,
-  type ScriptGroup,
   type ScriptJob,
   type ScriptRound,
   type ScriptSources,

@@ -37,7 +37,7 @@ export interface ScriptRound {
 }
 
 /** Jobs that run in sequence on one view of the counters. */
-export interface ScriptGroup {
+interface ScriptGroup {
   /** The counters that the jobs may use, as of `time`. A counter that does not exist has revision 0. */
   readonly counters: readonly CounterRow[];
   /** The `request` of each job. */
