@@ -26,6 +26,21 @@ describe("the Redis port", () => {
     );
   });
 
+  it("counts and explains a refused command inside a script, even if the script catches the error", async () => {
+    const {
+      server: { port },
+      service,
+    } = await serveRestricted({ anonymous: EVERYTHING });
+    const replies = await exchange(
+      port,
+      lines(`EVAL "return redis.pcall('ZADD','z',1,'m').err" 0`, "INFO refusals"),
+    );
+    expect(replies).toContain("only integer counters are stored, not sorted sets");
+    expect(service.status().redisRefusals).toMatchObject([
+      { kind: "unsupported_command", command: "zadd", count: 1 },
+    ]);
+  });
+
   it("counts refusals by kind and command, but no probes and no missing scripts", async () => {
     const {
       server: { port },

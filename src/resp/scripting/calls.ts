@@ -8,6 +8,7 @@ import { NOAUTH } from "../identity.ts";
 import { CommandError, type OperationPlan, shown } from "../plan.ts";
 import { array, bulk, bytesOf, error, simple } from "../replies.ts";
 import type { Session } from "../session.ts";
+import { findDataType, ONLY_INTEGERS } from "../unsupported.ts";
 import type { ScriptFailure, ScriptRequest } from "./job.ts";
 
 /** The number of failures after which a job reports no more. */
@@ -76,9 +77,10 @@ function findScriptCommand(request: readonly string[]): CommandRow {
     if (!(refusal instanceof CommandError)) throw refusal;
     if (refusal.message.startsWith("ERR wrong number"))
       throw new CommandError("ERR Wrong number of args calling Redis command from script");
-    if (refusal.message.startsWith("ERR unknown command"))
-      throw new CommandError("ERR Unknown Redis command called from script");
-    throw refusal;
+    if (!refusal.message.startsWith("ERR unknown command")) throw refusal;
+    const type = findDataType(request[0]?.toLowerCase() ?? "");
+    const reason = type === undefined ? "" : `: ${ONLY_INTEGERS}, not ${type}.`;
+    throw new CommandError(`ERR Unknown Redis command called from script${reason}`);
   }
 }
 
