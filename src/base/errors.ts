@@ -39,6 +39,7 @@ export type ErrorCode =
   | "FOREIGN_ORIGIN"
   | "TOKEN_REQUIRED"
   | "NOT_ALLOWED"
+  | "PREFIX_IN_USE"
   | "TOKEN_EXISTS"
   | "TOKEN_NOT_FOUND"
   | "TOO_MANY_REQUESTS"
@@ -97,6 +98,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   FOREIGN_ORIGIN: refused(403, "Web pages of this origin may not do this."),
   TOKEN_REQUIRED: refused(401, "This needs a token that the cluster knows."),
   NOT_ALLOWED: refused(403, "The token does not have the right to this."),
+  PREFIX_IN_USE: refused(409, "Counters use the prefix that is reserved for Redis databases."),
   TOKEN_EXISTS: refused(409, "There is a token of this name."),
   TOKEN_NOT_FOUND: refused(404, "There is no token of this name."),
   TOO_MANY_REQUESTS: later(429, "Too many requests in too short a time."),

@@ -3,6 +3,7 @@
 import type { Command, CommandGroup } from "./command.ts";
 import { COUNTER_COMMANDS } from "./commands/counters.ts";
 import { DATA_COMMANDS } from "./commands/data.ts";
+import { DATABASES_COMMANDS, DATABASES_GROUP } from "./commands/databases.ts";
 import { DIAGNOSTIC_COMMANDS } from "./commands/diagnostics.ts";
 import { LOCAL_COMMANDS, LOCAL_GROUP } from "./commands/local.ts";
 import { MEMBER_COMMANDS, MEMBER_GROUP } from "./commands/members.ts";
@@ -17,10 +18,17 @@ export const COMMANDS: readonly Command[] = [
   ...TOKEN_COMMANDS,
   ...MEMBER_COMMANDS,
   ...DATA_COMMANDS,
+  ...DATABASES_COMMANDS,
   ...LOCAL_COMMANDS,
 ];
 
-export const GROUPS: readonly CommandGroup[] = [TOKEN_GROUP, ACCESS_GROUP, LOCAL_GROUP, MEMBER_GROUP];
+export const GROUPS: readonly CommandGroup[] = [
+  TOKEN_GROUP,
+  ACCESS_GROUP,
+  LOCAL_GROUP,
+  MEMBER_GROUP,
+  DATABASES_GROUP,
+];
 
 /** The options of all commands, without duplicates. */
 export const OPTIONS: readonly Option<unknown>[] = [

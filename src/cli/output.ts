@@ -212,6 +212,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   NO_LEADER: SEE_STATUS,
   READ_TIMEOUT: `${SEE_STATUS}; --consistency stale reads without one`,
   OVERLOADED: "again in a moment, or with a longer --timeout",
+  PREFIX_IN_USE: "raftally list --prefix __db: shows the counters to rename or delete first",
   TOKEN_EXISTS: "another name, or raftally token revoke with this one first",
   TOKEN_NOT_FOUND: "raftally token list shows the tokens that there are",
   MEMBER_NOT_FOUND: SEE_MEMBERS,

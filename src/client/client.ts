@@ -21,6 +21,7 @@ import {
   parseBaseUrl,
 } from "./checks.ts";
 import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./combine.ts";
+import { enableDatabases } from "./databases.ts";
 import {
   decodeAllocation,
   decodeBatchDone,
@@ -444,6 +445,15 @@ export class RaftallyClient {
   async setAccess(anyone: Anyone, options: CallOptions = {}): Promise<Anyone> {
     OPTIONS.call.check(options);
     return setAccess(this.#caller, anyone, callLimits(options));
+  }
+
+  /**
+   * Enables the Redis databases 1 to 15 in an upgraded cluster. Repeating the call is safe.
+   * @throws {Refused} PREFIX_IN_USE and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  async enableDatabases(options: CallOptions = {}): Promise<void> {
+    OPTIONS.call.check(options);
+    return enableDatabases(this.#caller, callLimits(options));
   }
 
   /**

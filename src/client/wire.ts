@@ -273,6 +273,8 @@ export interface Configuration {
   readonly removed: readonly RemovedMember[];
   /** What every member understands, raised once all are upgraded; 2 if absent */
   readonly version?: number;
+  /** True if the cluster was created with Redis databases enabled */
+  readonly databases?: boolean;
 }
 export const Configuration: Readers<Configuration> = {
   voters: list(string),
@@ -281,6 +283,7 @@ export const Configuration: Readers<Configuration> = {
   members: list(object(Member)),
   removed: list(object(RemovedMember)),
   version: optional(number),
+  databases: optional(boolean),
 };
 
 export interface CatchUp {

@@ -232,9 +232,12 @@ export class Connection {
     this.#begin();
     if (await session.keyspace.databases.check("linearizable")) return this.#plan(request, false);
     this.#push(session.refuse(request, DATABASES_UNKNOWN));
-    if (!isSelect(request)) return;
-    // Many clients ignore a failed SELECT, and would count in the wrong database. Closing makes them select again.
-    session.quit();
+    if (isSelect(request)) this.#endAfterFailedSelect();
+  }
+
+  /** Many clients ignore a failed SELECT, and would count in the wrong database. Closing makes them select again. */
+  #endAfterFailedSelect(): void {
+    this.#parts.session.quit();
     this.#isOver = true;
   }
 
@@ -261,6 +264,10 @@ export class Connection {
       if (refusal !== undefined) this.#push(session.refuse(request, refusal));
       else if (this.#needsCheck(request)) await this.#checkAndPlan(request);
       else this.#plan(request, false);
+      if (refusal !== undefined && isSelect(request)) {
+        await session.keyspace.databases.check("stale");
+        if (session.keyspace.databases.isEnabled) this.#endAfterFailedSelect();
+      }
     }
   }
 

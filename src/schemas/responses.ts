@@ -321,6 +321,7 @@ const access = {
   }),
   RevokedToken: z.object({ revoked: z.string() }),
   Access: z.object({ anyone }),
+  Databases: z.object({ enabled: z.boolean() }),
 };
 
 /** The keys are the names under components/schemas in the OpenAPI document. */

@@ -167,6 +167,10 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     return { ...sent, headers: { ...headers, Authorization: "Bearer none" } };
   },
   TOKEN_NOT_FOUND: (_bench, sent) => ({ ...sent, path: "/v1/tokens/none" }),
+  PREFIX_IN_USE: (bench, sent) => {
+    void bench.service.write({ operation: { kind: "add", key: "__db:1:visits", by: 1n } });
+    return sent;
+  },
   TOKEN_EXISTS: (bench, sent) => {
     void setting(bench, "token:shop", SHOP);
     return sent;

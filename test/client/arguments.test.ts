@@ -102,6 +102,7 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   createToken: ["shop", {}],
   revokeToken: ["shop"],
   setAccess: [{}],
+  enableDatabases: [],
   passOn: ["kA==", "n1"],
 };
 

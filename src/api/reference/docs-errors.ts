@@ -99,6 +99,11 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "Ask for less, or ask an operator for a token with this right.",
     'the token shop may count in keys that begin with "stock:"',
   ),
+  PREFIX_IN_USE: explain(
+    "The Redis databases 1 to 15 are stored under the prefix `__db:`, and existing counters have that prefix.",
+    "Rename or delete those counters, and enable the databases again.",
+    "databases need the prefix __db:, which the counter __db:1:visits uses",
+  ),
   TOKEN_EXISTS: explain(
     "Names of tokens are unique.",
     "Choose another name, or revoke the token first.",

@@ -7,6 +7,7 @@ import { writeBatch } from "./batch.ts";
 import { CLUSTER_ROUTES } from "./cluster.ts";
 import { COMPAT_ROUTES } from "./compat.ts";
 import { DASHBOARD_ROUTES } from "./dashboard.ts";
+import { enableDatabases } from "./databases.ts";
 import { DOCS_ROUTES } from "./docs.ts";
 import { watchCluster } from "./events.ts";
 import { HEALTH_ROUTES } from "./health.ts";
@@ -29,6 +30,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   watchCounters,
   ...CLUSTER_ROUTES,
   watchCluster,
+  enableDatabases,
   ...BACKUP_ROUTES,
   ...TOKEN_ROUTES,
   hitBadge,

@@ -13,10 +13,9 @@ import {
   TOKEN_SETTING,
   tokenNameProblem,
 } from "../../access/index.ts";
-import { KEY_BYTES_MAX, type Operation } from "../../counter/index.ts";
+import { KEY_BYTES_MAX } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import type { Call } from "../call.ts";
-import type { NodeAccess } from "../forward.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
 import { jsonBody, noBody } from "../request/body.ts";
@@ -25,7 +24,8 @@ import { NOT_IDEMPOTENT } from "../request/parameters.ts";
 import { formatTimestamp } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { decodeStrictly, pathOf } from "../target.ts";
-import { performWrite, type WriteResponder, writeHeaders } from "../write.ts";
+import { type WriteResponder, writeHeaders } from "../write.ts";
+import { changeSetting } from "./change-setting.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
@@ -54,28 +54,6 @@ const permissions = z
 async function readAccessList(service: NodeService): Promise<AccessList> {
   const { answer } = await readState(service, { kind: "settings" }, LINEARIZABLE);
   return accessOf(answer.settings);
-}
-
-/**
- * Writes a setting, and waits until this node has applied it. A follower may get the leader's response before it has
- * applied the change, and would then still accept a revoked token from the operator's next request.
- */
-async function changeSetting(
-  call: Call,
-  operation: Extract<Operation, { readonly kind: "setting" }>,
-  responses: Omit<WriteResponder, "positions">,
-  node: NodeAccess,
-): Promise<Response> {
-  let index: number | undefined;
-  const done: WriteResponder["done"] = (from, outcome, at) => {
-    index = at.index;
-    return responses.done(from, outcome, at);
-  };
-  const responder = { ...responses, positions: false, done };
-  const response = await performWrite({ call, command: { operation }, responder }, node);
-  // The change is committed, so a failure of this read does not change the response.
-  if (index !== undefined) await node.service.read({ kind: "settings" }, "stale", index);
-  return response;
 }
 
 const listTokens = route({

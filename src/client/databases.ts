@@ -1,0 +1,19 @@
+/** Enables the numbered databases of Redis clients. */
+
+import type { HttpRequest } from "./attempt.ts";
+import type { Caller } from "./call.ts";
+import type { CallLimits } from "./checks.ts";
+import type { Json } from "./json.ts";
+import { CHANGE_ATTEMPT_MS } from "./operations.ts";
+import { anyObject } from "./readers.ts";
+
+export function enableDatabases(caller: Caller, limits: CallLimits): Promise<void> {
+  const request: HttpRequest = {
+    method: "PUT",
+    path: "/v1/databases",
+    headers: { accept: "application/json" },
+  };
+  const decode = ({ json }: { readonly json: Json | undefined }): void => void anyObject(json, "answer");
+  const effect = { kind: "change" } as const;
+  return caller.run({ ...limits, request, effect, attemptTimeoutMs: CHANGE_ATTEMPT_MS, decode });
+}
