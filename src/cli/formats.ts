@@ -6,7 +6,7 @@ export interface ExportedCounter {
   readonly key: string;
   readonly value: bigint;
   /** The expiry in Unix ms, or undefined if the counter has no TTL. */
-  readonly ends?: number;
+  readonly expiresAt?: number;
 }
 
 export const FORMATS = ["csv", "tsv", "jsonl", "json"] as const;
@@ -24,7 +24,7 @@ export async function* formatLines(
   format: Format,
 ): AsyncGenerator<string, void, void> {
   if (format === "json") {
-    // Each row is held back until the next one arrives, because every row but the last ends with a comma.
+    // Each row is held back until the next one arrives, because every row but the last expiresAt with a comma.
     let before: string | undefined;
     yield "[";
     for await (const row of rows) {
@@ -41,16 +41,16 @@ export async function* formatLines(
   }
   const separator = format === "csv" ? "," : "\t";
   yield TABLE_HEAD.join(separator);
-  for await (const { key, value, ends } of rows)
-    yield tableRow({ key, value, expires: formatExpiry(ends) }, separator);
+  for await (const { key, value, expiresAt } of rows)
+    yield tableRow({ key, value, expires: formatExpiry(expiresAt) }, separator);
 }
 
-function formatExpiry(ends: number | undefined): string | undefined {
-  return ends === undefined ? undefined : new Date(ends).toISOString();
+function formatExpiry(expiresAt: number | undefined): string | undefined {
+  return expiresAt === undefined ? undefined : new Date(expiresAt).toISOString();
 }
 
 /** Builds the JSON by hand, because JSON.stringify does not support bigint. */
-function formatJsonRow({ key, value, ends }: ExportedCounter): string {
-  const expiryField = ends === undefined ? "" : `,"expires":"${formatExpiry(ends)}"`;
+function formatJsonRow({ key, value, expiresAt }: ExportedCounter): string {
+  const expiryField = expiresAt === undefined ? "" : `,"expires":"${formatExpiry(expiresAt)}"`;
   return `{"key":${JSON.stringify(key)},"value":${value}${expiryField}}`;
 }
