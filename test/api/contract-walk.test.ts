@@ -126,7 +126,7 @@ const withQuery =
 const withBody =
   (body: string | Uint8Array<ArrayBuffer>, headers: Record<string, string> = {}): Cause =>
   (_bench, sent, operation) => {
-    const isRead = operation.body !== undefined || /^(?:POST|DELETE)/.test(sent.method);
+    const isRead = operation.body !== undefined || /^(?:POST|PUT|DELETE)/.test(sent.method);
     return isRead
       ? { ...sent, body, headers: { ...sent.headers, "Content-Type": "application/json", ...headers } }
       : undefined;

@@ -104,7 +104,10 @@ describe("the table of routes and the document", () => {
       const bench = benchOfAll();
       const response = await bench.api.request(`${pathWithExamples(operation)}?no-such=1`, {
         method: operation.method,
-        headers: operation.tag === "Access" ? { Authorization: `Bearer ${OPERATOR}` } : {},
+        headers:
+          operation.tag === "Access" || operation.id === "enableDatabases"
+            ? { Authorization: `Bearer ${OPERATOR}` }
+            : {},
       });
       const { code, ...said } = (await bodyOf(response)) as Refused;
       expect(code).toBe("INVALID_QUERY");

@@ -25,7 +25,8 @@ export function requestOf(operation: RouteOperation, example?: unknown): Sent {
   const [first] = Object.values(operation.body?.examples ?? {});
   const body = operation.body === undefined ? undefined : JSON.stringify(example ?? first);
   const type = body === undefined ? {} : { "Content-Type": "application/json" };
-  const headers = operation.tag === "Access" ? { ...type, Authorization: `Bearer ${OPERATOR}` } : type;
+  const needsOperator = operation.tag === "Access" || operation.id === "enableDatabases";
+  const headers = needsOperator ? { ...type, Authorization: `Bearer ${OPERATOR}` } : type;
   return {
     path: query.length === 0 ? path : `${path}?${query.join("&")}`,
     method: operation.method,

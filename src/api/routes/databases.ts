@@ -25,7 +25,7 @@ export const enableDatabases = route({
   description:
     "A new cluster already has them. In an upgraded cluster, Redis clients that select one of these databases switch to " +
     "it when they reconnect. The databases cannot be disabled again. Repeating the request changes nothing.",
-  help: false,
+  help: "for operators: enables the Redis databases 1 to 15 after an upgrade",
   headers: NOT_IDEMPOTENT,
   body: noBody("enabling the databases"),
   responses: {
