@@ -24,7 +24,7 @@ export async function* formatLines(
   format: Format,
 ): AsyncGenerator<string, void, void> {
   if (format === "json") {
-    // Each row is held back until the next one arrives, because every row but the last expiresAt with a comma.
+    // Each row is held back until the next one arrives, because every row but the last ends with a comma.
     let before: string | undefined;
     yield "[";
     for await (const row of rows) {

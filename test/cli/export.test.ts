@@ -24,7 +24,7 @@ const ROWS: readonly ExportedCounter[] = [
   { key: "=1+1", value: -5n },
   { key: "'@home", value: 9_223_372_036_854_775_807n },
   { key: "a;=1+1", value: 2n },
-  { key: 'a "b", c', value: 0n, ends: Date.UTC(2030, 0, 31) },
+  { key: 'a "b", c', value: 0n, expiresAt: Date.UTC(2030, 0, 31) },
 ];
 
 describe("a file", () => {
