@@ -17,7 +17,7 @@ export async function countKeys(read: Runner["read"], prefix: string): Promise<n
   // A short listing is much cheaper than a scan, which waits for a commit to state.db.
   const page = await read({ kind: "list", prefix, after: undefined, limit: 100 });
   if (page.kind === "list" && !page.more) return page.rows.length;
-  const answer = await read({ kind: "sum", prefix, depth: 0, limit: 1 });
+  const answer = await read({ kind: "sum", prefix, depth: 0, limit: 1, countsOnly: true });
   if (answer.kind !== "sum") throw new CommandError("ERR counting the keys took too long; use SCAN");
   return answer.total.counters;
 }

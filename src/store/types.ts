@@ -134,7 +134,14 @@ export type ScanQuery =
    * Sums and counts the counters under `prefix`, grouped by the next `depth` colon-separated key
    * segments. Depth 0 returns only the total.
    */
-  | { readonly kind: "sum"; readonly prefix: string; readonly depth: number; readonly limit: number }
+  | {
+      readonly kind: "sum";
+      readonly prefix: string;
+      readonly depth: number;
+      readonly limit: number;
+      /** Set if only `total.counters` is needed. SQLite then counts the rows, which is much faster than reading them. */
+      readonly countsOnly?: true;
+    }
   /**
    * Selects the counters whose key is in `keys` or matches one of `globs`, in key order and without
    * duplicates.

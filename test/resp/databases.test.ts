@@ -3,8 +3,10 @@
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Cluster, RedisConnection } from "../../chaos/index.ts";
-import { operatorToken } from "../../src/access/index.ts";
+import { Authenticator, operatorToken } from "../../src/access/index.ts";
+import { MemoryService } from "../api/memory-service.ts";
 import { findRoles } from "./cluster.ts";
+import { serveMemory } from "./service.ts";
 
 const SECRET = "the secret of the cluster";
 let cluster: Cluster;
@@ -51,6 +53,7 @@ it("separates the databases from the first command, at every node", async () => 
 it("lists and counts only the keys of the selected database", async () => {
   const [zero, ten] = [open(0), open(10)];
   await ten.mset(Array.from({ length: 500 }, (_, at) => [`k${at}`, 1]).flat());
+  await ten.expire("k1", 1_000);
   await zero.mset("A", 1, "B", 1);
   expect([await zero.dbsize(), await ten.dbsize(), await open(1).dbsize()]).toEqual([3, 500, 1]);
   expect(await ten.keys("k49?")).toHaveLength(10);
@@ -101,6 +104,16 @@ it("applies permissions to the prefixed names", async () => {
   await expect(zero.incr("rl:a")).rejects.toThrow("NOPERM");
   await expect(zero.incr("__db:5:rl:a")).rejects.toThrow("NOPERM");
   await operator.setAccess("everything");
+});
+
+it("closes the connection if it cannot tell whether a SELECT is valid", async () => {
+  const service = new MemoryService();
+  service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "no leader", retryAfterMs: 1 };
+  const server = await serveMemory({ service, access: new Authenticator(new MemoryService(), []) });
+  onTestFinished(() => server.close(0));
+  expect(await pipeline(new RedisConnection(server.port), "SELECT 1", "INCR a", "PING")).toBe(
+    "-CLUSTERDOWN No leader, nothing was changed",
+  );
 });
 
 it("keeps the databases through a restart", { timeout: 120_000 }, async () => {

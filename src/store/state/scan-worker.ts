@@ -64,8 +64,12 @@ function scan(query: ScanQuery, limitMs: number, given: ScanRows | undefined): Q
         row: (key) => counters.row(key, totals),
         rows: (prefix, after) => counters.rows(prefix, after, totals),
       };
-      const answers = [runScan(query, source, isTimedOut)];
-      return { answers, index: position.index, term: position.term };
+      const { index, term } = position;
+      if (query.kind === "sum" && query.countsOnly === true && query.prefix !== "") {
+        const total = { prefix: query.prefix, sum: 0n, counters: counters.count(query.prefix, totals) };
+        return { answers: [{ kind: "sum", total, groups: [], more: false }], index, term };
+      }
+      return { answers: [runScan(query, source, isTimedOut)], index, term };
     })
     .deferred();
 }

@@ -54,6 +54,20 @@ export class VisibleCounters {
     for (const columns of found) yield this.#reader.counter(columns);
   }
 
+  /** The number of rows that `rows` yields for a prefix, which must not be empty. */
+  count(prefix: string, { ends, time }: Totals): number {
+    const count = (from: string, ...values: readonly number[]): number => {
+      const select = `SELECT count(*) FROM ${from} key >= ? AND key < CAST(? AS TEXT)`;
+      return Number(
+        this.#database
+          .prepare(select)
+          .pluck()
+          .get(...values, prefix, upperBound(prefix)),
+      );
+    };
+    return count("counters WHERE") - (ends === 0 ? 0 : count("ends WHERE member = '' AND at <= ? AND", time));
+  }
+
   #for({ ends, time }: Totals): { readonly statements: Statements; readonly time: readonly number[] } {
     if (ends === 0) {
       this.#plain ??= this.#prepare(PLAIN);
