@@ -196,8 +196,8 @@ export class Connection {
       }
       if (admit !== undefined) await this.#chargeBuffered(admit);
       else {
-        const unchecked = this.#planBuffered();
-        if (unchecked !== undefined) await this.#checkAndPlan(unchecked);
+        for (let next = this.#planBuffered(); next !== undefined; next = this.#planBuffered())
+          if (!this.#socket.destroyed) await this.#checkAndPlan(next);
       }
       if (this.#waiting >= WAITING_MAX) this.#pause();
       this.#begin();
