@@ -386,7 +386,7 @@ function decodeConfiguration(value: unknown): Configuration {
     members: fields.list("members", decodeMember),
     removed: fields.list("removed", decodeRemoved),
     ...(fields.isAtEnd ? {} : { version: fields.integer("version") }),
-    ...(fields.isAtEnd || !fields.flag("databases") ? {} : { databases: true }),
+    ...(fields.isAtEnd || fields.raw() !== true ? {} : { databases: true }),
   };
 }
 
