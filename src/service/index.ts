@@ -17,6 +17,7 @@
  */
 /** Re-exported because membership requests use these types and functions. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
+export { BatchingDelay } from "./batching-delay.ts";
 export { Bundler, resultOf, unpackResult } from "./bundler.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";

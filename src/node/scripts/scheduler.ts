@@ -18,6 +18,7 @@ import {
 } from "../../counter/index.ts";
 import type { Term } from "../../raft/index.ts";
 import {
+  BatchingDelay,
   type BundleResult,
   type GroupResult,
   type NodeRefusal,
@@ -66,6 +67,8 @@ interface PendingJob {
 
 /** After this many failed guards, other writes to a job's keys wait until the job has run. */
 const CONFLICTS_BEFORE_LOCK = 3;
+/** A delayed round is reconsidered after this many ms, even if no job arrives. */
+const RECHECK_MS = 5;
 const RESTARTS_MAX = 100;
 /** A job that could not run within this many ms is refused. */
 const WAIT_MS = 3_000;
@@ -88,6 +91,8 @@ export class ScriptScheduler {
   #isRunning = false;
   /** Whether a job has arrived or a key has become free since the last round began. */
   #hasNews = false;
+  readonly #delay = new BatchingDelay();
+  #delayTimer: NodeJS.Timeout | undefined;
 
   constructor(node: SchedulerNode) {
     this.#node = node;
@@ -122,7 +127,7 @@ export class ScriptScheduler {
   }
 
   async #runRounds(): Promise<void> {
-    while (this.#hasNews) {
+    while (this.#hasNews && !this.#isDelayed()) {
       this.#hasNews = false;
       const term = this.#node.leadingTerm();
       const { groups, rest } = formGroups(this.#refuseOutdated(term), this.#busy);
@@ -130,8 +135,23 @@ export class ScriptScheduler {
       if (term === undefined || groups.length === 0) break;
       for (const { keys } of groups) for (const key of keys) this.#busy.add(key);
       await this.#runRound(groups, term);
+      this.#delay.sent(
+        groups.reduce((sum, { jobs }) => sum + jobs.length, 0),
+        performance.now(),
+      );
     }
     this.#isRunning = false;
+  }
+
+  /** Under load, a round waits for more jobs, because much of its cost does not depend on their number. */
+  #isDelayed(): boolean {
+    const load = { waiting: this.#waiting.length, inFlight: this.#busy.size > 0 };
+    if (this.#delay.isOver(load, performance.now())) return false;
+    this.#delayTimer ??= setTimeout(() => {
+      this.#delayTimer = undefined;
+      this.#schedule();
+    }, RECHECK_MS);
+    return true;
   }
 
   #setWaiting(jobs: PendingJob[]): void {
