@@ -10,9 +10,9 @@ const REPORT_MS = 250;
 const CLIENT_CHARACTERS_MAX = 80;
 
 /** The errors of commands that Redis counts as rejected instead of failed, because they never began to run. */
-const REJECTED = /^(?:NOAUTH|NOPERM|CLUSTERDOWN|OVERLOADED|RATELIMITED|ERR wrong number of arguments)/;
+const REJECTED = /^(?:NOAUTH|NOPERM|CLUSTERDOWN|OVERLOADED|TOOMANYREQUESTS|ERR wrong number of arguments)/;
 /** The errors that say nothing about the script: clients handle them, or every other command gets them too. */
-const NOT_THE_SCRIPT = /^(?:NOSCRIPT|NOTBUSY|NOAUTH|CLUSTERDOWN|OVERLOADED|RATELIMITED|UNKNOWNOUTCOME)/;
+const NOT_THE_SCRIPT = /^(?:NOSCRIPT|NOTBUSY|NOAUTH|CLUSTERDOWN|OVERLOADED|TOOMANYREQUESTS|UNKNOWNOUTCOME)/;
 const SCRIPT_COMMAND = /^(?:eval(?:sha)?(?:_ro)?|script)$/;
 
 export interface ErrorCounts {
