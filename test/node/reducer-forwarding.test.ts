@@ -326,6 +326,10 @@ describe("a forwarded script", () => {
     });
   });
 
+  it("waits for the leader's response if that is too long for the log", () => {
+    expect(commit([SCRIPT], { seq: 1, note: "" })).toEqual({ found: [], skipped: [] });
+  });
+
   it("finds its response in the log, and leaves an earlier write pending", () => {
     const note = "\xff:1\r\n";
     expect(commit([WRITE, SCRIPT], { seq: 2, note })).toMatchObject({ found: [{ note }], skipped: [] });

@@ -1,5 +1,9 @@
-/** The script scheduler on real nodes. A small engine stands in for Lua: each job increments the counters that it names. */
+/**
+ * The script scheduler on real nodes. A small engine stands in for Lua: each job increments the counters that it names.
+ * In a name, `#` stands for the value of the counter `hot`.
+ */
 
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import type { JobResult, ScriptEngine, ScriptRound } from "../../src/service/index.ts";
@@ -19,7 +23,7 @@ const engine: ScriptEngine = {
       const values = new Map(counters.map(({ key, value }) => [key, value]));
       const changed = new Set<string>();
       const jobs = requests.map((request): JobResult => {
-        const keys = request.split(" ");
+        const keys = request.replace("#", `${values.get("hot")}`).split(" ");
         const missing = keys.filter((key) => !values.has(key));
         if (missing.length > 0) return { kind: "needsKeys", keys: missing };
         for (const key of keys) values.set(key, (values.get(key) ?? 0n) + 1n);
@@ -70,6 +74,17 @@ describe("scripts", { timeout: PATIENT_MS }, () => {
     expect(await run(defined(follower, "test: a follower"), "a other", ["a"])).toBe("1 2");
   });
 
+  it("that derive a key from a counter finish although that counter keeps changing", async () => {
+    const leader = await cluster.leader();
+    duringRound = async () => {
+      void leader.increment("hot");
+      await nextTurn();
+      await leader.increment("cold");
+    };
+    expect(await run(leader, "hot order:#", ["hot"])).toMatch(/^\d+ 1$/);
+    expect(rounds.length).toBeLessThanOrEqual(5);
+  });
+
   it("are refused if they use too many keys", async () => {
     const keys = upTo(2_001).join(" ");
     expect(await run(await cluster.leader(), keys, [])).toBe("INVALID_BODY");
@@ -81,8 +96,9 @@ describe("scripts", { timeout: PATIENT_MS }, () => {
     let held: Promise<unknown> | undefined;
     duringRound = async () => {
       if (rounds.length <= 3) return void (await leader.increment("hot"));
-      await leader.increment("cold");
       held = leader.increment("hot");
+      await nextTurn();
+      await leader.increment("cold");
       // Two round trips to the followers give the increment time to overtake the script, if it could.
       for (const _ of [1, 2]) await leader.value("hot");
     };

@@ -48,7 +48,7 @@ export interface ScriptWrite {
   readonly bundle: Bundle;
   /** The forwarded scripts whose effects the bundle holds. */
   readonly tags?: readonly BundleTag[];
-  /** Later writes to these counters wait until the next `unlock` event, and so do the writes behind them. */
+  /** Later writes to these counters wait until the next `unlock` event. */
   readonly locks?: ReadonlySet<string>;
 }
 

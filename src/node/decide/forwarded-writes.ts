@@ -23,7 +23,7 @@ interface Attempt<Write> extends Forward {
   readonly write: Write;
   /** Whether the bundle was sent more than once. A refusal of one copy then says nothing about the others. */
   isResent: boolean;
-  /** Whether this node has installed a snapshot that may include the bundle. */
+  /** Whether the log cannot supply the result, for example because an installed snapshot may include the bundle. */
   isHidden: boolean;
 }
 
@@ -120,7 +120,10 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
       // The leader runs scripts in an order of its own, so they neither skip other bundles nor count as skipped.
       if (place.note === undefined) skipped.push(...this.#takeOlder(seq));
       const attempt = this.#attempts.get(seq);
-      if (attempt !== undefined) found.push({ write: this.#remove(attempt), ...place });
+      if (attempt === undefined) continue;
+      // The response to this script was too long for the log, so only the leader can supply it.
+      if (place.note === "") attempt.isHidden = true;
+      else found.push({ write: this.#remove(attempt), ...place });
     }
     return { found, skipped };
   }

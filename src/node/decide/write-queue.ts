@@ -6,7 +6,8 @@
  * - forwarded: it was sent to the leader (see forwarded-writes.ts).
  * - committed: its entry will be applied on this node, and the outcome becomes the response.
  *
- * Each bundle gets exactly one response. Bundles take effect in the order of their arrival, even across a change of leader.
+ * Each bundle gets exactly one response. Bundles take effect in the order of their arrival, even across a change of
+ * leader. Only the script scheduler can change that order, with its own writes and its lock (key-lock.ts).
  */
 
 import { crc32c, defined } from "../../base/index.ts";
@@ -14,7 +15,6 @@ import {
   type Bundle,
   type BundleTag,
   joinBundles,
-  mayChange,
   type PackedOutcomes,
   type Payload,
   payloadFormat,
@@ -33,6 +33,7 @@ import type {
 import type { BundleResult, PeriodAt } from "../../service/index.ts";
 import type { Forward, Origin, RequestId, Response, ScriptWrite } from "./events.ts";
 import { ForwardedWrites, type Located } from "./forwarded-writes.ts";
+import { KeyLock } from "./key-lock.ts";
 import { noLeader, overloaded, stopping, unknown } from "./refusals.ts";
 
 interface PendingWrite {
@@ -100,8 +101,7 @@ export class WriteQueue {
   #bytes = 0;
   #proposals = 0;
   #arrivals = 0;
-  /** The keys that a script has locked, and the serial number of the first write that has to wait for them. */
-  #lock: { readonly keys: ReadonlySet<string>; firstBlocked: number } | undefined;
+  readonly #lock = new KeyLock();
   readonly #periodAt: PeriodAt;
 
   /** @param senderId - identifies this process in the bundles that it forwards. */
@@ -119,18 +119,13 @@ export class WriteQueue {
     return this.#waiting.length > 0;
   }
 
-  /** Whether the next waiting write may be proposed, instead of waiting for a script's lock. */
+  /** Whether any waiting write may be proposed, instead of waiting for a script's lock. */
   get hasUnblocked(): boolean {
-    const [next] = this.#waiting;
-    return next !== undefined && !this.#isBlocked(next);
-  }
-
-  #isBlocked({ serial, script }: PendingWrite): boolean {
-    return this.#lock !== undefined && serial >= this.#lock.firstBlocked && script === undefined;
+    return this.#waiting.some((write) => !this.#lock.blocks(write));
   }
 
   unlock(): void {
-    this.#lock = undefined;
+    this.#lock.release();
   }
 
   /**
@@ -199,16 +194,8 @@ export class WriteQueue {
     // The effects of scripts go first, before a waiting write can invalidate their guards.
     if (script !== undefined && script.locks === undefined) return void this.#waiting.unshift(write);
     this.#waiting.push(write);
-    const lock = this.#lock;
-    if (script?.locks !== undefined)
-      this.#lock = { keys: script.locks, firstBlocked: Number.POSITIVE_INFINITY };
-    else if (
-      lock !== undefined &&
-      serial < lock.firstBlocked &&
-      bundle.isScript !== true &&
-      mayChange(bundle, lock.keys)
-    )
-      lock.firstBlocked = serial;
+    if (script?.locks === undefined) this.#lock.check(write);
+    else this.#lock.acquire(script.locks);
   }
 
   /** Responds to a batch of writes without adding it to the queue. */
@@ -275,16 +262,20 @@ export class WriteQueue {
    * `bytesMax`, but at least one. If no batch is waiting, the entry carries only the time.
    */
   propose({ term, elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
-    let [count, bytes, commands] = [0, 0, 0];
+    const group: PendingWrite[] = [];
+    const rest: PendingWrite[] = [];
+    let [bytes, commands, isFull] = [0, 0, false];
     for (const write of this.#waiting) {
-      const { bundle } = write;
-      const size = bundle.bytes + noteBytes(write);
-      if (this.#isBlocked(write) || (count > 0 && bytes + size > bytesMax)) break;
-      count++;
-      bytes += size;
-      commands += bundle.commands;
+      const size = write.bundle.bytes + noteBytes(write);
+      isFull ||= group.length > 0 && bytes + size > bytesMax;
+      if (isFull || this.#lock.blocks(write)) rest.push(write);
+      else {
+        group.push(write);
+        bytes += size;
+        commands += write.bundle.commands;
+      }
     }
-    const group = this.#waiting.splice(0, count);
+    this.#waiting = rest;
     const bundles = group.map(({ bundle }) => bundle);
     const later = time === undefined ? {} : { time, ...this.#periodsAt(time, bundles) };
     const data = joinBundles(

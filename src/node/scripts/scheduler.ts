@@ -65,8 +65,10 @@ interface PendingJob {
   restarts: number;
 }
 
-/** After this many failed guards, other writes to a job's keys wait until the job has run. */
+/** After this many failed guards or restarts, other writes to a job's keys wait until the job has run. */
 const CONFLICTS_BEFORE_LOCK = 3;
+/** A lock lasts for one round, or for up to this many if a job has to load more keys. */
+const LOCKED_ROUNDS_MAX = 4;
 /** A delayed round is reconsidered after this many ms, even if no job arrives. */
 const RECHECK_MS = 5;
 const RESTARTS_MAX = 100;
@@ -91,6 +93,8 @@ export class ScriptScheduler {
   #isRunning = false;
   /** Whether a job has arrived or a key has become free since the last round began. */
   #hasNews = false;
+  /** The number of rounds that the current lock has lasted; 0 without a lock. */
+  #lockedRounds = 0;
   readonly #delay = new BatchingDelay();
   #delayTimer: NodeJS.Timeout | undefined;
 
@@ -140,6 +144,7 @@ export class ScriptScheduler {
         performance.now(),
       );
     }
+    if (this.#waiting.length === 0) this.#unlock();
     this.#isRunning = false;
   }
 
@@ -170,7 +175,8 @@ export class ScriptScheduler {
   }
 
   async #runRound(groups: readonly Group<PendingJob>[], term: Term): Promise<void> {
-    const contended = groups.filter(({ jobs }) => jobs.some((job) => job.conflicts >= CONFLICTS_BEFORE_LOCK));
+    const contended = groups.filter(({ jobs }) => jobs.some(isContended));
+    if (contended.length > 0 || this.#lockedRounds > 0) this.#lockedRounds++;
     if (contended.length > 0) await this.#lock(contended, term);
     const view = await this.#read(groups);
     const engine = this.#node.engine();
@@ -192,7 +198,13 @@ export class ScriptScheduler {
       if (again.length > 0) this.#setWaiting([...again, ...this.#waiting]);
       this.#hasNews ||= again.length > 0;
     }
-    if (contended.length > 0) this.#node.unlock();
+    const needsMoreKeys = this.#waiting.some((job) => job.restarts > 0 && isContended(job));
+    if (!needsMoreKeys || this.#lockedRounds >= LOCKED_ROUNDS_MAX) this.#unlock();
+  }
+
+  #unlock(): void {
+    if (this.#lockedRounds > 0) this.#node.unlock();
+    this.#lockedRounds = 0;
   }
 
   /** Makes later writes to the groups' keys wait, and resolves when all earlier writes have been applied. */
@@ -235,7 +247,8 @@ export class ScriptScheduler {
       const own = defined(result.jobs[at], "scripts: each job has a result");
       if (own.kind === "needsKeys") {
         for (const key of own.keys) job.keys.add(key);
-        job.restarts++;
+        // If an earlier job has run, it may have changed the value from which this job derives a key.
+        if (ran.length === 0) job.restarts++;
       }
       if (own.kind === "ran") ran.push({ job, note: own.response });
       else if (isTooLarge(job)) job.callback(TOO_MANY_KEYS);
@@ -267,6 +280,10 @@ export class ScriptScheduler {
     for (const key of keys) this.#busy.delete(key);
     this.#schedule();
   }
+}
+
+function isContended({ conflicts, restarts }: PendingJob): boolean {
+  return Math.max(conflicts, restarts) >= CONFLICTS_BEFORE_LOCK;
 }
 
 function isTooLarge({ keys, restarts }: PendingJob): boolean {

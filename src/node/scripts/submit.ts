@@ -28,7 +28,7 @@ export async function runToCompletion(
     if (result.kind === "redirect") return UPGRADE_PENDING;
     if (result.kind === "failed") return result;
     if (countOutcomes(result.outcomes).done === 0) continue;
-    if (result.note === undefined || result.note === "") return unknown("the leader's response was lost");
+    if (result.note === undefined) return unknown("the leader's response was lost");
     return { kind: "ran", response: result.note };
   }
   return overloaded("writes");
