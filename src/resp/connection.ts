@@ -299,6 +299,7 @@ export class Connection {
     // commands wait for a leader, the socket is therefore still read, and excess commands are refused.
     if (this.#waiting >= WAITING_MAX && runner.waitsForLeader) {
       this.#push(session.refuse(request, OVERLOADED));
+      if (isSelect(request) && session.keyspace.databases.isEnabled) this.#endAfterFailedSelect();
       this.#refused += 1;
       if (this.#refused > REFUSED_MAX) this.#socket.destroy();
       return;

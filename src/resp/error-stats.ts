@@ -13,6 +13,8 @@ const CLIENT_CHARACTERS_MAX = 80;
 const REJECTED = /^(?:NOAUTH|NOPERM|CLUSTERDOWN|OVERLOADED|TOOMANYREQUESTS|ERR wrong number of arguments)/;
 /** The errors that say nothing about the script: clients handle them, or every other command gets them too. */
 const NOT_THE_SCRIPT = /^(?:NOSCRIPT|NOTBUSY|NOAUTH|CLUSTERDOWN|OVERLOADED|TOOMANYREQUESTS|UNKNOWNOUTCOME)/;
+/** The errors of commands that a script may not call. */
+const FORBIDDEN = /^(?:NOPERM|NOAUTH)|not allowed from/;
 const SCRIPT_COMMAND = /^(?:eval(?:sha)?(?:_ro)?|script)$/;
 
 export interface ErrorCounts {
@@ -54,6 +56,8 @@ export class ErrorStats implements ErrorCounts {
   /** Counts the error of a command inside a script, which the script may have caught. @param name - in any case. */
   countInScript(name: string, message: string, client: string): void {
     const command = name.toLowerCase();
+    if (FORBIDDEN.test(message))
+      return this.#countRefusal({ kind: "failed_script", command: "redis.call" }, client);
     const isUnknown = /unknown (?:redis )?command/i.test(message);
     this.#countRefusal(isUnknown ? unsupported(command) : nonInteger(command, message), client);
   }
