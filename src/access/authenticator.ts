@@ -17,6 +17,8 @@ export interface Caller {
   readonly isOperator: boolean;
   /** When the token expires, Unix ms; infinite if it never does. */
   readonly expiresMs: number;
+  /** The tenant of the token, which owns the caller's idempotency keys and sessions. */
+  readonly tenant?: string | undefined;
 }
 
 /**
@@ -306,15 +308,16 @@ interface Holder {
   readonly name?: string;
   readonly may?: Permissions;
   readonly expiresMs?: number;
+  readonly tenant?: string;
 }
 
 /** Builds a caller who has the permissions of the token plus the permissions of anonymous clients. */
 function makeCaller(
-  { name, may = {}, expiresMs = Number.POSITIVE_INFINITY }: Holder,
+  { name, may = {}, expiresMs = Number.POSITIVE_INFINITY, tenant }: Holder,
   { anyone }: AccessList,
 ): Caller {
   const permissions = anyone === undefined ? EVERYTHING : mergePermissions(may, anyone);
-  return { permissions, token: name, isOperator: (may.operate ?? []).length > 0, expiresMs };
+  return { permissions, token: name, isOperator: (may.operate ?? []).length > 0, expiresMs, tenant };
 }
 
 function mergePermissions(a: Permissions, b: Permissions): Permissions {

@@ -21,6 +21,8 @@ export interface Token {
   /** Unix ms. */
   readonly createdMs: number;
   readonly expiresMs?: number;
+  /** Tokens of the same tenant share their idempotency keys and sessions, which no other client can use. */
+  readonly tenant?: string;
 }
 
 export interface AccessList {
@@ -71,12 +73,13 @@ export function tokenNameProblem(name: string): string | undefined {
     : "must have 1 to 64 of a-z, 0-9, dot, _ and -, and begin with a letter or digit";
 }
 
-export function encodeToken({ hash, may, createdMs, expiresMs }: Token): string {
+export function encodeToken({ hash, may, createdMs, expiresMs, tenant }: Token): string {
   return JSON.stringify({
     hash,
     may,
     created: createdMs,
     ...(expiresMs === undefined ? {} : { ends: expiresMs }),
+    tenant,
   });
 }
 
@@ -89,10 +92,16 @@ export function accessOf(settings: ReadonlyMap<string, string>): AccessList {
   const tokens = new Map<string, Token>();
   for (const [name, text] of settings) {
     if (!name.startsWith(TOKEN_SETTING)) continue;
-    const { hash, may, created, ends } = parseObject(text);
+    const { hash, may, created, ends, tenant } = parseObject(text);
     if (typeof hash !== "string") continue;
     const createdMs = typeof created === "number" ? created : 0;
-    const token = { name: name.slice(TOKEN_SETTING.length), hash, may: parsePermissions(may), createdMs };
+    const token = {
+      name: name.slice(TOKEN_SETTING.length),
+      hash,
+      may: parsePermissions(may),
+      createdMs,
+      ...(typeof tenant === "string" ? { tenant } : {}),
+    };
     tokens.set(
       hash,
       ends === undefined ? token : { ...token, expiresMs: typeof ends === "number" ? ends : 0 },

@@ -9,6 +9,7 @@ import {
   type IdempotencyToken,
   type Operation,
   type Outcome,
+  withTenant,
 } from "../counter/index.ts";
 import type { Redirect, WriteResult } from "../service/index.ts";
 import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
@@ -39,12 +40,18 @@ interface Write {
  */
 export function performWrite(write: Write, { service, toLeader }: NodeAccess): Promise<Response> {
   const { call, command } = write;
+  let owned = command;
+  // A request that is forwarded is authorized again, and only then may its caller and tenant become known.
+  const authorize = (caller: Caller): void => {
+    authorizeWrite(write, caller);
+    owned = withTenant(command, caller.tenant);
+  };
   // `toLeader` submits nothing for a caller whom the node cannot identify.
-  if (call.caller !== undefined && !("kind" in call.caller)) authorizeWrite(write, call.caller);
+  if (call.caller !== undefined && !("kind" in call.caller)) authorize(call.caller);
   return toLeader<Exclude<WriteResult, Redirect>>({
     call,
-    authorize: (caller) => authorizeWrite(write, caller),
-    submit: ({ forward }) => (forward ? service.forward(command) : service.write(command)),
+    authorize,
+    submit: ({ forward }) => (forward ? service.forward(owned) : service.write(owned)),
     respond: (result) => respondToWrite(write, result),
     repeatable: command.idempotency !== undefined,
   });

@@ -34,6 +34,7 @@ export {
   FORWARDING_VERSION,
   NEWEST_VERSION,
   SCRIPTS_VERSION,
+  TENANTS_VERSION,
   TIMED_VERSION,
 } from "./versions.ts";
 export { visible } from "./visible.ts";

@@ -9,7 +9,7 @@ import { OutcomeUnknown, Refused } from "./errors.ts";
 import { type Json, printExact } from "./json.ts";
 import { CHANGE_ATTEMPT_MS } from "./operations.ts";
 import { anyObject } from "./readers.ts";
-import type { Anyone, NewToken, Rights, Tokens } from "./types.ts";
+import type { Anyone, CreateTokenOptions, NewToken, Rights, Tokens } from "./types.ts";
 
 const TOKENS = "/v1/tokens";
 const ACCEPT = { accept: "application/json" };
@@ -28,10 +28,10 @@ export function listTokens(caller: Caller, limits: CallLimits): Promise<Tokens> 
  */
 export async function createToken(
   caller: Caller,
-  { name, may, expires }: { readonly name: string; readonly may: Rights; readonly expires?: string | Date },
+  { name, may, expires, tenant }: CreateTokenOptions & { readonly name: string; readonly may: Rights },
   limits: CallLimits,
 ): Promise<NewToken> {
-  const body = printExact({ name, may: permissionsBody(may), expires: formatTime(expires) });
+  const body = printExact({ name, may: permissionsBody(may), expires: formatTime(expires), tenant });
   const request: HttpRequest = { method: "POST", path: TOKENS, headers: WITH_BODY, body };
   const effect = { kind: "change" } as const;
   const attemptTimeoutMs = CHANGE_ATTEMPT_MS;

@@ -126,7 +126,11 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   client: new Shape(CLIENT, { subject: "the options of RaftallyClient", toError: rangeError }),
   combining: new Shape(COMBINING, { subject: "the options of combining()", toError: rangeError }),
   call: writeOptions<CallOptions>("this call", CALL),
-  createToken: writeOptions<CreateTokenOptions>("createToken()", { ...CALL, expires: EXPIRY }),
+  createToken: writeOptions<CreateTokenOptions>("createToken()", {
+    ...CALL,
+    expires: EXPIRY,
+    tenant: STRING,
+  }),
   write: writeOptions<WriteOptions>("this write", WRITE),
   increment: writeOptions<WriteOptions>("increment()", WRITE, {
     sibling: { fields: INCREMENT, argument: "the second argument, as in { by: -3, min: 0 }" },

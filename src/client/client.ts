@@ -423,9 +423,7 @@ export class RaftallyClient {
    */
   async createToken(name: string, may: Rights, options: CreateTokenOptions = {}): Promise<NewToken> {
     OPTIONS.createToken.check(options);
-    const { expires } = options;
-    const token = { name, may, ...(expires === undefined ? {} : { expires }) };
-    return createToken(this.#caller, token, callLimits(options));
+    return createToken(this.#caller, { ...options, name, may }, callLimits(options));
   }
 
   /**

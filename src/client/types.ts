@@ -342,6 +342,8 @@ export type Anyone = Rights | "everything";
 export interface CreateTokenOptions extends CallOptions {
   /** The token's lifetime, such as `90d`, or its expiry time. By default the token does not expire. */
   readonly expires?: string | Date;
+  /** Makes the token's idempotency keys and sessions private to the tokens of this tenant. */
+  readonly tenant?: string;
 }
 
 /** A newly created token. Its secret text cannot be retrieved again. */

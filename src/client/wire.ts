@@ -542,6 +542,7 @@ export const Permissions: Readers<Permissions> = {
 export interface Token {
   readonly name: string;
   readonly may: Permissions;
+  readonly tenant?: string;
   readonly created: string;
   readonly expiresAt?: string;
   readonly lastUsed?: string;
@@ -549,6 +550,7 @@ export interface Token {
 export const Token: Readers<Token> = {
   name: string,
   may: object(Permissions),
+  tenant: optional(string),
   created: string,
   expiresAt: optional(string),
   lastUsed: optional(string),
@@ -558,12 +560,14 @@ export interface CreatedToken {
   readonly name: string;
   readonly token: string;
   readonly may: Permissions;
+  readonly tenant?: string;
   readonly expiresAt?: string;
 }
 export const CreatedToken: Readers<CreatedToken> = {
   name: string,
   token: string,
   may: object(Permissions),
+  tenant: optional(string),
   expiresAt: optional(string),
 };
 

@@ -3,9 +3,10 @@
  * can change without a new cluster version.
  */
 
-import { FIRST_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { FIRST_VERSION, TENANTS_VERSION, TIMED_VERSION } from "../base/index.ts";
 import { addVersion } from "./add.ts";
 import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
+import { isolationProblem } from "./tenants.ts";
 import type { Batch, Change, Command, List, ListedOperation, Operation } from "./types.ts";
 import { BATCH_MAX, hasLoneSurrogate, idProblem, keyProblem, utf8Bytes } from "./validate.ts";
 
@@ -27,6 +28,8 @@ export function commandProblem(command: Command): string | undefined {
   const { operation } = command;
   const excess = sizeProblem(operation);
   if (excess !== undefined) return `too much for one step: ${excess}`;
+  const leak = isolationProblem(command);
+  if (leak !== undefined) return leak;
   return textProblem(operation) ?? encodingProblem(command);
 }
 
@@ -111,6 +114,12 @@ function firstProblem<T>(parts: readonly T[], check: (part: T) => string | undef
     if (problem !== undefined) return problem;
   }
   return undefined;
+}
+
+/** The oldest cluster version whose nodes all understand the command. */
+export function commandVersion({ operation, tenant }: Command): number {
+  const version = requiredVersion(operation);
+  return tenant === undefined ? version : Math.max(version, TENANTS_VERSION);
 }
 
 /** The oldest cluster version whose nodes all understand the operation. */

@@ -17,6 +17,7 @@ import {
 import { currentRevision, expiryField, mismatch, overflow, unchanged } from "./results.ts";
 import { applySeries } from "./series.ts";
 import { applySetting } from "./settings.ts";
+import { storedKey } from "./tenants.ts";
 import { beginTransaction, type CommandRefusal, refused, type Transaction } from "./transaction.ts";
 import type {
   Change,
@@ -67,15 +68,16 @@ function applyItem(transaction: Transaction, item: Item | InvalidItem): ItemOutc
   return { kind: "command", outcome: applyCommand(transaction, item.command) };
 }
 
-function applyCommand(transaction: Transaction, { operation, idempotency }: Command): Outcome {
-  if (idempotency === undefined) return perform(transaction, operation);
+function applyCommand(transaction: Transaction, { operation, idempotency, tenant }: Command): Outcome {
+  const run = operation.kind === "openSession" ? () => openSession(transaction, tenant) : perform;
+  if (idempotency === undefined) return run(transaction, operation);
   if (idempotency.kind === "key")
-    return performKeyed(transaction, { key: idempotency.key, operation }, perform);
-  return performInSession(transaction, { token: idempotency, operation }, perform);
+    return performKeyed(transaction, { key: storedKey(idempotency.key, tenant), operation }, run);
+  return performInSession(transaction, { token: idempotency, tenant, operation }, run);
 }
 
 export function perform(transaction: Transaction, operation: Operation): Outcome {
-  if (operation.kind === "openSession") return openSession(transaction);
+  if (operation.kind === "openSession") return openSession(transaction, undefined);
   if (operation.kind === "setting") return applySetting(transaction, operation);
   if (operation.kind === "batch") return applyBatch(transaction, changesOf(operation));
   if (operation.kind === "list") return applyList(transaction, operation);

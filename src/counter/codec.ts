@@ -6,6 +6,7 @@
  *     periods   [per, name, until, per, name, until, ...]
  *     item      [0, key, by, count]                                   run
  *               [1, operation, token?]                                command
+ *               [2, operation, token?, tenant]                        command of a tenant
  *     operation [0, key, by, min?, max?, id?]                         add
  *               [1, key, value, ifRevision?]                          set
  *               [2, key, ifRevision?]                                 delete
@@ -71,6 +72,8 @@ const NEWEST_FORMAT = 3;
 
 const RUN = 0;
 const COMMAND = 1;
+/** A separate kind of item, because an older decoder would ignore a tenant that is appended to a COMMAND. */
+const TENANT_COMMAND = 2;
 
 const ADD = 0;
 const SET = 1;
@@ -192,7 +195,7 @@ function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | I
 /** Checks only the kinds of an item and its operations. @throws {MalformedBytes} */
 function assertKnownItem(value: unknown): void {
   const [tag, operation] = wire.decodeArray(value);
-  if (tag === COMMAND) assertKnownOperation(operation, OPERATION_KINDS);
+  if (tag === COMMAND || tag === TENANT_COMMAND) assertKnownOperation(operation, OPERATION_KINDS);
   else if (tag !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
 }
 
@@ -291,18 +294,24 @@ function writeRun(out: WireWriter, key: string, by: bigint, count: number): void
   out.number(count);
 }
 
-function writeCommand(out: WireWriter, { operation, idempotency }: Command): void {
-  out.array(idempotency === undefined ? 2 : 3);
-  out.number(COMMAND);
+function writeCommand(out: WireWriter, { operation, idempotency, tenant }: Command): void {
+  out.array(tenant !== undefined ? 4 : idempotency !== undefined ? 3 : 2);
+  out.number(tenant === undefined ? COMMAND : TENANT_COMMAND);
   writeOperation(out, operation);
-  if (idempotency === undefined) return;
-  if (idempotency.kind === "key") out.string(idempotency.key);
-  else out.value(encodeSessionToken(idempotency));
+  if (idempotency?.kind === "key") out.string(idempotency.key);
+  else if (idempotency !== undefined) out.value(encodeSessionToken(idempotency));
+  else if (tenant !== undefined) out.value(null);
+  if (tenant !== undefined) out.string(tenant);
 }
 
 function decodeItem(value: unknown): Item {
   const fields = wire.decodeArray(value);
   if (fields[0] === COMMAND) return { kind: "command", command: decodeCommand(fields[1], fields[2]) };
+  if (fields[0] === TENANT_COMMAND) {
+    const command: Draft<Command> = decodeCommand(fields[1], fields[2]);
+    command.tenant = wire.decodeString(fields[3]);
+    return { kind: "command", command };
+  }
   if (fields[0] !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
   const by = wire.decodeInt64(fields[2]);
   const count = wire.decodeCount(fields[3]);

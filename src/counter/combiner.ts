@@ -184,10 +184,9 @@ function keysRead(operation: Operation): readonly string[] {
   return [...operation.operations.flatMap(keysRead), ...(operation.watched ?? []).map(({ key }) => key)];
 }
 
-function commandBytes({ operation, idempotency }: Command): number {
-  return (
-    ITEM_BYTES + (idempotency?.kind === "key" ? utf8Bytes(idempotency.key) : 0) + operationBytes(operation)
-  );
+function commandBytes({ operation, idempotency, tenant = "" }: Command): number {
+  const keyBytes = idempotency?.kind === "key" ? utf8Bytes(idempotency.key) : 0;
+  return ITEM_BYTES + keyBytes + tenant.length + operationBytes(operation);
 }
 
 function operationBytes(operation: Operation): number {

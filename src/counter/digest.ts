@@ -64,5 +64,6 @@ export function sessionRowHash(row: SessionRow): Hash52 {
   for (const [seq, { fingerprint, outcome, crc }] of row.outcomes) {
     sum = (sum + hash52([seq, fingerprint, outcome.length, crc])) % HASH_MODULUS;
   }
-  return hash52([SESSION, row.id, row.usedAt, row.firstUnanswered, row.outcomes.size, sum]);
+  const parts = [SESSION, row.id, row.usedAt, row.firstUnanswered, row.outcomes.size, sum];
+  return hash52(row.tenant === undefined ? parts : [...parts, row.tenant]);
 }

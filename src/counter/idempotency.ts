@@ -130,15 +130,20 @@ type SessionToken = Extract<IdempotencyToken, { readonly kind: "session" }>;
 
 /**
  * Like {@link performKeyed}, for a request in a client session. Refusals that concern the session itself, such as
- * SESSION_EXPIRED, are not remembered.
+ * SESSION_EXPIRED, are not remembered. The session of another tenant is treated as if it did not exist.
  */
 export function performInSession(
   transaction: Transaction,
-  request: { readonly token: SessionToken; readonly operation: Operation },
+  request: {
+    readonly token: SessionToken;
+    readonly tenant: string | undefined;
+    readonly operation: Operation;
+  },
   perform: (transaction: Transaction, operation: Operation) => Outcome,
 ): Outcome {
-  const { token, operation } = request;
-  const session = liveSession(transaction, token.session);
+  const { token, tenant, operation } = request;
+  const found = liveSession(transaction, token.session);
+  const session = found?.tenant === tenant ? found : undefined;
   if (session === undefined) return expired("This session has expired or never existed.");
   const first = Math.max(session.firstUnanswered, token.firstUnanswered);
   if (token.seq < first) return expired("The client has said that it has the answer to this number.");
@@ -184,9 +189,9 @@ function liveSession(transaction: Transaction, id: number): OpenSessionRow | und
     removeSession(transaction, stored);
     return undefined;
   }
-  const { usedAt, firstUnanswered } = stored;
+  const { tenant, usedAt, firstUnanswered } = stored;
   const outcomes = new Map(stored.outcomes);
-  const session: OpenSessionRow = { id, stored, usedAt, firstUnanswered, outcomes, changed: false };
+  const session: OpenSessionRow = { id, tenant, stored, usedAt, firstUnanswered, outcomes, changed: false };
   transaction.sessions.set(id, session);
   return session;
 }
@@ -200,7 +205,7 @@ function use(transaction: Transaction, session: OpenSessionRow, firstUnanswered:
 }
 
 /** Opens a session. At `sessionsMax`, evicts a session that has been idle for `floorMs`, or else refuses. */
-export function openSession(transaction: Transaction): Outcome {
+export function openSession(transaction: Transaction, tenant: string | undefined): Outcome {
   const { totals } = transaction;
   if (totals.sessions >= transaction.limits.sessionsMax && !evictSession(transaction)) {
     const detail = "There are too many client sessions, all in use.";
@@ -211,6 +216,7 @@ export function openSession(transaction: Transaction): Outcome {
   const id = totals.sessionsOpened;
   transaction.sessions.set(id, {
     id,
+    tenant,
     stored: undefined,
     usedAt: transaction.now,
     firstUnanswered: 0,
@@ -257,9 +263,10 @@ export function storeSessions(transaction: Transaction): void {
   const { table, totals } = transaction;
   for (const session of transaction.sessions.values()) {
     if (!session.changed) continue;
-    const { id, stored, usedAt, firstUnanswered } = session;
+    const { id, tenant, stored, usedAt, firstUnanswered } = session;
     // Copy the outcomes, because later commands of this entry may change the session again.
-    const row: SessionRow = { id, usedAt, firstUnanswered, outcomes: new Map(session.outcomes) };
+    const fields = { id, usedAt, firstUnanswered, outcomes: new Map(session.outcomes) };
+    const row: SessionRow = tenant === undefined ? fields : { ...fields, tenant };
     if (stored !== undefined) totals.digest = digestRemove(totals.digest, sessionRowHash(stored));
     table.sessionRows.put(row);
     totals.digest = digestAdd(totals.digest, sessionRowHash(row));

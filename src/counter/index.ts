@@ -35,6 +35,7 @@
  * | series.ts | the fast path for batches of adds without options |
  * | expiry.ts | TTLs and holds |
  * | idempotency.ts, fingerprint.ts, session-responses.ts | idempotency keys and client sessions |
+ * | tenants.ts | keeps the idempotency keys of tenants apart |
  * | periods.ts | counters of an hour, a day or a month |
  * | settings.ts | cluster settings |
  * | digest.ts | row hashes, and the digest that is their sum |
@@ -47,6 +48,7 @@
 export { isPlain } from "./add.ts";
 export {
   commandProblem,
+  commandVersion,
   InvalidCommand,
   LIST_BYTES_MAX,
   listBytes,
@@ -98,6 +100,7 @@ export {
 export { ScratchView } from "./scratch.ts";
 export { eachResult } from "./series.ts";
 export { unpackResponses } from "./session-responses.ts";
+export { tenantProblem, withTenant } from "./tenants.ts";
 export {
   type Add,
   type Batch,

@@ -45,6 +45,7 @@ export function beginTransaction(
 
 export interface OpenSessionRow {
   readonly id: number;
+  readonly tenant: string | undefined;
   /** The session as the table has it; undefined for a new session. */
   stored: SessionRow | undefined;
   usedAt: number;

@@ -186,6 +186,11 @@ export type IdempotencyToken =
 export interface Command {
   readonly operation: Operation;
   readonly idempotency?: IdempotencyToken;
+  /**
+   * The tenant that owns the command's idempotency key or session, including a session that the command opens. Only
+   * commands of the same tenant can use them. Needs cluster version 4.
+   */
+  readonly tenant?: string;
 }
 
 /**
@@ -391,6 +396,7 @@ export interface SettingRow {
 }
 
 export interface RememberedOutcome {
+  /** The idempotency key, together with its tenant (see `storedKey`). */
   readonly key: string;
   /** The hash of the first operation that used this idempotency key. */
   readonly fingerprint: Hash52;
@@ -405,6 +411,8 @@ export interface RememberedOutcome {
 /** A client session, with the outcomes that its client may still request again. */
 export interface SessionRow {
   readonly id: number;
+  /** The tenant that opened the session. */
+  readonly tenant?: string;
   /** When the session was last used, on the clock of `Totals.logTime`, ms. */
   readonly usedAt: number;
   readonly firstUnanswered: number;

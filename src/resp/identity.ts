@@ -25,6 +25,7 @@ export class Identity {
   readonly #access: Access;
   #token: string | undefined;
   #needsAuth = false;
+  #caller: Caller | undefined;
 
   constructor(authenticator: Access) {
     this.#access = authenticator;
@@ -49,6 +50,11 @@ export class Identity {
   /** Whether the client has to authenticate before any other command, as of the latest {@link refresh}. */
   get needsAuth(): boolean {
     return this.#needsAuth;
+  }
+
+  /** The client as {@link restrictions} last identified it. */
+  get caller(): Caller | undefined {
+    return this.#caller;
   }
 
   /** Updates {@link needsAuth}. Returns a promise only if the tokens have to be read first. */
@@ -90,6 +96,7 @@ export class Identity {
   #restrictionsOf(caller: Identified): Restricted {
     if (caller !== "unknown") {
       if ("kind" in caller) return caller;
+      this.#caller = caller;
       if (caller.permissions === EVERYTHING) return undefined;
     }
     return new Restrictions(caller, this.#access.refusals);

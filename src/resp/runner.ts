@@ -12,11 +12,12 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
-import { assert, defined, SCRIPTS_VERSION } from "../base/index.ts";
+import { assert, defined, SCRIPTS_VERSION, TENANTS_VERSION } from "../base/index.ts";
 import {
   type Command,
   type CounterRow,
   commandProblem,
+  commandVersion,
   type ItemOutcome,
   isPlain,
   type ListedOperation,
@@ -24,9 +25,9 @@ import {
   outcomeOf,
   type Read,
   type RepeatedCommand,
-  requiredVersion,
   type Ticket,
   type Watched,
+  withTenant,
 } from "../counter/index.ts";
 import {
   checkClusterVersion,
@@ -54,6 +55,8 @@ const OVERLOAD_RETRY_MS = 20;
 const SCRIPTS_NEED_UPGRADE =
   `UPGRADEPENDING Lua scripts need cluster version ${SCRIPTS_VERSION}. ` +
   "Only the built-in scripts work until every member has been upgraded";
+
+const TENANTS_NEED_UPGRADE = `UPGRADEPENDING The idempotency keys of a tenant need cluster version ${TENANTS_VERSION}`;
 
 /** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
 export class Inadmissible extends CommandError {}
@@ -89,12 +92,12 @@ export class Runner {
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #isGone: () => boolean;
   readonly #leadership: Leadership;
-  readonly #identity: Pick<Identity, "restrictions">;
+  readonly #identity: Pick<Identity, "restrictions" | "caller">;
 
   /** @param isGone - returns whether the client has disconnected. */
   constructor(
     { service, forwardOverHttp, leadership }: RunnerParts,
-    identity: Pick<Identity, "restrictions">,
+    identity: Pick<Identity, "restrictions" | "caller">,
     isGone: () => boolean = () => false,
   ) {
     this.#service = service;
@@ -182,13 +185,15 @@ export class Runner {
 
   /** Runs commands that have idempotency keys. The commands share a log entry, but each has its own outcome. */
   async #runIdempotent(plans: readonly OperationPlan[]): Promise<readonly string[]> {
-    const commands = plans.map(toListCommand);
+    const { caller } = this.#identity;
+    const commands = plans.map((plan) => withTenant(toListCommand(plan), caller?.tenant));
     const outcomes = await this.#submit(commands);
     const replies: string[] = [];
     for (const [at, plan] of plans.entries()) {
       try {
+        const command = defined(commands[at], "resp: each plan has a command");
         // Over HTTP each command is a request of its own, which must wait for the previous one to keep the order.
-        const outcome = outcomes?.[at] ?? (await this.#writeOverHttp(toListCommand(plan)));
+        const outcome = outcomes?.[at] ?? (await this.#writeOverHttp(command));
         replies.push(...this.#listReplies([plan], outcome));
       } catch (refusal) {
         replies.push(...errorReplies([plan], refusal));
@@ -347,7 +352,7 @@ export class Runner {
       const problem = commandProblem(command);
       if (problem !== undefined) throw new Inadmissible(`ERR ${problem}`);
     }
-    const required = Math.max(...commands.map(({ operation }) => requiredVersion(operation)));
+    const required = Math.max(...commands.map(commandVersion));
     const { cluster } = this.#service;
     const result = await this.#withRetries(async (): Promise<WritesResult> => {
       const isSupported = cluster.view.clusterVersion >= required;
@@ -360,6 +365,8 @@ export class Runner {
 
   /** @throws {CommandError} if the write was not applied or its outcome is unknown. */
   async #writeOverHttp(command: Command): Promise<Outcome> {
+    // The leader would see this node's token instead of the client's, and the command would lose its tenant.
+    if (command.tenant !== undefined) throw new CommandError(TENANTS_NEED_UPGRADE);
     const result = await this.#forwardOverHttp(command);
     if (result.kind !== "failed") return result;
     const failure = toCommandError(result);

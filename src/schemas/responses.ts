@@ -306,6 +306,7 @@ const access = {
       z.object({
         name: z.string(),
         may: permissions,
+        tenant: z.string().optional(),
         created: timestamp,
         expiresAt: timestamp.optional(),
         lastUsed: timestamp.optional(),
@@ -317,6 +318,7 @@ const access = {
     name: z.string(),
     token: z.string(),
     may: permissions,
+    tenant: z.string().optional(),
     expiresAt: timestamp.optional(),
   }),
   RevokedToken: z.object({ revoked: z.string() }),

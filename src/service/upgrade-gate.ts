@@ -1,7 +1,7 @@
 /** Refuses commands that some member of the cluster could not decode. */
 
 import { FIRST_VERSION } from "../base/index.ts";
-import { type Command, requiredVersion } from "../counter/index.ts";
+import { type Command, commandVersion } from "../counter/index.ts";
 import type { ClusterView, ClusterWatch } from "./cluster-view.ts";
 import type { NodeService, WriteResult } from "./types.ts";
 
@@ -30,7 +30,7 @@ export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write
   // The returned function is deliberately not `async`, because an extra promise for each increment measurably slows
   // writes.
   return (command) => {
-    const required = requiredVersion(command.operation);
+    const required = commandVersion(command);
     return required <= version ? write(command) : checkAndWrite(command, required);
   };
 }

@@ -251,11 +251,11 @@ export class MemoryDisk implements StoredRows {
     for (const id of deleted) this.#sessions.write.delete(id);
     for (const [at, end] of ends.entries()) {
       const [id = 0, usedAt = 0, firstUnanswered = 0] = numbers.slice(4 * at, 4 * at + 3);
-      const outcomes = defined(
+      const unpacked = defined(
         unpackResponses(bytes.subarray(ends[at - 1] ?? 0, end)),
         "disk: responses are whole",
       );
-      this.#sessions.write.set(id, { id, usedAt, firstUnanswered, outcomes });
+      this.#sessions.write.set(id, { id, usedAt, firstUnanswered, ...unpacked });
     }
   }
 

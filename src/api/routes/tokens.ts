@@ -13,9 +13,11 @@ import {
   TOKEN_SETTING,
   tokenNameProblem,
 } from "../../access/index.ts";
-import { KEY_BYTES_MAX } from "../../counter/index.ts";
+import { TENANTS_VERSION } from "../../base/index.ts";
+import { KEY_BYTES_MAX, tenantProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import type { Call } from "../call.ts";
+import { requireClusterVersion } from "../cluster-version.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
 import { jsonBody, noBody } from "../request/body.ts";
@@ -94,9 +96,10 @@ const listTokens = route({
       authenticator.usedAtNode(),
     ]);
     const body = {
-      tokens: [...tokens.values()].map(({ name, may, createdMs, expiresMs }) => ({
+      tokens: [...tokens.values()].map(({ name, may, createdMs, expiresMs, tenant }) => ({
         name,
         may,
+        tenant,
         created: formatTimestamp(createdMs),
         ...(expiresMs === undefined ? {} : { expiresAt: formatTimestamp(expiresMs) }),
         ...lastUsed(used.get(name), createdMs),
@@ -137,6 +140,12 @@ const createToken = route({
       }),
       may: permissions,
       expires: expiry<never>(undefined, "When the token ends").optional(),
+      tenant: checkedString(tenantProblem, "INVALID_BODY")
+        .meta({
+          description:
+            "Makes the token's idempotency keys and sessions private to the tokens of this tenant. Same characters as `name`",
+        })
+        .optional(),
     }),
     missing: 'a token needs a body such as {"name":"shop","may":{"count":["stock:"]}}',
     examples: { shop: SHOP },
@@ -148,19 +157,23 @@ const createToken = route({
       content: jsonContent("CreatedToken", { shop: { ...SHOP, token: `raftally_${"0".repeat(43)}` } }),
     },
   },
-  errors: ["TOKEN_EXISTS", "SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  errors: ["TOKEN_EXISTS", "READ_TIMEOUT", "SETTINGS_LIMIT", "UPGRADE_PENDING"],
   curl: {
     options: `-H "Authorization: Bearer $OPERATOR" --json '${JSON.stringify(SHOP)}'`,
     target: "/v1/tokens",
   },
-  async handle({ call, body: { name, may, expires } }, node) {
+  async handle({ call, body: { name, may, expires, tenant } }, node) {
     refuseLimitedOperate(may, "may");
+    // An older node would ignore the field.
+    if (tenant !== undefined)
+      await requireClusterVersion(node.service, TENANTS_VERSION, "a token with a tenant");
     const token = newToken();
     const createdMs = Date.now();
     const expiresAtMs =
       expires === undefined ? undefined : "at" in expires ? expires.at : createdMs + expires.afterMs;
     const lifetime = expiresAtMs === undefined ? {} : { expiresMs: expiresAtMs };
-    const value = encodeToken({ name, hash: hashOfToken(token), may, createdMs, ...lifetime });
+    const owner = tenant === undefined ? {} : { tenant };
+    const value = encodeToken({ name, hash: hashOfToken(token), may, createdMs, ...lifetime, ...owner });
     const operation = { kind: "setting", name: TOKEN_SETTING + name, value, ifAbsent: true } as const;
     const done: WriteResponder["done"] = (_, outcome) => {
       const headers = {
@@ -172,6 +185,7 @@ const createToken = route({
         name,
         token,
         may,
+        tenant,
         ...(expiresAtMs === undefined ? {} : { expiresAt: formatTimestamp(expiresAtMs) }),
       };
       return new Response(JSON.stringify(body), { status: 201, headers });

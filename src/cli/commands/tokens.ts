@@ -78,6 +78,11 @@ const tokenCreate = command({
       help: "End the token after a duration such as 90d, or at a moment such as 2030-01-31T00:00:00Z.",
       read: text,
     }),
+    tenant: optional("tenant", {
+      placeholder: "NAME",
+      help: "Make the token's idempotency keys and sessions private to the tokens of this tenant.",
+      read: text,
+    }),
     data: SHARED.data,
     ...CLIENT_OPTIONS,
   },
@@ -95,12 +100,12 @@ const tokenCreate = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
-    const { may, prefixes, tokenExpires: expires, json } = parsed.values;
+    const { may, prefixes, tokenExpires: expires, tenant, json } = parsed.values;
     if (may === undefined) throw new UsageError("--may is needed: what the token allows", "token create");
     const permissions = buildPermissions(may, prefixes, "token create");
     return explainingErrors(parsed, terminal, `make the token ${name}`, async () => {
       const client = createClient(parsed.values);
-      const created = await client.createToken(name, permissions, omitUndefined({ expires }));
+      const created = await client.createToken(name, permissions, omitUndefined({ expires, tenant }));
       terminal.out(json ? printExact(created as unknown as Json) : created.token);
       if (json) return EXIT.done;
       const until = created.expiresAt === undefined ? "" : ` until ${formatToMinute(created.expiresAt)} UTC`;
@@ -170,14 +175,17 @@ const tokenList = command({
         terminal.out(printExact({ tokens, anyone } as unknown as Json, 2));
         return EXIT.done;
       }
-      const rows = tokens.map(({ name, may, created, expiresAt, lastUsed }) => [
+      const rows = tokens.map(({ name, may, created, expiresAt, lastUsed, tenant = "" }) => [
         name,
         formatPermissions(may),
         formatToMinute(created),
         expiresAt === undefined ? "never" : formatExpiry(expiresAt),
         lastUsed === undefined ? "" : formatToMinute(lastUsed),
+        tenant,
       ]);
-      if (rows.length > 0) for (const line of [...table(COLUMNS, rows), ""]) terminal.out(line);
+      const hasTenants = tokens.some(({ tenant }) => tenant !== undefined);
+      const columns = hasTenants ? [...COLUMNS, { title: "tenant" }] : COLUMNS;
+      if (rows.length > 0) for (const line of [...table(columns, rows), ""]) terminal.out(line);
       terminal.out(formatAnonymousAccess(anyone));
       if (rows.length === 0) terminal.error("There are no tokens yet: raftally token create makes one.");
       if (silent.length > 0)

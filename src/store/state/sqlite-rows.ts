@@ -91,13 +91,13 @@ export class RowReader {
   /** @param columns - id, used_at, first_unanswered, outcomes, hash. */
   session(columns: Columns): SessionRow {
     const [id, usedAt, firstUnanswered, packed, hash] = columns;
-    const outcomes = packed instanceof Uint8Array ? unpackResponses(packed) : undefined;
-    if (outcomes === undefined) throw this.#damage("sessions", id);
+    const unpacked = packed instanceof Uint8Array ? unpackResponses(packed) : undefined;
+    if (unpacked === undefined) throw this.#damage("sessions", id);
     const row: SessionRow = {
       id: this.#integer("sessions", id, id),
       usedAt: this.#integer("sessions", id, usedAt),
       firstUnanswered: this.#integer("sessions", id, firstUnanswered),
-      outcomes,
+      ...unpacked,
     };
     this.#check("sessions", id, hash, sessionRowHash(row));
     return row;
