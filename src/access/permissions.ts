@@ -111,7 +111,10 @@ export function needsOfListed(operation: ListedOperation): readonly Need[] {
 }
 
 function needOf({ kind, key }: Change): Need {
-  return { permission: kind === "add" || kind === "resolveHold" ? "count" : "write", start: key };
+  return {
+    permission: kind === "add" || kind === "resolveHold" || kind === "resizeHold" ? "count" : "write",
+    start: key,
+  };
 }
 
 export function needsOfQuery(query: Query): readonly Need[] {

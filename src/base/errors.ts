@@ -46,6 +46,10 @@ export type ErrorCode =
   | "UPGRADE_PENDING"
   | "COUNTER_NOT_FOUND"
   | "HOLD_NOT_FOUND"
+  | "HOLD_TOO_SMALL"
+  | "EXPIRY_PASSED"
+  | "EVENT_TOO_LATE"
+  | "CLOCK_SKEW"
   | "SETTINGS_LIMIT"
   | "COUNTER_OVERFLOW"
   | "LIMIT_REACHED"
@@ -105,6 +109,10 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   UPGRADE_PENDING: later(503, "Some members do not run this version yet."),
   COUNTER_NOT_FOUND: decided(404, "There is no such counter."),
   HOLD_NOT_FOUND: decided(404, "There is no such hold."),
+  HOLD_TOO_SMALL: decided(409, "The hold does not cover this amount."),
+  EXPIRY_PASSED: decided(422, "The expiry is in the past."),
+  EVENT_TOO_LATE: decided(422, "The counter of the event's period has expired."),
+  CLOCK_SKEW: later(503, "This node's clock is too far from the cluster's time."),
   SETTINGS_LIMIT: decided(409, "The setting is too long, or there are too many."),
   COUNTER_OVERFLOW: decided(409, "The counter would leave the signed 64-bit range."),
   LIMIT_REACHED: decided(409, "The counter would pass the given bound."),

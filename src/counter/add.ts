@@ -1,9 +1,18 @@
 /** The add operation: its options, and what it does to a counter. */
 
-import { assert, defined, FIRST_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { assert, FIRST_VERSION, METERING_VERSION, TIMED_VERSION } from "../base/index.ts";
 import { expiryParts, expiryTime, NEVER, releaseHold } from "./expiry.ts";
-import { keyInPeriod, PERIOD_BYTES_MAX } from "./periods.ts";
-import { changedTo, nextRevision, overflow, unchanged } from "./results.ts";
+import { CLOCK_SKEW, currentPeriod, perBytes, perVersion, resolvedBytes } from "./period-choice.ts";
+import { keyInPeriod } from "./periods.ts";
+import {
+  changedTo,
+  EXPIRY_PASSED,
+  eventTooLate,
+  nextRevision,
+  overflow,
+  unchanged,
+  withHold,
+} from "./results.ts";
 import type { CommandRefusal, Transaction } from "./transaction.ts";
 import type { Add, Change, Changed, Period } from "./types.ts";
 import { INT64_MAX, INT64_MIN, isInt64, utf8Bytes } from "./validate.ts";
@@ -14,8 +23,8 @@ type OptionName = Exclude<keyof Add, "kind" | "key" | "by">;
 type Parts = (number | string)[];
 
 interface Option<Value> {
-  /** The first cluster version whose nodes understand the option. */
-  readonly version: number;
+  /** The first cluster version whose nodes understand the option, or this value of it. */
+  readonly version: number | { of(value: Value): number };
   /**
    * An upper bound for the bytes that the option's value takes in a log entry. Omitted if `ITEM_BYTES` in combiner.ts
    * already covers the value.
@@ -23,10 +32,10 @@ interface Option<Value> {
   bytes?(value: Value): number;
   /**
    * How the option enters the request's fingerprint, the hash that identifies a retry. "always": the option is hashed
-   * even if it is not set. `wrap` adds parts at both ends. It is called only if the option is set, so requests without
+   * even if it is not set. "never": a retry may have another value. `wrap` adds parts at both ends. It is called only if the option is set, so requests without
    * the option keep their fingerprints.
    */
-  readonly fingerprint: "always" | { wrap(parts: Parts, value: Value): Parts };
+  readonly fingerprint: "always" | "never" | { wrap(parts: Parts, value: Value): Parts };
 }
 
 /** Fingerprints are replicated state and depend on the order of these rows, so a new option goes at the end. */
@@ -36,10 +45,8 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
   saturate: { version: FIRST_VERSION, fingerprint: "always" },
   once: { version: FIRST_VERSION, bytes: utf8Bytes, fingerprint: "always" },
   per: {
-    version: TIMED_VERSION,
-    // The `per` option (such as "day utc") is ASCII, one byte per character. The size is doubled because `per` is
-    // stored twice: in the add, and in the log entry's table of time periods.
-    bytes: (per) => 2 * (per.length + PERIOD_BYTES_MAX),
+    version: { of: perVersion },
+    bytes: perBytes,
     fingerprint: { wrap: (parts, per) => ["in a period", ...parts, per] },
   },
   strict: { version: TIMED_VERSION, fingerprint: { wrap: (parts) => ["strict", ...parts] } },
@@ -54,11 +61,13 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
       ],
     },
   },
+  at: { version: METERING_VERSION, fingerprint: { wrap: (parts, at) => ["at a time", ...parts, at] } },
+  resolved: { version: METERING_VERSION, bytes: resolvedBytes, fingerprint: "never" },
 };
 
 /** The rows of `OPTIONS` that wrap the fingerprint, in order. */
 const WRAPPERS = (Object.entries(OPTIONS) as [OptionName, Option<unknown>][]).flatMap(
-  ([name, { fingerprint }]) => (fingerprint === "always" ? [] : [{ name, wrap: fingerprint.wrap }]),
+  ([name, { fingerprint }]) => (typeof fingerprint === "string" ? [] : [{ name, wrap: fingerprint.wrap }]),
 );
 
 /**
@@ -83,8 +92,11 @@ export function isPlain(change: Change): change is Add {
 /** The oldest cluster version that understands all options of the add. */
 export function addVersion(add: Add): number {
   let version = FIRST_VERSION;
-  for (const field in add)
-    if (isOption(field) && add[field] !== undefined) version = Math.max(version, OPTIONS[field].version);
+  for (const field in add) {
+    if (!isOption(field) || add[field] === undefined) continue;
+    const needed = (OPTIONS[field] as Option<unknown>).version;
+    version = Math.max(version, typeof needed === "number" ? needed : needed.of(add[field]));
+  }
   return version;
 }
 
@@ -119,40 +131,69 @@ function digits(value: bigint): string {
 }
 
 /**
- * The key of the counter that a change affects. An add with the `per` option affects the counter of the current hour,
- * day or month, such as "visits:2026-12-24".
- */
-export function targetKey(transaction: Transaction, change: Change): string {
-  const period = change.kind === "add" ? findPeriod(transaction, change) : undefined;
-  return period === undefined ? change.key : keyInPeriod(change.key, period);
-}
-
-function findPeriod({ periods }: Transaction, { per }: Add): Period | undefined {
-  if (per === undefined) return undefined;
-  return defined(periods?.get(per), "apply: an entry names the periods of its commands");
-}
-
-/**
  * Applies an add, or returns why it is refused.
  * @param base - the latest revision before the command.
  */
 export function tryAdd(transaction: Transaction, add: Add, base: number): Changed | CommandRefusal {
-  const counter = transaction.writeSet.at(targetKey(transaction, add));
+  const period = currentPeriod(transaction, add);
+  if (period === undefined && add.per !== undefined) return CLOCK_SKEW;
+  const counter = transaction.writeSet.at(period === undefined ? add.key : keyInPeriod(add.key, period));
+  const result = addTo(transaction, { counter, period }, add, base);
+  if (add.expiry?.holds !== true || transaction.format !== 3 || "code" in result) return result;
+  return withHold(transaction, counter, add.once ?? "", result);
+}
+
+/** The counter that a change affects, and its period if the change has `per`. */
+interface Target {
+  readonly counter: OpenCounter;
+  readonly period: Period | undefined;
+}
+
+function addTo(transaction: Transaction, target: Target, add: Add, base: number): Changed | CommandRefusal {
+  const { counter, period } = target;
+  const { time } = transaction.totals;
   const id = add.strict === true ? undefined : add.once;
-  if (id !== undefined && isCounted(transaction, counter, id, base)) {
-    updateHold(transaction, counter, id, add);
-    return report(add, unchanged(counter), 0n);
-  }
+  if (id !== undefined && isCounted(transaction, counter, id, base))
+    return updateHold(transaction, counter, id, add) ?? report(add, unchanged(counter), 0n);
+  const expiresAt = requestedExpiry(transaction, add, period);
+  if (add.at !== undefined && period !== undefined && hasTtl(add) && expiresAt <= time)
+    return eventTooLate(period);
   const goal = resolve(counter, add, transaction.format);
   if (goal === "unchanged") return report(add, unchanged(counter), 0n);
   if (goal === "overflow") return overflow(counter.value, add.by);
-  if (typeof goal !== "bigint") return limitReached(transaction, counter, add, goal.passed);
+  if (typeof goal !== "bigint") return limitReached(transaction, target, add, goal.passed);
 
+  const isHold = add.expiry?.holds === true;
+  const setsExpiry =
+    add.expiry !== undefined && !isHold && (counter.expiry === undefined || add.expiry.renews === true);
+  if ((isHold || setsExpiry) && isRefusedAsPast(transaction, add)) return EXPIRY_PASSED;
   const applied = goal - counter.value;
   transaction.writeSet.write(counter, goal, nextRevision(transaction, counter, base));
-  if (id !== undefined) recordId(transaction, counter, id, applied, add);
-  applyExpiry(transaction, counter, add);
+  if (id !== undefined) {
+    const hold = isHold ? { key: counter.key, at: expiresAt, hold: { id, by: applied } } : undefined;
+    transaction.writeSet.putId(counter, id, { isPresent: true, hold });
+  }
+  if (setsExpiry) transaction.writeSet.setExpiry(counter, expiresAt);
   return report(add, changedTo(transaction, counter), applied);
+}
+
+/** Whether the add gives the counter, and not a hold, an expiry in the form of a duration. */
+function hasTtl({ expiry }: Add): boolean {
+  return expiry !== undefined && expiry.holds !== true && "afterMs" in expiry;
+}
+
+/** When the counter or the hold would expire, ms since 1970. The TTL of a period's counter starts at the end of the period. */
+function requestedExpiry(transaction: Transaction, { expiry }: Add, period: Period | undefined): number {
+  if (expiry === undefined) return NEVER;
+  if (period === undefined || expiry.holds === true || "at" in expiry) return expiryTime(transaction, expiry);
+  return period.until + expiry.afterMs;
+}
+
+/** A timestamp in the past would discard the add and bypass its limits. Redis's INCREX (`strict`) allows one. */
+function isRefusedAsPast({ format, totals }: Transaction, { strict, expiry }: Add): boolean {
+  return (
+    format === 3 && strict !== true && expiry !== undefined && "at" in expiry && expiry.at <= totals.time
+  );
 }
 
 /** The result of a saturating add also has the amount that was added. */
@@ -166,7 +207,7 @@ function report({ saturate }: Add, result: Changed, applied: bigint): Changed {
  */
 type Resolution = bigint | "unchanged" | "overflow" | { readonly passed: string };
 
-function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["format"]): Resolution {
+export function resolve({ exists, value }: OpenCounter, add: Add, format: Transaction["format"]): Resolution {
   const { by, saturate, strict } = add;
   const { min, max } = limitsInForce(add, format);
   const sum = value + by;
@@ -224,42 +265,29 @@ function isCounted(transaction: Transaction, counter: OpenCounter, id: string, b
  * Handles a repeated add whose `once` ID belongs to a hold (a temporary add). Without the `holds` option, the repeat
  * makes the hold permanent. With `holds` and `renews`, the repeat moves the hold's expiry.
  */
-function updateHold(transaction: Transaction, counter: OpenCounter, id: string, { expiry }: Add): void {
-  const { writeSet } = transaction;
-  const { hold } = writeSet.id(counter, id);
-  if (hold === undefined) return;
-  if (expiry?.holds !== true) writeSet.putId(counter, id, { isPresent: true, hold: undefined });
-  else if (expiry.renews === true)
-    writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at: expiryTime(transaction, expiry) } });
-}
-
-function recordId(
+function updateHold(
   transaction: Transaction,
   counter: OpenCounter,
   id: string,
-  by: bigint,
-  { expiry }: Add,
-): void {
-  const hold =
-    expiry?.holds === true
-      ? { key: counter.key, at: expiryTime(transaction, expiry), hold: { id, by } }
-      : undefined;
-  transaction.writeSet.putId(counter, id, { isPresent: true, hold });
-}
-
-function applyExpiry(transaction: Transaction, counter: OpenCounter, add: Add): void {
-  const { expiry } = add;
-  if (expiry === undefined || expiry.holds === true) return;
-  if (counter.expiry !== undefined && expiry.renews !== true) return;
-  const period = findPeriod(transaction, add);
-  const after = period === undefined || "at" in expiry ? undefined : period.until + expiry.afterMs;
-  transaction.writeSet.setExpiry(counter, after ?? expiryTime(transaction, expiry));
-}
-
-function limitReached(
-  transaction: Transaction,
-  { value, expiry }: OpenCounter,
   add: Add,
+): CommandRefusal | undefined {
+  const { writeSet } = transaction;
+  const { expiry } = add;
+  const { hold } = writeSet.id(counter, id);
+  if (hold === undefined) return undefined;
+  if (expiry?.holds !== true) writeSet.putId(counter, id, { isPresent: true, hold: undefined });
+  else if (expiry.renews === true) {
+    if (isRefusedAsPast(transaction, add)) return EXPIRY_PASSED;
+    writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at: expiryTime(transaction, expiry) } });
+  }
+  return undefined;
+}
+
+/** @param passed - describes the exceeded limit, as {@link resolve} does. */
+export function limitReached(
+  transaction: Transaction,
+  { counter: { value, expiry }, period }: Target,
+  add: Pick<Add, "by" | "at">,
   passed: string,
 ): CommandRefusal {
   const { by } = add;
@@ -267,9 +295,9 @@ function limitReached(
   const detail = `The counter is at ${digits(value)}; adding ${digits(by)} would bring it to ${sum}, ${passed}.`;
   const code = "LIMIT_REACHED";
   if (transaction.format === undefined) return { code, detail };
-  // Report when counting restarts from 0: when the counter expires or, with the `per` option, when the next hour, day
-  // or month begins, whichever comes first.
-  const at = Math.min(expiry ?? NEVER, findPeriod(transaction, add)?.until ?? NEVER);
+  // Report when counting restarts from 0: when the counter expires or the next period begins, whichever comes first.
+  // An event with its own timestamp stays in its period, so waiting does not help.
+  const at = add.at === undefined ? Math.min(expiry ?? NEVER, period?.until ?? NEVER) : NEVER;
   const limit = at === NEVER ? { value } : { value, expiry: { at, inMs: at - transaction.totals.time } };
   return { code, detail, limit };
 }

@@ -3,7 +3,7 @@
  * can change without a new cluster version.
  */
 
-import { FIRST_VERSION, TENANTS_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { FIRST_VERSION, METERING_VERSION, TENANTS_VERSION, TIMED_VERSION } from "../base/index.ts";
 import { addVersion } from "./add.ts";
 import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
 import { isolationProblem } from "./tenants.ts";
@@ -92,6 +92,7 @@ function textProblem(operation: Operation): string | undefined {
     case "add":
       return badKey(operation) ?? badId(operation.once);
     case "resolveHold":
+    case "resizeHold":
       return badKey(operation) ?? badId(operation.id);
     default:
       return badKey(operation);
@@ -124,15 +125,16 @@ export function commandVersion({ operation, tenant }: Command): number {
 
 /** The oldest cluster version whose nodes all understand the operation. */
 export function requiredVersion(operation: Operation): number {
-  if (operation.kind === "list" || operation.kind === "read" || operation.kind === "setting")
-    return TIMED_VERSION;
-  let version = FIRST_VERSION;
+  if (operation.kind === "read" || operation.kind === "setting") return TIMED_VERSION;
+  let version = operation.kind === "list" ? TIMED_VERSION : FIRST_VERSION;
   for (const change of distinctChanges(operation)) version = Math.max(version, changeVersion(change));
   return version;
 }
 
 function changeVersion(change: Change): number {
   if (change.kind === "add") return addVersion(change);
+  if (change.kind === "resizeHold") return METERING_VERSION;
+  if (change.kind === "resolveHold" && (change.by ?? change.per) !== undefined) return METERING_VERSION;
   const isPlainSet = change.kind === "set" && change.expiry === undefined && change.keepExpiry === undefined;
   return isPlainSet || change.kind === "delete" ? FIRST_VERSION : TIMED_VERSION;
 }

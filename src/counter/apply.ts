@@ -1,7 +1,6 @@
 /** Applies the payload of a log entry to the counters, with exactly the same result on every node. */
 
 import { assert } from "../base/index.ts";
-import { targetKey } from "./add.ts";
 import { tryChange } from "./changes.ts";
 import { changesOf } from "./codec.ts";
 import { removeExpired } from "./expiry.ts";
@@ -14,6 +13,7 @@ import {
   performKeyed,
   storeSessions,
 } from "./idempotency.ts";
+import { candidateKeys } from "./period-choice.ts";
 import { currentRevision, expiryField, mismatch, overflow, unchanged } from "./results.ts";
 import { applySeries } from "./series.ts";
 import { applySetting } from "./settings.ts";
@@ -116,17 +116,20 @@ function applyChange(transaction: Transaction, change: Change): Outcome {
 function applyBatch(transaction: Transaction, changes: readonly Change[]): Outcome {
   const base = transaction.totals.revision;
   const results: Changed[] = [];
-  let refusal: CommandRefusal | undefined;
+  let refusal: BatchRefusal | undefined;
   // Loading an expired counter removes it. Load all counters before the batch begins, so that undoing a refused batch
   // does not undo these removals.
   if (transaction.totals.ends > 0)
-    for (const change of changes) transaction.writeSet.at(targetKey(transaction, change));
+    for (const change of changes)
+      for (const key of candidateKeys(transaction, change)) transaction.writeSet.at(key);
   const { revision, holdsEnded } = transaction.totals;
   const isDone = transaction.writeSet.atomically(() => {
     for (const change of changes) {
       const result = tryChange(transaction, change, base);
-      if ("code" in result) refusal = result;
-      if ("code" in result) return false;
+      if ("code" in result) {
+        refusal = longestWait(transaction, changes, { reason: result, position: results.length }, base);
+        return false;
+      }
       results.push(result);
     }
     return true;
@@ -135,7 +138,33 @@ function applyBatch(transaction: Transaction, changes: readonly Change[]): Outco
   transaction.totals.revision = revision;
   transaction.totals.holdsEnded = holdsEnded;
   assert(refusal !== undefined, "batch: a batch is undone only after a refusal");
-  return refused(refusal, results.length);
+  return refused(refusal.reason, refusal.position);
+}
+
+interface BatchRefusal {
+  readonly reason: CommandRefusal;
+  readonly position: number;
+}
+
+/**
+ * If a batch has reached a limit that resets, such as an hourly quota, this tries the remaining changes too, and returns
+ * the refusal whose limit resets last. A retry before that time would fail again. The caller must undo the changes.
+ */
+function longestWait(
+  transaction: Transaction,
+  changes: readonly Change[],
+  first: BatchRefusal,
+  base: number,
+): BatchRefusal {
+  const resetTime = ({ limit }: CommandRefusal): number => limit?.expiry?.at ?? 0;
+  if (transaction.format !== 3 || resetTime(first.reason) === 0) return first;
+  let longest = first;
+  for (let position = first.position + 1; position < changes.length; position++) {
+    const result = tryChange(transaction, changes[position] as Change, base);
+    if ("code" in result && resetTime(result) > resetTime(longest.reason))
+      longest = { reason: result, position };
+  }
+  return longest;
 }
 
 /**

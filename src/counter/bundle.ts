@@ -6,6 +6,7 @@
 import type { BundleTag } from "./bundle-tags.ts";
 import { decodePayload, distinctChanges, encodePayloadWith, writeItem } from "./codec.ts";
 import type { Combined } from "./combiner.ts";
+import { hasPer } from "./period-choice.ts";
 import type { Payload } from "./types.ts";
 import { WireWriter } from "./wire-writer.ts";
 
@@ -49,8 +50,8 @@ export function joinBundles(
 /** Whether a bundle may change one of these counters. This decodes the bundle, so it is too slow for every write. */
 export function mayChange(bundle: Bundle, keys: ReadonlySet<string>): boolean {
   return decodePayload(joinBundles({ elapsed: 0 }, [bundle])).items.some((item) => {
-    // An add to the current hour, day or month decodes as invalid here, because its key is not known yet.
+    // A change to the current period decodes as invalid here, because its key is not known yet.
     if (item.kind !== "command") return item.kind === "invalid" || keys.has(item.key);
-    return distinctChanges(item.command.operation).some(({ key }) => keys.has(key));
+    return distinctChanges(item.command.operation).some((change) => hasPer(change) || keys.has(change.key));
   });
 }

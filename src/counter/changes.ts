@@ -1,11 +1,12 @@
-/** Applies one change to a counter: set, delete, expire, confirm or release. Adds are in add.ts. */
+/** Applies one change to a counter: set, delete or expire. Adds are in add.ts, and changes to holds in holds.ts. */
 
 import { assert, assertNever } from "../base/index.ts";
 import { tryAdd } from "./add.ts";
-import { expiryTime, NEVER, releaseHold } from "./expiry.ts";
+import { expiryTime, NEVER } from "./expiry.ts";
+import { tryResizeHold, tryResolveHold } from "./holds.ts";
 import { changedTo, currentRevision, mismatch, nextRevision, unchanged } from "./results.ts";
 import type { CommandRefusal, Transaction } from "./transaction.ts";
-import type { Change, Changed, Delete, ExpectedRevision, ResolveHold, SetExpiry, SetValue } from "./types.ts";
+import type { Change, Changed, Delete, ExpectedRevision, SetExpiry, SetValue } from "./types.ts";
 import { isInt64 } from "./validate.ts";
 import type { OpenCounter } from "./write-set.ts";
 
@@ -25,6 +26,8 @@ export function tryChange(transaction: Transaction, change: Change, base: number
       return trySetExpiry(transaction, change, base);
     case "resolveHold":
       return tryResolveHold(transaction, change, base);
+    case "resizeHold":
+      return tryResizeHold(transaction, change, base);
     default:
       return assertNever(change);
   }
@@ -85,29 +88,6 @@ function meetsCondition(
   if (condition === "some") return before !== undefined;
   if (condition === "sooner") return before !== undefined && after < before;
   return condition === "later" ? after > (before ?? NEVER) : after < (before ?? NEVER);
-}
-
-function tryResolveHold(
-  transaction: Transaction,
-  { key, id, confirms }: ResolveHold,
-  base: number,
-): Changed | CommandRefusal {
-  const counter = transaction.writeSet.at(key);
-  const { isPresent, hold } = transaction.writeSet.id(counter, id);
-  // Confirming or releasing the same hold (a temporary add) a second time succeeds and changes nothing.
-  if (hold === undefined && isPresent === confirms) return unchanged(counter);
-  if (hold === undefined || (confirms && hold.at <= transaction.totals.time)) {
-    const detail = confirms
-      ? "There is no such hold: it has ended, was given back, or was never made."
-      : "This member was confirmed, or never held anything, so it cannot be given back.";
-    return { code: "HOLD_NOT_FOUND", detail };
-  }
-  const revision = nextRevision(transaction, counter, base);
-  if (confirms) {
-    transaction.writeSet.write(counter, counter.value, revision);
-    transaction.writeSet.putId(counter, id, { isPresent: true, hold: undefined });
-  } else releaseHold(transaction, counter, hold, revision);
-  return changedTo(transaction, counter);
 }
 
 function isAt(counter: OpenCounter, expected: ExpectedRevision): boolean {

@@ -21,6 +21,10 @@
  *               [11, [operation ...], [key, revision, key, ...]?]     list, with its watched revisions
  *               [12, key]                                             read
  *               [13, name, value?, ifAbsent?]                         setting
+ *               [14, key, by, min?, max?, id?, expiry?, flags, ...period]   add whose period the front end has resolved
+ *               [15, key, id, confirms, by?, ...period]               confirm or release with an amount or a period
+ *               [16, key, id, by, min?, max?, expiry?, ...period]     resize a hold
+ *     period    per?, [name, until, name, until, ...]?, at?
  *     order     the batch's sequence as indexes into its operations: one byte each, or two (little-endian) for over 256 operations
  *     expiry    a timestamp in ms since 1970, or [ms] for a TTL
  *     ifRevision  a revision, 0: must not exist, -1: must exist
@@ -35,6 +39,8 @@
 
 import { assertNever, defined, plainFault, TIMED_VERSION } from "../base/index.ts";
 import { type BundleTag, TAGGED_FIELDS, writeTags } from "./bundle-tags.ts";
+import { hasPer, periodsNeeded } from "./period-choice.ts";
+import { decodePeriodChoice, encodePeriodChoice } from "./period-codec.ts";
 import type {
   Add,
   Batch,
@@ -52,6 +58,9 @@ import type {
   Operation,
   Payload,
   Period,
+  PeriodChoice,
+  ResizeHold,
+  ResolveHold,
   SetExpiry,
   SetSetting,
   SetValue,
@@ -89,8 +98,23 @@ const RESOLVE_HOLD = 10;
 const LIST = 11;
 const READ = 12;
 const SETTING = 13;
+const RESOLVED_ADD = 14;
+const EXTENDED_RESOLVE_HOLD = 15;
+const RESIZE_HOLD = 16;
 
-const CHANGE_KINDS = [ADD, SET, DELETE, SATURATING_ADD, EXTENDED_ADD, SET_WITH_EXPIRY, EXPIRY, RESOLVE_HOLD];
+const CHANGE_KINDS = [
+  ADD,
+  SET,
+  DELETE,
+  SATURATING_ADD,
+  EXTENDED_ADD,
+  SET_WITH_EXPIRY,
+  EXPIRY,
+  RESOLVE_HOLD,
+  RESOLVED_ADD,
+  EXTENDED_RESOLVE_HOLD,
+  RESIZE_HOLD,
+];
 const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, READ];
 const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING];
 
@@ -242,6 +266,11 @@ function checkAdd(add: Add): void {
   checkSaturation(add);
   if (expiry !== undefined) decodeMs("at" in expiry ? expiry.at : expiry.afterMs);
   checkHold(add);
+  if (isResolved(add)) decodeResolvedPeriod(encodePeriodChoice(add));
+}
+
+function isResolved({ at, resolved }: Add): boolean {
+  return at !== undefined || resolved !== undefined;
 }
 
 function checkSaturation({ saturate, strict, min, max }: Add): void {
@@ -263,7 +292,7 @@ function checkListSize({ length }: List["operations"]): void {
 }
 
 function hasPeriods(operation: Operation, periods: Payload["periods"]): boolean {
-  if (operation.kind === "add") return operation.per === undefined || periods?.has(operation.per) === true;
+  if (hasPer(operation)) return periodsNeeded(operation).every((name) => periods?.has(name) === true);
   if (operation.kind !== "batch" && operation.kind !== "list") return true;
   for (const part of operation.kind === "batch" ? operation.changes : operation.operations)
     if (!hasPeriods(part, periods)) return false;
@@ -365,9 +394,19 @@ function writeAdd(out: WireWriter, add: Add): void {
   const isExtended = expiry !== undefined || per !== undefined || add.strict !== undefined;
   // Absent fields at the end are left out.
   const basicLength = once !== undefined ? 6 : max !== undefined ? 5 : min !== undefined ? 4 : 3;
-  const length = per !== undefined ? 9 : isExtended ? 8 : basicLength;
+  const period = isResolved(add) ? encodePeriodChoice(add) : undefined;
+  const length =
+    period !== undefined ? 8 + period.length : per !== undefined ? 9 : isExtended ? 8 : basicLength;
   out.array(length);
-  out.number(isExtended ? EXTENDED_ADD : add.saturate === true ? SATURATING_ADD : ADD);
+  out.number(
+    period !== undefined
+      ? RESOLVED_ADD
+      : isExtended
+        ? EXTENDED_ADD
+        : add.saturate === true
+          ? SATURATING_ADD
+          : ADD,
+  );
   out.string(add.key);
   out.int64(add.by);
   if (length > 3) out.int64(min);
@@ -381,7 +420,8 @@ function writeAdd(out: WireWriter, add: Add): void {
       (expiry?.holds === true ? HOLDS : 0) +
       (add.strict === true ? STRICT : 0),
   );
-  if (per !== undefined) out.value(per);
+  if (period !== undefined) for (const field of period) out.value(field);
+  else if (per !== undefined) out.value(per);
 }
 
 function encodeOrder(order: Uint16Array<ArrayBuffer>, changes: number): Uint8Array {
@@ -427,13 +467,29 @@ function encodeChange(change: Exclude<Change, Add>): Wire {
         encodeExpected(change.ifRevision),
         change.ifExpiry === undefined ? undefined : EXPIRY_CONDITIONS.indexOf(change.ifExpiry),
       ]);
-    case "resolveHold":
-      return [RESOLVE_HOLD, key, wire.wireString(change.id), change.confirms];
+    case "resolveHold": {
+      const fields = [key, wire.wireString(change.id), change.confirms];
+      const extras = [encodeAmount(change.by), ...encodePeriodChoice(change)];
+      return wire.wireTuple([
+        extras.some(isSet) ? EXTENDED_RESOLVE_HOLD : RESOLVE_HOLD,
+        ...fields,
+        ...extras,
+      ]);
+    }
+    case "resizeHold": {
+      const amounts = [change.by, change.min, change.max].map(encodeAmount);
+      const rest = [encodeExpiry(change.expiry), ...encodePeriodChoice(change)];
+      return wire.wireTuple([RESIZE_HOLD, key, wire.wireString(change.id), ...amounts, ...rest]);
+    }
     case "delete":
       return wire.wireTuple([DELETE, key, encodeExpected(change.ifRevision)]);
     default:
       return assertNever(change);
   }
+}
+
+function encodeAmount(amount: bigint | undefined): Wire | undefined {
+  return amount === undefined ? undefined : wire.wireInt64(amount);
 }
 
 function encodeExpiry(expiry: Expiry | undefined): Wire | undefined {
@@ -558,11 +614,14 @@ function decodeChange(value: unknown): Change {
     }
     case EXPIRY:
       return decodeSetExpiry(fields);
-    case RESOLVE_HOLD: {
-      const [, key, id, confirms] = fields;
-      if (typeof confirms !== "boolean") throw new MalformedBytes("a hold is kept or not");
-      return { kind: "resolveHold", key: wire.decodeString(key), id: wire.decodeString(id), confirms };
-    }
+    case RESOLVE_HOLD:
+      return decodeResolveHold(fields);
+    case RESOLVED_ADD:
+      return Object.assign(decodeExtendedAdd(fields), decodeResolvedPeriod(fields.slice(8)));
+    case EXTENDED_RESOLVE_HOLD:
+      return decodeExtendedResolveHold(fields);
+    case RESIZE_HOLD:
+      return decodeResizeHold(fields);
     default:
       throw new MalformedBytes("an operation of an unknown kind");
   }
@@ -597,6 +656,39 @@ function decodeExtendedAdd(fields: readonly unknown[]): Add {
   add.expiry = expiry;
   checkHold(add);
   return add;
+}
+
+function decodeResolvedPeriod(fields: readonly unknown[]): PeriodChoice {
+  const choice = decodePeriodChoice(fields);
+  if (choice.resolved === undefined) throw new MalformedBytes("an add lacks its resolved periods");
+  return choice;
+}
+
+function decodeResolveHold([, key, id, confirms]: readonly unknown[]): Draft<ResolveHold> {
+  if (typeof confirms !== "boolean") throw new MalformedBytes("a hold is kept or not");
+  return { kind: "resolveHold", key: wire.decodeString(key), id: wire.decodeString(id), confirms };
+}
+
+function decodeExtendedResolveHold(fields: readonly unknown[]): ResolveHold {
+  const change = Object.assign(decodeResolveHold(fields), decodePeriodChoice(fields.slice(5)));
+  if (!isSet(fields[4])) return change;
+  if (!change.confirms) throw new MalformedBytes("a release has no amount");
+  change.by = wire.decodeInt64(fields[4]);
+  return change;
+}
+
+function decodeResizeHold([, key, id, by, min, max, expiry, ...period]: readonly unknown[]): ResizeHold {
+  const change: Draft<ResizeHold> = {
+    kind: "resizeHold",
+    key: wire.decodeString(key),
+    id: wire.decodeString(id),
+    by: wire.decodeInt64(by),
+    ...decodePeriodChoice(period),
+  };
+  if (isSet(min)) change.min = wire.decodeInt64(min);
+  if (isSet(max)) change.max = wire.decodeInt64(max);
+  if (isSet(expiry)) change.expiry = decodeExpiry(expiry);
+  return change;
 }
 
 function decodeSet(fields: readonly unknown[]): Draft<SetValue> {

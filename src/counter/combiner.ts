@@ -11,6 +11,7 @@ import { assert, defined } from "../base/index.ts";
 import { isPlain, optionBytes } from "./add.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
 import { distinctChanges } from "./codec.ts";
+import { hasPer, perBytes, periodsNeeded, resolvedBytes } from "./period-choice.ts";
 import { resultsOf } from "./series.ts";
 import type { Batch, Change, Command, Item, ItemOutcome, Operation, Outcome } from "./types.ts";
 import { utf8Bytes } from "./validate.ts";
@@ -38,7 +39,7 @@ export interface Combined {
   readonly commands: number;
   /** An upper bound for the encoded size of the items. It also limits the work of applying them. */
   readonly bytes: number;
-  /** The distinct values of the `per` option (such as "day utc") among the items; absent if no item has that option. */
+  /** The periods that the leader must add to the log entry (see `periodsNeeded`); absent if there are none. */
   readonly periods?: readonly string[];
 }
 
@@ -82,13 +83,12 @@ export class Combiner {
     assert(times === 1, "combiner: only a plain add is repeated");
     for (const key of keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
-      const per = change.kind === "add" ? change.per : undefined;
-      if (per === undefined) this.#open.delete(change.key);
+      if (!hasPer(change)) this.#open.delete(change.key);
       else {
-        // With the `per` option, the counter's key ends in the current hour, day or month, which is not known yet. The
-        // add could thus affect any key, so stop combining later adds with earlier ones on all keys.
+        // With the `per` option, the counter's key ends in the name of a period, which may not be known yet. The change
+        // could thus affect any key, so stop combining later adds with earlier ones on all keys.
         this.#open.clear();
-        this.#periods.add(per);
+        for (const name of periodsNeeded(change)) this.#periods.add(name);
       }
     }
     this.#bytes += commandBytes(command);
@@ -219,6 +219,11 @@ function keyBytes({ key }: { readonly key: string }): number {
 }
 
 function changeBytes(change: Change): number {
-  if (change.kind === "resolveHold") return keyBytes(change) + utf8Bytes(change.id);
-  return keyBytes(change) + (change.kind === "add" ? optionBytes(change) : 0);
+  if (change.kind === "add") return keyBytes(change) + optionBytes(change);
+  if (change.kind !== "resolveHold" && change.kind !== "resizeHold") return keyBytes(change);
+  const { id, per, resolved = [] } = change;
+  // The change may need two periods in the log entry: the current and the previous one.
+  return (
+    keyBytes(change) + utf8Bytes(id) + (per === undefined ? 0 : 2 * perBytes(per)) + resolvedBytes(resolved)
+  );
 }

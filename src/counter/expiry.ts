@@ -4,7 +4,7 @@ import { defined } from "../base/index.ts";
 import { ownerOf } from "./id-sets.ts";
 import type { Transaction } from "./transaction.ts";
 import type { Expiry, ExpiryRow } from "./types.ts";
-import { INT64_MAX, INT64_MIN } from "./validate.ts";
+import { clampToInt64 } from "./validate.ts";
 import type { OpenCounter } from "./write-set.ts";
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
@@ -45,8 +45,7 @@ export function releaseHold(
   revision: number,
 ): void {
   const { id, by } = defined(hold, "hold: the row describes a hold");
-  const value = counter.value - by;
-  writeSet.write(counter, value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value, revision);
+  writeSet.write(counter, clampToInt64(counter.value - by), revision);
   writeSet.putId(counter, id, { isPresent: false, hold: undefined });
   totals.holdsEnded++;
 }

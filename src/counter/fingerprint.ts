@@ -7,7 +7,7 @@ import { type Hash52, hash52 } from "../base/index.ts";
 import { addParts } from "./add.ts";
 import { changesOf } from "./codec.ts";
 import { expiryParts } from "./expiry.ts";
-import type { Change, OpenSession, Operation } from "./types.ts";
+import type { Change, OpenSession, Operation, PeriodChoice } from "./types.ts";
 
 export function fingerprintOf(operation: Operation): Hash52 {
   if (operation.kind === "openSession") return hash52([operation.kind]);
@@ -57,9 +57,20 @@ function changeParts(change: Change): (number | string)[] {
         change.ifRevision ?? "none",
         ...(change.ifExpiry === undefined ? [] : [change.ifExpiry]),
       ];
-    case "resolveHold":
-      return ["settle", change.key, change.id, change.confirms ? "kept" : "given back"];
+    case "resolveHold": {
+      const parts = ["settle", change.key, change.id, change.confirms ? "kept" : "given back"];
+      if (change.by === undefined && change.per === undefined) return parts;
+      return ["extended", ...parts, `${change.by ?? "all"}`, ...periodParts(change)];
+    }
+    case "resizeHold": {
+      const { key, id, by, min = "none", max = "none", expiry } = change;
+      return ["resize", key, id, `${by}`, `${min}`, `${max}`, ...expiryParts(expiry), ...periodParts(change)];
+    }
     case "delete":
       return ["delete", change.key, change.ifRevision ?? "none"];
   }
+}
+
+function periodParts({ per = "", at }: PeriodChoice): (number | string)[] {
+  return [per, at ?? "now"];
 }

@@ -303,7 +303,7 @@ function replay({ totals }: Transaction, { known, fingerprint, operation }: Retr
 
 /**
  * Whether a remembered LIMIT_REACHED refusal is out of date, so that a retry must run again. That is the case once the
- * counter has expired, or the hour, day or month that it counts has ended.
+ * counter has expired, or the period that it counts has ended.
  */
 function mayDiffer(outcome: Outcome): boolean {
   return outcome.kind === "refused" && (outcome.limit?.expiry?.inMs ?? 1) <= 0;
@@ -311,7 +311,9 @@ function mayDiffer(outcome: Outcome): boolean {
 
 /**
  * Whether to remember this outcome for retries. IDEMPOTENCY_CAPACITY is not remembered, because a retry may find room.
+ * Neither is CLOCK_SKEW, because a retry at another node may succeed.
  */
 function isRemembered(outcome: Outcome): boolean {
-  return outcome.kind !== "refused" || outcome.code !== "IDEMPOTENCY_CAPACITY";
+  if (outcome.kind !== "refused") return true;
+  return outcome.code !== "IDEMPOTENCY_CAPACITY" && outcome.code !== "CLOCK_SKEW";
 }

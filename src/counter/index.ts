@@ -79,6 +79,7 @@ export {
   sessionRowHash,
   settingRowHash,
 } from "./digest.ts";
+export { entryPeriods } from "./entry-periods.ts";
 export { NOTHING_LEFT } from "./id-sets.ts";
 export { compareKeys } from "./key-order.ts";
 export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
@@ -126,9 +127,12 @@ export {
   type Outcome,
   type Payload,
   type Period,
+  type PeriodChoice,
   type Read,
   type RefusalCode,
   type RememberedOutcome,
+  type ResizeHold,
+  type ResolveHold,
   type SessionRow,
   type SetExpiry,
   type SetSetting,

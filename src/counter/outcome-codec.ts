@@ -1,9 +1,10 @@
 /**
  * Encodes the outcomes that are remembered for retries, as MessagePack arrays.
  *
- *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?]
+ *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?, [hold, ...]?]
  *               [format, 1, code, detail, position, value?, expiry?]   refused
  *               [format, 2, [outcome ...], time]                       list
+ *     hold      the index of a result, the held amount, and the hold's expiry
  *
  * There is one `applied` per saturating add, and one `expiry` per result (null for none). Only the keys of periods are stored: an
  * outcome is only returned for the operation that produced it, which has the other keys. The digest covers these bytes, so equal
@@ -12,6 +13,7 @@
 
 import { defined } from "../base/index.ts";
 import { changesOf } from "./codec.ts";
+import { hasPer } from "./period-choice.ts";
 import type { Change, Changed, Operation, Outcome, Read, RefusalCode } from "./types.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes } from "./wire.ts";
@@ -35,6 +37,10 @@ const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
   HOLD_NOT_FOUND: 8,
   SETTINGS_LIMIT: 9,
   INVALID_BODY: 10,
+  HOLD_TOO_SMALL: 11,
+  EXPIRY_PASSED: 12,
+  EVENT_TOO_LATE: 13,
+  CLOCK_SKEW: 14,
 };
 
 const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
@@ -86,14 +92,17 @@ function writeDone(
 ): void {
   let amounts = 0;
   let keys = 0;
+  let holds = 0;
   let hasExpiries = false;
-  for (const { applied, expiresAt } of results) {
+  for (const { applied, expiresAt, hold } of results) {
+    if (hold !== undefined) holds++;
     if (applied !== undefined) amounts++;
     if (expiresAt !== undefined) hasExpiries = true;
   }
-  for (const change of changes) if (isInPeriod(change)) keys++;
+  for (const change of changes) if (hasPer(change)) keys++;
   // Absent fields at the end are left out.
-  const length = keys > 0 ? 7 : hasExpiries ? 6 : amounts > 0 ? 5 : session !== undefined ? 4 : 3;
+  const length =
+    holds > 0 ? 8 : keys > 0 ? 7 : hasExpiries ? 6 : amounts > 0 ? 5 : session !== undefined ? 4 : 3;
   writeHead(out, DONE, length);
   out.array(3 * results.length);
   for (const { value, revision, changed } of results) {
@@ -106,11 +115,22 @@ function writeDone(
   if (amounts > 0) for (const { applied } of results) if (applied !== undefined) out.int64(applied);
   if (length > 5) startOptionalArray(out, hasExpiries ? results.length : 0);
   if (hasExpiries) for (const { expiresAt } of results) out.value(expiresAt);
-  if (keys === 0) return;
-  out.array(keys);
-  for (let at = 0; at < changes.length; at++)
-    if (isInPeriod(changes[at] as Change))
-      out.string(defined(results[at], "outcome: each change has a result").key);
+  if (length > 6) startOptionalArray(out, keys);
+  if (keys > 0)
+    for (let at = 0; at < changes.length; at++)
+      if (hasPer(changes[at] as Change))
+        out.string(defined(results[at], "outcome: each change has a result").key);
+  if (holds > 0) writeHolds(out, results, holds);
+}
+
+function writeHolds(out: WireWriter, results: readonly Changed[], count: number): void {
+  out.array(3 * count);
+  for (const [at, { hold }] of results.entries()) {
+    if (hold === undefined) continue;
+    out.number(at);
+    out.int64(hold.by);
+    out.number(hold.expiresAt);
+  }
 }
 
 /** Starts an array, or writes null in place of an empty array. */
@@ -137,7 +157,7 @@ export function decodeOutcome(bytes: Uint8Array, operation: Operation, time = 0)
 }
 
 function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, time: number): Outcome {
-  const [format, kind, first, second, third, fourth, fifth] = fields;
+  const [format, kind, first, second, third, fourth, fifth, sixth] = fields;
   if (format !== OUTCOME_FORMAT)
     throw new MalformedBytes("a remembered outcome has a format that is not known");
   if (kind === DONE_LIST && operation.kind === "list") {
@@ -153,7 +173,8 @@ function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, t
     const amounts = wire.decodeOptional(third, wire.decodeArray) ?? [];
     const expiries = wire.decodeOptional(fourth, wire.decodeArray) ?? [];
     const keys = wire.decodeOptional(fifth, wire.decodeArray) ?? [];
-    return decodeDone(wire.decodeArray(first), second, { operation, amounts, expiries, keys });
+    const holds = wire.decodeOptional(sixth, wire.decodeArray) ?? [];
+    return decodeDone(wire.decodeArray(first), second, { operation, amounts, expiries, keys, holds });
   }
   if (kind !== REFUSED) throw new MalformedBytes("a remembered outcome is neither done nor refused");
   const code = CODES.get(first);
@@ -178,18 +199,19 @@ interface Extras {
   readonly amounts: readonly unknown[];
   /** The expiry of each result's counter; empty if no counter has one. */
   readonly expiries: readonly unknown[];
-  /** The full key, such as "visits:2026-12-24", of each add that counts per hour, day or month (the `per` option). */
+  /** The full key, such as "visits:2026-12-24", of each change with the `per` option. */
   readonly keys: readonly unknown[];
+  readonly holds: readonly unknown[];
 }
 
 function decodeDone(
   fields: readonly unknown[],
   session: unknown,
-  { operation, amounts, expiries, keys }: Extras,
+  { operation, amounts, expiries, keys, holds }: Extras,
 ): Outcome {
   const changes: readonly (Change | Read)[] = operation.kind === "read" ? [operation] : changesOf(operation);
   const saturating = changes.filter(isSaturating);
-  const fits = amounts.length === saturating.length && keys.length === changes.filter(isInPeriod).length;
+  const fits = amounts.length === saturating.length && keys.length === changes.filter(hasPer).length;
   const opened = wire.decodeOptional(session, wire.decodeCount);
   const lacksSession = operation.kind === "openSession" && opened === undefined;
   if (fields.length !== changes.length * 3 || !fits || lacksSession) throw new OutcomeMismatch();
@@ -200,18 +222,21 @@ function decodeDone(
     const value = wire.decodeInt64(fields[at * 3]);
     const revision = wire.decodeCount(fields[at * 3 + 1]);
     const expiry = wire.decodeOptional(expiries[at], wire.decodeCount);
-    const key = isInPeriod(change) ? wire.decodeString(named.next().value) : change.key;
+    const key = hasPer(change) ? wire.decodeString(named.next().value) : change.key;
     const result = { key, value, revision, changed, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
     return isSaturating(change) ? { ...result, applied: wire.decodeInt64(left.next().value) } : result;
   });
+  for (let at = 0; at < holds.length; at += 3) {
+    const index = wire.decodeCount(holds[at]);
+    const result = results[index];
+    if (result === undefined) throw new OutcomeMismatch();
+    const hold = { by: wire.decodeInt64(holds[at + 1]), expiresAt: wire.decodeCount(holds[at + 2]) };
+    results[index] = { ...result, hold };
+  }
   if (opened === undefined) return { kind: "done", results, replayed: true };
   return { kind: "done", results, session: opened, replayed: true };
 }
 
 function isSaturating(change: Change | Read): boolean {
   return change.kind === "add" && change.saturate === true;
-}
-
-function isInPeriod(change: Change | Read): boolean {
-  return change.kind === "add" && change.per !== undefined;
 }

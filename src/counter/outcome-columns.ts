@@ -11,7 +11,7 @@
  *               outcome
  *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (length, outcome ...)?
  *               REFUSED + flags, code, detail, position, value?, (at, inMs)?
- *     result    flags, value, revision, expiresAt?, applied?
+ *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?
  *
  * The key and the amount of a run are taken from its item. Other results carry their key, because the state machine
  * appends the current period to some keys.
@@ -69,6 +69,7 @@ const HAS_LIMIT = 128;
 const HAS_EXPIRY = 256;
 const HAS_AMOUNT = 512;
 const CHANGED = 1_024;
+const HAS_HOLD = 2_048;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -177,12 +178,17 @@ class Packer {
     this.#number(limit.expiry.inMs);
   }
 
-  #result({ value, revision, changed, expiresAt, applied }: Changed): void {
-    this.#number((changed ? CHANGED : 0) | flagIfSet(expiresAt, HAS_EXPIRY) | flagIfSet(applied, HAS_AMOUNT));
+  #result({ value, revision, changed, expiresAt, applied, hold }: Changed): void {
+    const fields =
+      flagIfSet(expiresAt, HAS_EXPIRY) | flagIfSet(applied, HAS_AMOUNT) | flagIfSet(hold, HAS_HOLD);
+    this.#number((changed ? CHANGED : 0) | fields);
     this.#int64(value);
     this.#number(revision);
     if (expiresAt !== undefined) this.#number(expiresAt);
     if (applied !== undefined) this.#int64(applied);
+    if (hold === undefined) return;
+    this.#int64(hold.by);
+    this.#number(hold.expiresAt);
   }
 
   #string(text: string): void {
@@ -286,6 +292,7 @@ class Unpacker {
     const result: Draft<Changed> = { key, value: this.#int64(), revision: this.#number(), changed };
     if ((flags & HAS_EXPIRY) !== 0) result.expiresAt = this.#number();
     if ((flags & HAS_AMOUNT) !== 0) result.applied = this.#int64();
+    if ((flags & HAS_HOLD) !== 0) result.hold = { by: this.#int64(), expiresAt: this.#number() };
     return result;
   }
 

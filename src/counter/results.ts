@@ -4,7 +4,7 @@
  */
 
 import type { CommandRefusal, Transaction } from "./transaction.ts";
-import type { Changed, ExpectedRevision } from "./types.ts";
+import type { Changed, ExpectedRevision, Period } from "./types.ts";
 import type { OpenCounter } from "./write-set.ts";
 
 /**
@@ -42,6 +42,26 @@ function toResult({ key, value, expiry }: OpenCounter, revision: number, changed
   return expiry === undefined
     ? { key, value, revision, changed }
     : { key, value, revision, changed, expiresAt: expiry };
+}
+
+/** Adds the hold that the ID has now, if any, to a result. */
+export function withHold(
+  { writeSet }: Transaction,
+  counter: OpenCounter,
+  id: string,
+  result: Changed,
+): Changed {
+  const row = writeSet.id(counter, id).hold;
+  return row?.hold === undefined ? result : { ...result, hold: { by: row.hold.by, expiresAt: row.at } };
+}
+
+export const EXPIRY_PASSED: CommandRefusal = {
+  code: "EXPIRY_PASSED",
+  detail: "The expiry is in the past, so the count would be lost at once.",
+};
+
+export function eventTooLate({ name }: Period): CommandRefusal {
+  return { code: "EVENT_TOO_LATE", detail: `The counter of the period ${name} has expired.` };
 }
 
 export function overflow(value: bigint, by: bigint): CommandRefusal {

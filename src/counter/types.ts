@@ -9,8 +9,22 @@ import { assert, type ErrorCode, type Hash52 } from "../base/index.ts";
  */
 export type Expiry = { readonly at: number } | { readonly afterMs: number };
 
-/** Add `by` to a counter; an absent counter counts as 0. */
-export interface Add {
+/** Selects the counter of a period, such as a day. Its key has a suffix such as ":2026-12-24". */
+export interface PeriodChoice {
+  /** The unit and the time zone (see `perOf`). Without `at`, the entry's time selects the period. */
+  readonly per?: string;
+  /** The timestamp of the event, ms since 1970, which selects the period instead of the entry's time. */
+  readonly at?: number;
+  /**
+   * The periods, if the front end has resolved them instead of the leader. With `at`, this is the one period that
+   * contains `at`. Otherwise these are 2 to 4 consecutive periods: every period that the entry's time may be in, and
+   * the period before them. They are not part of the fingerprint, because they may differ when a request is retried.
+   */
+  readonly resolved?: readonly Period[];
+}
+
+/** Add `by` to a counter; an absent counter counts as 0. With `per`, a TTL starts at the end of the period. */
+export interface Add extends PeriodChoice {
   readonly kind: "add";
   readonly key: string;
   readonly by: bigint;
@@ -38,18 +52,13 @@ export interface Add {
    */
   readonly expiry?: Expiry & { readonly renews?: true; readonly holds?: true };
   /**
-   * Adds to the counter of the current hour, day or month (see `perOf`), whose key has a suffix such as ":2026-12-24".
-   * A TTL then starts at the end of that hour, day or month.
-   */
-  readonly per?: string;
-  /**
    * Follows Redis's INCREX. An ordinary add checks only the limit that it moves towards; a strict add checks both. Adding 0
    * creates the counter. With `saturate`, the counter is set to the limit that the result would exceed. `once` is ignored.
    */
   readonly strict?: true;
 }
 
-/** An hour, day or month of a time zone. */
+/** A span of time that has its own counter, such as a day in a time zone. */
 export interface Period {
   /** The name that is appended to keys, such as "2026-12-24". */
   readonly name: string;
@@ -95,19 +104,34 @@ export interface SetExpiry {
 
 /**
  * Confirms or releases a hold, which is a temporary add. Confirming makes the add permanent, and releasing undoes it.
- * Refused with HOLD_NOT_FOUND if there is no such hold.
+ * Refused with HOLD_NOT_FOUND if there is no such hold. With `per`, the hold may be in the current or the previous period.
  */
-export interface ResolveHold {
+export interface ResolveHold extends PeriodChoice {
   readonly kind: "resolveHold";
   readonly key: string;
   readonly id: string;
   readonly confirms: boolean;
+  /** Only for a confirmation: the part of the held amount that stays. The rest is released. */
+  readonly by?: bigint;
+}
+
+/** Changes the amount of a hold. The difference is added to the counter, within `min` and `max`. */
+export interface ResizeHold extends PeriodChoice {
+  readonly kind: "resizeHold";
+  readonly key: string;
+  readonly id: string;
+  /** The new amount of the hold. */
+  readonly by: bigint;
+  readonly min?: bigint;
+  readonly max?: bigint;
+  /** The new expiry of the hold. By default the expiry does not change. */
+  readonly expiry?: Expiry;
 }
 
 /** The revision that a counter must have. 0 means that the counter must not exist, and "any" that it must exist. */
 export type ExpectedRevision = number | "any";
 
-export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold;
+export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold | ResizeHold;
 
 /** 1 to 1,000 changes that are applied in order, all or none. `changesOf` lists them one by one. */
 export interface Batch {
@@ -200,7 +224,8 @@ export interface Command {
 export interface Payload {
   /**
    * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which `min`
-   * and `max` both apply to every add, whatever its sign. Format 3 enforces `Limits.sessionBytesMax`.
+   * and `max` both apply to every add, whatever its sign. Format 3 enforces `Limits.sessionBytesMax`, refuses an add
+   * whose expiry has passed, reports `Changed.hold`, and reports the limit of a batch that resets last.
    */
   readonly format?: 2 | 3 | undefined;
   /** The time since the leader's previous entry, in ms of the leader's monotonic clock; 0 for a term's first entry. */
@@ -210,7 +235,7 @@ export interface Payload {
    * ignored.
    */
   readonly time?: number;
-  /** Maps each `per` option that the items use, such as "day utc", to the hour, day or month that contains `time`. */
+  /** The periods that the items need, by their names in `periodsNeeded`. "day utc" is the day that contains `time`. */
   readonly periods?: ReadonlyMap<string, Period>;
   readonly items: readonly Item[];
 }
@@ -249,11 +274,19 @@ export interface Changed {
   readonly applied?: bigint;
   /** When the counter expires, ms since 1970; absent if it has no expiry. */
   readonly expiresAt?: number;
+  /** For an add with `holds`, and for a resize: the hold that the ID has after the change, if any. */
+  readonly hold?: HeldAmount;
+}
+
+export interface HeldAmount {
+  readonly by: bigint;
+  /** When the hold expires, ms since 1970. */
+  readonly expiresAt: number;
 }
 
 /**
  * Why a command was refused when it was applied. A refusal is stored and returned to retries like any other outcome,
- * unless its code begins with IDEMPOTENCY, SESSION or INVALID.
+ * unless its code begins with IDEMPOTENCY, SESSION, INVALID or CLOCK.
  */
 export type RefusalCode = Extract<
   ErrorCode,
@@ -262,6 +295,10 @@ export type RefusalCode = Extract<
   | "REVISION_MISMATCH"
   | "COUNTER_NOT_FOUND"
   | "HOLD_NOT_FOUND"
+  | "HOLD_TOO_SMALL"
+  | "EXPIRY_PASSED"
+  | "EVENT_TOO_LATE"
+  | "CLOCK_SKEW"
   | "SETTINGS_LIMIT"
   | "IDEMPOTENCY_KEY_REUSED"
   | "IDEMPOTENCY_CAPACITY"
@@ -273,7 +310,7 @@ export type RefusalCode = Extract<
 export interface MetLimit {
   readonly value: bigint;
   /**
-   * When counting restarts from 0, because the counter expires or its hour, day or month ends. The refusal is returned
+   * When counting restarts from 0, because the counter expires or its period ends. The refusal is returned
    * to retries only until then, so that a later retry can succeed.
    */
   readonly expiry?: CounterExpiry;

@@ -9,6 +9,7 @@ import {
   type CounterRow,
   decodePayload,
   encodePayload,
+  entryPeriods,
   type ItemOutcome,
   keyInPeriod,
   LIMITS,
@@ -182,7 +183,7 @@ export class MemoryService implements NodeService {
       format: payloadFormat(NEWEST_VERSION),
       elapsed: 1,
       time,
-      periods: new Map(periods?.map((per) => [per, periodAt(per, time)])),
+      periods: entryPeriods(periods ?? [], time, periodAt),
       items,
     });
     this.onEntry?.(data);

@@ -15,11 +15,16 @@ const EVERY: Required<Omit<Add, "kind" | "key" | "by">> = {
   expiry: { afterMs: 5, renews: true },
   per: "day utc",
   strict: true,
+  at: 2,
+  resolved: [{ name: "1970-01-01", until: 86_400_000 }],
 };
 const OPTIONS = Object.keys(EVERY) as (keyof typeof EVERY)[];
+/** The options that cannot stay when another is left out. */
+const DEPENDENT: Record<string, string[]> = { per: ["at", "resolved"], at: ["resolved"], resolved: ["at"] };
 
 describe.each(OPTIONS)("the option %s of an add", (option) => {
-  const { [option]: _, ...others } = EVERY;
+  const omitted = [option, ...(DEPENDENT[option] ?? [])];
+  const others = Object.fromEntries(Object.entries(EVERY).filter(([name]) => !omitted.includes(name)));
 
   it("keeps the add out of runs, which have no options", () => {
     expect(isPlain(add("a"))).toBe(true);

@@ -19,7 +19,7 @@ import { MemoryTable } from "./memory-table.ts";
  * late, and clients see it until then.
  */
 const anyEnding = anyChange.map((change): Change => {
-  if (change.kind === "resolveHold") return add(change.key);
+  if (change.kind === "resolveHold" || change.kind === "resizeHold") return add(change.key);
   if (change.kind === "add") {
     const { expiry, ...rest } = change;
     const { holds: _, ...lasting } = expiry ?? { afterMs: 0 };

@@ -321,6 +321,7 @@ export class NaiveModel {
       const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
       return this.#write(key, { value: sum, revision: this.#next(key), ids, expiry, holds });
     }
+    if (change.kind === "resizeHold") throw new Error("the model cannot resize a hold");
     if (change.ifRevision === "any" && counter === undefined) return "REVISION_MISMATCH";
     const expected = change.ifRevision ?? "any";
     if (expected !== "any" && expected !== same.revision) return "REVISION_MISMATCH";

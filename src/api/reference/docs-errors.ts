@@ -135,6 +135,26 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "Hold again, which is refused if nothing is left.",
     "There is no such hold: it has ended, was given back, or was never made.",
   ),
+  HOLD_TOO_SMALL: explain(
+    "The `by` of a confirmation is not between 0 and the held amount. The hold is unchanged.",
+    "Give `by` the same sign as the hold. To use more than is held, resize the hold first.",
+    "The hold is for -2, so -3 cannot be confirmed.",
+  ),
+  EXPIRY_PASSED: explain(
+    "The `expires` or `hold` of an increment is a timestamp that has passed, so the count would be lost at once.",
+    "Send a later timestamp, or a duration. To delete a counter, use `DELETE`.",
+    "The expiry is in the past, so the count would be lost at once.",
+  ),
+  EVENT_TOO_LATE: explain(
+    "The increment has `at` and `expires`, and the end of that period plus `expires` has passed.",
+    "Bill the event in another way. Choose an `expires` that is longer than events can be late.",
+    "The counter of the period 2026-10 has expired.",
+  ),
+  CLOCK_SKEW: explain(
+    "The node's clock is so far from the cluster's time that the node chose the wrong months for an `anchor`.",
+    "Retry at another node, and correct this node's clock. `raftally doctor` compares the clocks.",
+    "The node's clock is too far from the cluster's time to find the period.",
+  ),
   SETTINGS_LIMIT: explain(
     "A setting of the cluster, such as an access token, has a name or a value that is too long, or there are 1,000 already.",
     "Remove settings that are not needed, or shorten this one.",

@@ -14,6 +14,7 @@ import { crc32c, defined } from "../../base/index.ts";
 import {
   type Bundle,
   type BundleTag,
+  entryPeriods,
   joinBundles,
   type PackedOutcomes,
   type Payload,
@@ -290,7 +291,7 @@ export class WriteQueue {
 
   #periodsAt(time: number, bundles: readonly Bundle[]): Pick<Payload, "periods"> {
     const all = bundles.flatMap(({ periods = [] }) => periods);
-    return all.length === 0 ? {} : { periods: new Map(all.map((per) => [per, this.#periodAt(per, time)])) };
+    return all.length === 0 ? {} : { periods: entryPeriods(all, time, this.#periodAt) };
   }
 
   /** Handles the outcome that Raft reports for a proposal. */

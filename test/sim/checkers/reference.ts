@@ -166,6 +166,8 @@ export function textOf({ operation, idempotency: once }: Command): string {
         return `end ${change.key} ${endText(change.expiry)} ${change.ifRevision}`;
       case "resolveHold":
         return `settle ${change.key} ${change.id} ${change.confirms}`;
+      case "resizeHold":
+        return `resize ${change.key} ${change.id} ${change.by}`;
       case "delete":
         return `delete ${change.key} ${change.ifRevision}`;
       case "openSession":

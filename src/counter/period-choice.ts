@@ -1,0 +1,80 @@
+/** Finds the periods that a change with the `per` option may affect. */
+
+import { defined, METERING_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { keyInPeriod, PERIOD_BYTES_MAX } from "./periods.ts";
+import type { CommandRefusal, Transaction } from "./transaction.ts";
+import type { Add, Change, Operation, Period, PeriodChoice, ResizeHold, ResolveHold } from "./types.ts";
+
+type PeriodicChange = Add | ResolveHold | ResizeHold;
+
+/** In a log entry's table of periods, "previous day utc" is the day before "day utc". */
+export const PREVIOUS_PREFIX = "previous ";
+
+export const CLOCK_SKEW: CommandRefusal = {
+  code: "CLOCK_SKEW",
+  detail: "The node's clock is too far from the cluster's time to find the period.",
+};
+
+export function hasPer(operation: Operation): operation is PeriodicChange & { readonly per: string } {
+  return (operation as PeriodChoice).per !== undefined;
+}
+
+/** The names of the periods that the leader must add to the log entry for this change. */
+export function periodsNeeded({ kind, per, resolved }: PeriodicChange): string[] {
+  if (per === undefined || resolved !== undefined) return [];
+  return kind === "add" ? [per] : [per, PREVIOUS_PREFIX + per];
+}
+
+/** The period of the event or of the log entry. Undefined without `per`, or if the resolved periods miss the entry's time. */
+export function currentPeriod(transaction: Transaction, choice: PeriodChoice): Period | undefined {
+  const { per, at, resolved } = choice;
+  if (per === undefined) return undefined;
+  if (resolved === undefined) return namedPeriod(transaction, per);
+  return at === undefined ? findResolved(transaction, resolved)[0] : resolved[0];
+}
+
+/** The periods in which a hold is searched: the current and the previous period, or only the period of an event. */
+function holdPeriods(transaction: Transaction, choice: PeriodChoice): readonly Period[] {
+  const { per, at, resolved } = choice;
+  if (per === undefined) return [];
+  if (resolved !== undefined) return at === undefined ? findResolved(transaction, resolved) : resolved;
+  return [namedPeriod(transaction, per), namedPeriod(transaction, PREVIOUS_PREFIX + per)];
+}
+
+function namedPeriod({ periods }: Transaction, name: string): Period {
+  return defined(periods?.get(name), "apply: an entry names the periods of its commands");
+}
+
+/** The current and the previous period, or neither. The first resolved period has no known start, so it is never current. */
+function findResolved({ totals }: Transaction, resolved: readonly Period[]): Period[] {
+  const index = resolved.findIndex(({ until }) => until > totals.time);
+  return index < 1 ? [] : resolved.slice(index - 1, index + 1).reverse();
+}
+
+/** The keys of all counters that a change may use. */
+export function candidateKeys(transaction: Transaction, change: Change): string[] {
+  if (!hasPer(change)) return [change.key];
+  const periods =
+    change.kind === "add" ? [currentPeriod(transaction, change)] : holdPeriods(transaction, change);
+  return periods.flatMap((period) => (period === undefined ? [] : [keyInPeriod(change.key, period)]));
+}
+
+/** The values of `per` that version 3 knows: an hour, day or month, and a time zone. */
+const TIMED_PER = /^(?:hour|day|month) [^ ]+$/;
+
+/** The oldest cluster version whose leader can resolve this value of `per`. */
+export function perVersion(per: string): number {
+  return TIMED_PER.test(per) ? TIMED_VERSION : METERING_VERSION;
+}
+
+/** An upper bound for the bytes of `per`, which is ASCII and is stored twice: in the change and in the table of periods. */
+export function perBytes(per: string): number {
+  return 2 * (per.length + PERIOD_BYTES_MAX);
+}
+
+/** An upper bound for the bytes of a period besides its name: the name's length, and a timestamp. */
+const RESOLVED_OVERHEAD_BYTES = 16;
+
+export function resolvedBytes(resolved: readonly Period[]): number {
+  return resolved.reduce((bytes, { name }) => bytes + name.length + RESOLVED_OVERHEAD_BYTES, 0);
+}
