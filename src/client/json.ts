@@ -15,13 +15,12 @@ export type Json =
 const INTEGER = /^-?[0-9]+$/;
 /** Detects 16 digits in a row. An integer with fewer digits is always exact as a double. */
 const LONG = /[0-9]{16}/;
+/** Matches the strings and numbers of valid JSON. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?[0-9][0-9.eE+-]*/g;
 
 /**
  * Parses JSON. Integers outside the safe range become bigints, and all other numbers stay numbers.
- *
- * This needs a runtime whose JSON.parse exposes the source text of a number (Node 22, Chrome 114, Firefox 135, Safari
- * 18.4). An older runtime rejects a number that it cannot read exactly, and never rounds it.
- * @throws {SyntaxError} if `text` is not JSON, or contains a number that this runtime cannot read exactly.
+ * @throws {SyntaxError} if `text` is not JSON.
  */
 export function parseExact(text: string): Json {
   if (!LONG.test(text)) return JSON.parse(text) as Json;
@@ -38,14 +37,22 @@ export function tryParse(text: string): Json | undefined {
   }
 }
 
+/**
+ * Replaces each number by its position in a list, and converts it from its source text after parsing. The reviver of
+ * JSON.parse does not receive the source text in Node.js 20 and in older browsers.
+ */
 function parseWithSources(text: string): Json {
-  return JSON.parse(text, (_name: string, value: unknown, context?: { source?: string }): unknown => {
-    if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
-    const source = context?.source;
-    if (source === undefined && Number.isInteger(value)) {
-      throw new SyntaxError("this runtime cannot read integers beyond 2^53 exactly");
-    }
-    return source !== undefined && INTEGER.test(source) ? BigInt(source) : value;
+  // Check the syntax first, because the replacement would hide a malformed number.
+  JSON.parse(text);
+  const sources: string[] = [];
+  const numbered = text.replace(STRING_OR_NUMBER, (token) =>
+    token.startsWith('"') ? token : String(sources.push(token) - 1),
+  );
+  return JSON.parse(numbered, (_name: string, position: unknown): unknown => {
+    if (typeof position !== "number") return position;
+    const source = sources[position] ?? "";
+    const value = Number(source);
+    return INTEGER.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value;
   }) as Json;
 }
 
