@@ -36,6 +36,14 @@ import {
 import { Refused } from "./errors.ts";
 import { type Increment, incrementBody } from "./increment.ts";
 import { type Json, printExact } from "./json.ts";
+import {
+  chargeForQuota,
+  chargesForQuotas,
+  type KeyedQuota,
+  type LimitResult,
+  limitResult,
+  type Quota,
+} from "./limit.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
 import { randomId } from "./random-id.ts";
 import { Sessions } from "./session.ts";
@@ -132,6 +140,33 @@ export class RaftallyClient {
   ): Promise<Incremented> {
     OPTIONS.increment.check(options);
     return this.#write(incrementRequest(key, change), options, decodeIncremented);
+  }
+
+  /**
+   * Counts a call against a rate limit or a quota, such as `{ max: 100, window: "1m" }` or `{ max: 1000, per: "day" }`.
+   * If the call does not fit, nothing is counted and the result has `allowed: false`.
+   * @throws {Refused} except for a reached limit | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  limit(key: string, quota: Quota, options?: WriteOptions): Promise<LimitResult>;
+  /** Counts a call against several quotas atomically: against all of them, or none if it does not fit one. */
+  limit(quotas: readonly KeyedQuota[], options?: WriteOptions): Promise<LimitResult>;
+  async limit(
+    target: string | readonly KeyedQuota[],
+    second?: Quota | WriteOptions,
+    options?: WriteOptions,
+  ): Promise<LimitResult> {
+    if (Array.isArray(target)) {
+      const charges = chargesForQuotas(target);
+      const done = this.batch(charges, second as WriteOptions | undefined);
+      return limitResult(
+        charges,
+        done.then(({ results }) => results),
+      );
+    }
+    const charge = chargeForQuota(target as string, second as Quota);
+    const { key, ...change } = charge;
+    if (options !== undefined) OPTIONS.write.check(options);
+    return limitResult([charge], Promise.all([this.increment(key, change, options)]));
   }
 
   /**

@@ -7,7 +7,7 @@
  *     await client.increment("stock", { by: -1, min: 0 });           // throws Refused: LIMIT_REACHED
  *     const visits = await client.get("visits");                     // undefined if never written
  *     await client.set("price", 499n, { ifRevision: 12 });           // throws Refused: REVISION_MISMATCH
- *     await client.increment("calls:ann", { max: 100, expires: "1m" });  // a rate limit
+ *     const { allowed } = await client.limit("calls:ann", { max: 100, window: "1m" });
  *     const { from, to } = await client.allocate("orders", 100);     // reserves a unique range
  *     const { sum, groups } = await client.sum({ prefix: "visits:", depth: 1 });
  *     for await (const event of client.watch({ prefix: "stock:", signal })) show(event);
@@ -52,6 +52,7 @@ export {
 } from "./errors.ts";
 export type { Increment, PeriodUnit } from "./increment.ts";
 export { type Json, parseExact, printExact } from "./json.ts";
+export type { KeyedQuota, LimitResult, Quota } from "./limit.ts";
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
 export type {
   Age,

@@ -107,6 +107,8 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   min: ["minimum", "floor"],
   max: ["maximum", "limit"],
   per: ["period"],
+  window: ["windowms", "duration", "interval"],
+  cost: ["by", "points", "weight"],
   zone: ["timezone", "tz"],
   op: ["type", "kind", "operation"],
   ifRevision: ["revision", "ifmatch"],
