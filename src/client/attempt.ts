@@ -56,6 +56,9 @@ export class NotSent extends Error {
   override readonly name: string = "NotSent";
 }
 
+/** A {@link NotSent} whose cause is permanent, so the call fails without waiting for its deadline. */
+export class CannotSend extends NotSent {}
+
 interface AttemptOptions {
   readonly fetch: typeof fetch;
   readonly timeoutMs: number;

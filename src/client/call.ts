@@ -4,6 +4,7 @@ import { ERRORS, type ErrorCode } from "../base/index.ts";
 import {
   type AttemptResult,
   attempt,
+  CannotSend,
   distrust,
   type HttpRequest,
   type HttpResponse,
@@ -292,7 +293,7 @@ export function classify<T>(result: AttemptResult, decode: (response: HttpRespon
         code: "UNREACHABLE",
         detail: result.reason,
         unknown: result.kind === "lost",
-        retryable: distrust(result.cause) === undefined,
+        retryable: distrust(result.cause) === undefined && !(result.cause instanceof CannotSend),
         retryAfterMs: 0,
         cause: result.cause,
       };

@@ -3,6 +3,8 @@
  * trust.
  */
 
+import { CannotSend } from "./attempt.ts";
+
 /**
  * The package name is a variable, not a literal in the `import()` call, so that bundlers leave the package out of
  * browser builds.
@@ -26,7 +28,17 @@ export function fetchTrusting(ca: string): typeof fetch {
 }
 
 async function load(ca: string): Promise<typeof fetch> {
-  const undici = (await import(/* @vite-ignore */ /* webpackIgnore: true */ UNDICI)) as Undici;
+  const undici = await importUndici();
   const dispatcher = new undici.Agent({ connect: { ca } });
   return (input, init) => undici.fetch(input, { ...init, dispatcher } as RequestInit);
+}
+
+/** @throws {CannotSend} if undici is missing. It is an optional dependency of the package `raftally-client`. */
+async function importUndici(): Promise<Undici> {
+  try {
+    return (await import(/* @vite-ignore */ /* webpackIgnore: true */ UNDICI)) as Undici;
+  } catch (cause) {
+    const advice = 'run "npm install undici", or set NODE_EXTRA_CA_CERTS instead';
+    throw new CannotSend(`the option ca needs Node.js and the package undici: ${advice}`, { cause });
+  }
 }

@@ -12,12 +12,12 @@ import { readDurations } from "./durations.ts";
 /** The number of parts in the rotation. More parts make each run shorter. */
 export const PARTS = 8;
 
-/** The long test files of every run: the simulator, crashes, the upgrade from the first release, and the installed package. */
+/** The long test files of every run: the simulator, crashes, the upgrade from the first release, and the installed packages. */
 export const ALWAYS_FILES: readonly string[] = [
   "test/sim/seeds-1-to-250.test.ts",
   "test/store/*crash.test.ts",
   "test/e2e/upgrade.test.ts",
-  "test/cli/package.test.ts",
+  "test/{cli,client}/package.test.ts",
 ];
 
 const ALWAYS_COMMANDS = ["npm run chaos -- kill-leader", "npm run chaos -- power-loss"];

@@ -86,7 +86,10 @@ function runProgram(scene: Scene, block: Block): ReturnType<Scene["program"]> {
   mkdirSync(PROGRAMS, { recursive: true });
   const file = programFile(block, ".run.ts");
   const client = `file://${join(ROOT, "src/client/index.ts")}`;
-  writeFileSync(file, scene.here(programText(block)).replaceAll('from "raftally"', `from "${client}"`));
+  writeFileSync(
+    file,
+    scene.here(programText(block)).replace(/from "raftally(?:-client)?"/g, `from "${client}"`),
+  );
   return scene.program(file);
 }
 
@@ -127,7 +130,10 @@ describe("the code blocks", () => {
         isolatedDeclarations: false,
         allowImportingTsExtensions: true,
         noUnusedLocals: false,
-        paths: { raftally: ["../../../src/client/index.ts"] },
+        paths: {
+          raftally: ["../../../src/client/index.ts"],
+          "raftally-client": ["../../../src/client/index.ts"],
+        },
       },
       include: ["*.ts"],
     };

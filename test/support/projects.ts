@@ -21,7 +21,7 @@ export const QUICK: readonly string[] = [
 export const NOT_QUICK: readonly string[] = [
   "test/access/file-modes.test.ts",
   "test/api/{*cluster,docs,openapi,page,zod-loading}.test.ts",
-  "test/client/{browser,combine-real,real-node}.test.ts",
+  "test/client/{browser,combine-real,package,real-node}.test.ts",
   "test/counter/releases.test.ts",
   "test/node/*.integration.test.ts",
   "test/resp/{*clients,every-node,follower,like-redis,script-cluster,unauthenticated}.test.ts",
@@ -49,7 +49,7 @@ export const LONG: readonly string[] = [
   "test/cli/{doctor-real,growing,local,package,rolling-restart,saving}.test.ts",
   "test/docs/runbook.test.ts",
   "test/cli/{access,cluster,doctor,https,import,request,scheduled-backups,serve,serve-log}.test.ts",
-  "test/{access/file-modes,client/real-node,front-end/threads,node/divergence.integration}.test.ts",
+  "test/{access/file-modes,client/package,client/real-node,front-end/threads,node/divergence.integration}.test.ts",
   "test/resp/{every-node,follower,like-redis,script-cluster}.test.ts",
   // Tests that start a worker thread or a process for each case.
   "test/store/*crash.test.ts",
