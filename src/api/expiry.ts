@@ -1,6 +1,6 @@
 /** Parses the expiry of a request, which is a duration or a timestamp. */
 
-import { durationMs } from "../base/index.ts";
+import { durationMs, isAmbiguousDuration } from "../base/index.ts";
 import type { Expiry } from "../counter/index.ts";
 
 /** The longest accepted duration: 100 years, in ms. */
@@ -9,8 +9,14 @@ const DURATION_MS_MAX = 3_155_760_000_000;
 export const EXPIRY_FORM =
   'a duration such as "90s" or "1h30m", at most 100 years, or a moment such as "2030-01-31T00:00:00Z"';
 
-/** Parses a duration such as `12h`, or a timestamp. Returns undefined if the text is neither. */
+/** Completes "must be" in the error message for an ambiguous duration. */
+export const UNAMBIGUOUS_FORM =
+  'written without "M", which is ambiguous: use "1m" or "1min" for minutes, and "30d" or "4w" for about a month ' +
+  '(a counter for each calendar month is "per":"month")';
+
+/** Parses a duration such as `12h`, or a timestamp. Returns undefined if the text is neither, or is ambiguous. */
 export function parseExpiry(text: string): Expiry | undefined {
+  if (isAmbiguousDuration(text)) return undefined;
   const afterMs = durationMs(text);
   if (afterMs >= 1 && afterMs <= DURATION_MS_MAX) return { afterMs };
   const at = parseTimestamp(text);

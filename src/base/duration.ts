@@ -7,6 +7,7 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:m|mins?|minutes?)$/i, 60_000],
   [/^(?:h|hrs?|hours?)$/i, 3_600_000],
   [/^(?:d|days?)$/i, 86_400_000],
+  [/^(?:w|wks?|weeks?)$/i, 604_800_000],
 ];
 const PART = /([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([a-z]+) ?/iy;
 /** Longer texts are rejected without being parsed. */
@@ -23,4 +24,12 @@ export function durationMs(text: string): number {
     sum += Number(count) * (UNITS.find(([pattern]) => pattern.test(unit))?.[1] ?? Number.NaN);
   }
   return Math.round(sum);
+}
+
+/** Matches a capital M as a unit, unless it follows hours or precedes seconds, as in "1H30M", where it must be minutes. */
+const CAPITAL_M = /(?<![Hh] ?[0-9.]+ ?)(?<=[0-9] ?)M(?![A-Za-z]| ?[0-9.]+ ?[Ss])/;
+
+/** Whether a valid duration has a capital M that may mean months. {@link durationMs} reads it as minutes. */
+export function isAmbiguousDuration(text: string): boolean {
+  return text.includes("M") && !Number.isNaN(durationMs(text)) && CAPITAL_M.test(text);
 }

@@ -6,7 +6,7 @@
 export { assert, assertNever, defined, InvariantViolation } from "./assert.ts";
 export { addHistograms, Buckets, type Histogram } from "./buckets.ts";
 export { type CertificateProblem, certificateProblem, certificateReason } from "./certificates.ts";
-export { durationMs } from "./duration.ts";
+export { durationMs, isAmbiguousDuration } from "./duration.ts";
 export { ERRORS, type ErrorCode, type ErrorInfo, type ErrorOutcome } from "./errors.ts";
 export { compileGlob, GLOB_BYTES_MAX, type Glob } from "./glob.ts";
 export { crc32c, digestAdd, digestRemove, HASH_MODULUS, type Hash52, hash52 } from "./hash.ts";

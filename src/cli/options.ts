@@ -194,16 +194,6 @@ export const SHARED = {
       "increment begins a new one. An end that the counter has stays.",
     read: text,
   }),
-  per: optional("per", {
-    placeholder: "PERIOD",
-    help: "Use a counter of its own for each hour, day or month, such as visits:2026-12-24.",
-    read: choice("hour", "day", "month"),
-  }),
-  zone: optional("zone", {
-    placeholder: "ZONE",
-    help: "With --per: the time zone whose days and hours count, such as Europe/Berlin. UTC if not given.",
-    read: text,
-  }),
   ifRevision: optional("if-revision", {
     placeholder: "N",
     help: "Refuse unless this is the revision of the counter, as raftally get --json shows it. 0: it must not exist.",

@@ -179,6 +179,7 @@ export function choice<T extends string>(...words: readonly T[]): (text: string)
 
 /**
  * Returns a parser for durations such as `250ms`, `5s`, `2m` or `24h`. The result is in ms, from `lowMs` to `highMs`.
+ * Unlike in an expiry, a capital M is accepted as minutes, so that an upgraded node starts with its old configuration.
  */
 export function duration(lowMs: number, highMs: number): (text: string) => ValueResult<number> {
   const isValid = (ms: number): boolean => ms >= lowMs && ms <= highMs;

@@ -3,6 +3,7 @@
 import type { CombiningOptions } from "./combine.ts";
 import { Refused } from "./errors.ts";
 import { INCREMENT, type Increment } from "./increment.ts";
+import { PERIOD } from "./period.ts";
 import {
   BOOLEAN,
   CALLBACK,
@@ -148,8 +149,8 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ifRevision: CHECKED_LATER,
     ifExists: orNull(BOOLEAN),
   }),
-  allocate: writeOptions<AllocateOptions>("allocate()", { ...WRITE, max: CHECKED_LATER }),
-  get: readOptions<GetOptions>("get()", { ...READ, per: STRING, zone: STRING }),
+  allocate: writeOptions<AllocateOptions>("allocate()", { ...WRITE, max: CHECKED_LATER, ...PERIOD }),
+  get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),
   list: readOptions<ListOptions>("list()", {
     ...READ,
     prefix: STRING,

@@ -117,10 +117,10 @@ export function milliseconds(name: string, value: number): number {
 }
 
 /** Formats a `Date` as a timestamp. Strings are left for the server to parse. @throws {Refused} INVALID_BODY. */
-export function formatTime(time: string | Date | undefined): string | undefined {
+export function formatTime(time: string | Date | undefined, name = "expires"): string | undefined {
   if (!(time instanceof Date)) return time;
   if (!Number.isNaN(time.getTime())) return time.toISOString();
-  throw new Refused("INVALID_BODY", "expires is a Date that is no moment", []);
+  throw new Refused("INVALID_BODY", `${name} is a Date that is no moment`, []);
 }
 
 /** @throws {RangeError} with a message that says what is wrong with `url`. */

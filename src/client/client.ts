@@ -45,6 +45,7 @@ import {
   type Quota,
 } from "./limit.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
+import { periodFields } from "./period.ts";
 import { randomId } from "./random-id.ts";
 import { Sessions } from "./session.ts";
 import { clusterEvents, watch } from "./stream.ts";
@@ -258,14 +259,13 @@ export class RaftallyClient {
   }
 
   /**
-   * Reads a counter. With the `per` option, reads the counter of the current hour, day or month. Returns undefined if
+   * Reads a counter. With the `per` option, reads the counter of one period. Returns undefined if
    * the counter does not exist.
    * @throws {Refused} | {Unavailable}, or the signal's reason.
    */
   async get(key: string, options: GetOptions = {}): Promise<Reading | undefined> {
     OPTIONS.get.check(options);
-    const { per, zone } = options;
-    const path = `${counterPath(key)}${formatQuery({ per, zone, ...readParameters(options) })}`;
+    const path = `${counterPath(key)}${formatQuery({ ...periodFields(options), ...readParameters(options) })}`;
     try {
       return await this.#read(path, options, decodeReading);
     } catch (error) {
@@ -618,8 +618,12 @@ function deleteRequest(key: string, { ifRevision, ifExists }: DeleteOptions): Ht
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY. */
-function allocateRequest(key: string, count: Int64, { max }: AllocateOptions): HttpRequest {
-  const body = printExact({ count: int64("count", count), max: optionalInt64("max", max) });
+function allocateRequest(key: string, count: Int64, options: AllocateOptions): HttpRequest {
+  const body = printExact({
+    count: int64("count", count),
+    max: optionalInt64("max", options.max),
+    ...periodFields(options),
+  });
   return { method: "POST", path: `${counterPath(key)}/allocate`, headers: {}, body };
 }
 

@@ -15,7 +15,9 @@ import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import { checkKey, INT64_MAX, INT64_MIN, type Int64, int64, milliseconds } from "./checks.ts";
 import { decodeBatchDone } from "./decode.ts";
 import { OutcomeUnknown, Refused, Unavailable } from "./errors.ts";
+import { PERIOD, type PeriodOptions, periodFields } from "./period.ts";
 import { Malformed } from "./readers.ts";
+import { Shape } from "./shape.ts";
 import type { BatchDone, CallOptions, Counter, LogPosition } from "./types.ts";
 
 declare global {
@@ -83,6 +85,8 @@ export interface CombinedSum {
   readonly key: string;
   readonly by: bigint;
   readonly calls: number;
+  /** The period options that were sent, if the calls had any. */
+  readonly period?: PeriodOptions;
 }
 
 /** Sums that failed together, and why. */
@@ -94,7 +98,8 @@ export interface CombiningFailure {
   /**
    * The failed sums, in request order. After `OutcomeUnknown`, these are all sums of the request.
    *
-   * To learn the request's outcome without counting twice, send `failure.sums.map(({ key, by }) => ({ key, by }))` as a
+   * To learn the request's outcome without counting twice, send
+   * `failure.sums.map(({ key, by, period }) => ({ key, by, ...period }))` as a
    * batch with `idempotencyKey: error.idempotencyKey`. If the client uses sessions, send the batch from the same
    * client, with `place: error.place` instead.
    */
@@ -137,7 +142,7 @@ export class Combining {
   /** The number of calls without an outcome, and the memory that their sums use. */
   #pending = 0;
   #bytes = 0;
-  /** The unsent sums, by key. Further increments can still join them. */
+  /** The unsent sums, by {@link sumId}. Further increments can still join them. */
   #sums = new Map<string, PendingSum>();
   /**
    * The unsent requests, oldest first. A new sum goes into the last request. An existing sum can still grow, whichever
@@ -183,21 +188,18 @@ export class Combining {
    * and `onFailure`, `flush` and `close` report the failure. An invalid `by` or third argument is reported only to the
    * caller.
    * @param by - 1 by default; negative to decrement.
-   * @param options - is refused, because a sum cannot honour the limits, TTL or idempotency key of one call.
+   * @param options - selects the counter of a period. Without `at`, this is the period in which the sum is applied. Other
+   * options are refused, because a sum cannot honour the limits, TTL or idempotency key of one call.
    */
-  increment(key: string, by: Int64 = 1, options?: never): Promise<Combined> {
-    if (options !== undefined) {
-      const detail = "a combined increment takes no options; use client.increment() for this call";
-      return Promise.reject(new Refused("INVALID_BODY", detail, []));
-    }
-    if (typeof by === "number" && this.#pending < this.#pendingMax) {
+  increment(key: string, by: Int64 = 1, options?: PeriodOptions): Promise<Combined> {
+    if (options === undefined && typeof by === "number" && this.#pending < this.#pendingMax) {
       const sum = this.#sums.get(key);
       if (sum?.addNumber(by) === true) {
         this.#pending += 1;
         return sum.promise;
       }
     }
-    return this.#incrementSlowly(key, by);
+    return this.#incrementSlowly(key, by, options);
   }
 
   /**
@@ -234,15 +236,17 @@ export class Combining {
     }
   }
 
-  /** The slow path: handles the first increment of a counter, amounts that need a bigint, and refused calls. */
-  #incrementSlowly(key: string, by: Int64): Promise<Combined> {
+  /** The slow path: handles the first increment of a counter, periods, amounts that need a bigint, and refused calls. */
+  #incrementSlowly(key: string, by: Int64, options: PeriodOptions | undefined): Promise<Combined> {
     let small: number | bigint;
+    let period: SumPeriod | undefined;
     try {
+      period = options === undefined ? undefined : sumPeriod(options);
       small = compact(int64("by", by));
     } catch (error) {
       return Promise.reject(error);
     }
-    const open = this.#sums.get(key);
+    const open = this.#sums.get(sumId(key, period));
     if (this.#pending < this.#pendingMax && open !== undefined) {
       if ((typeof small === "number" && open.addNumber(small)) || open.addBigInt(BigInt(small))) {
         this.#pending += 1;
@@ -253,12 +257,15 @@ export class Combining {
       this.#checkRoom();
       checkKey(key);
     } catch (error) {
-      return this.#refuse({ key, by: BigInt(small), calls: 1 }, error);
+      return this.#refuse(
+        { key, by: BigInt(small), calls: 1, ...(period && { period: period.options }) },
+        error,
+      );
     }
-    const sum = new PendingSum(key, small);
+    const sum = new PendingSum(key, small, period);
     this.#pending += 1;
     this.#bytes += sum.memoryBytes;
-    this.#sums.set(key, sum);
+    this.#sums.set(sum.id, sum);
     this.#enqueue(sum);
     return sum.promise;
   }
@@ -331,7 +338,7 @@ export class Combining {
       if (combined === undefined) return;
       clearTimeout(combined.timer);
       if (this.#queue.length === 0) this.#sums = new Map();
-      else for (const sum of combined.sums) if (this.#sums.get(sum.key) === sum) this.#sums.delete(sum.key);
+      else for (const sum of combined.sums) if (this.#sums.get(sum.id) === sum) this.#sums.delete(sum.id);
       this.#inFlight.add(combined);
       this.#latest = combined;
       void this.#deliver(combined);
@@ -512,6 +519,41 @@ export function batchDecoder(operations: number): (response: HttpResponse) => Ba
   };
 }
 
+const PERIOD_SHAPE = new Shape(PERIOD, {
+  subject: "the options of a combined increment",
+  toError: (message) => new Refused("INVALID_BODY", message, []),
+});
+
+interface SumPeriod {
+  readonly options: PeriodOptions;
+  /** The options as further fields of a batch operation, such as `,"per":"day"`. */
+  readonly text: string;
+}
+
+/** Matches the seconds of a timestamp, and their fraction. */
+const SECONDS = /(?<=[T ][0-9]{2}:[0-9]{2}:)([0-5][0-9])(?:\.[0-9]+)?/;
+
+/** Validates the options of a call. Returns undefined if none is set. @throws {Refused} INVALID_BODY. */
+function sumPeriod(given: PeriodOptions): SumPeriod | undefined {
+  if (Object.entries(given ?? {}).some(([name, value]) => value !== undefined && !(name in PERIOD))) {
+    const detail =
+      "a combined increment takes no options other than per, zone, anchor and at; use client.increment() for this call";
+    throw new Refused("INVALID_BODY", detail, []);
+  }
+  PERIOD_SHAPE.check(given);
+  const fields = periodFields(given);
+  // Periods start at whole minutes, and billing months at whole seconds. Rounding `at` down to that precision keeps its
+  // period, and lets events with different timestamps share a sum.
+  const at = fields.at?.replace(SECONDS, fields.anchor === undefined ? "00" : "$1");
+  const json = JSON.stringify({ ...fields, at });
+  return json === "{}" ? undefined : { options: JSON.parse(json), text: `,${json.slice(1, -1)}` };
+}
+
+/** Calls with the same ID share a sum. The separator is a control character, which no valid key contains. */
+function sumId(key: string, period: SumPeriod | undefined): string {
+  return period === undefined ? key : `${key}\0${period.text}`;
+}
+
 /** The bytes of memory that a sum uses apart from its key: the object, its promise, two closures and a map entry. */
 const SUM_BYTES = 400;
 /** The maximum size in bytes of an operation without its key: `{"key":,"by":-9223372036854775808},`. */
@@ -526,6 +568,7 @@ const UNITS_MAX = 64;
  * no memory.
  */
 class PendingSum {
+  readonly id: string;
   readonly key: string;
   /** The promise that all callers share. Its rejection is marked as handled, so callers need not await it. */
   readonly promise: Promise<Combined>;
@@ -538,16 +581,20 @@ class PendingSum {
   /** Stays a number while it is a safe integer, and becomes a bigint beyond that. */
   #total: number | bigint;
   readonly #keyText: string;
+  readonly #period: SumPeriod | undefined;
   #resolve: (combined: Combined) => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
 
   /** @param key - a validated key. @param by - a safe integer, or a bigint within 64 bits. */
-  constructor(key: string, by: number | bigint) {
+  constructor(key: string, by: number | bigint, period: SumPeriod | undefined) {
+    const periodText = period?.text ?? "";
+    this.id = sumId(key, period);
     this.key = key;
+    this.#period = period;
     this.#total = by;
     this.#keyText = JSON.stringify(key);
-    this.memoryBytes = SUM_BYTES + 2 * key.length;
-    this.bodyBytes = OPERATION_BYTES + maxUtf8Bytes(this.#keyText);
+    this.memoryBytes = SUM_BYTES + 2 * key.length + 4 * periodText.length;
+    this.bodyBytes = OPERATION_BYTES + maxUtf8Bytes(this.#keyText) + maxUtf8Bytes(periodText);
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -578,11 +625,12 @@ class PendingSum {
 
   /** The JSON text of this sum as a batch operation. */
   get operation(): string {
-    return `{"key":${this.#keyText},"by":${this.#total}}`;
+    return `{"key":${this.#keyText},"by":${this.#total}${this.#period?.text ?? ""}}`;
   }
 
   get summary(): CombinedSum {
-    return { key: this.key, by: BigInt(this.#total), calls: this.calls };
+    const sum = { key: this.key, by: BigInt(this.#total), calls: this.calls };
+    return this.#period === undefined ? sum : { ...sum, period: this.#period.options };
   }
 
   /** Resolves the callers' promise. @param at - the position of this sum in the batch. */
@@ -591,7 +639,8 @@ class PendingSum {
     // This cannot happen, because `batchDecoder` has checked the number of results.
     if (result === undefined) return;
     const { value, revision } = result;
-    const { key, calls } = this;
+    const { calls } = this;
+    const key = this.#period === undefined ? this.key : result.key;
     this.#resolve({ key, value, revision, by: BigInt(this.#total), calls, index, term, replayed });
   }
 

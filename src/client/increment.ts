@@ -2,9 +2,10 @@
 
 import { formatTime, type Int64, int64 } from "./checks.ts";
 import type { Json } from "./json.ts";
+import { PERIOD, type PeriodOptions } from "./period.ts";
 import { BOOLEAN, CHECKED_LATER, EXPIRY, type FieldType, STRING } from "./shape.ts";
 
-export interface Increment {
+export interface Increment extends PeriodOptions {
   /** The amount to add: 1 by default, negative to decrement. */
   readonly by?: Int64;
   /** The increment is refused with LIMIT_REACHED if it would lower the counter to a value below this minimum. */
@@ -30,16 +31,7 @@ export interface Increment {
   readonly hold?: string | Date;
   /** Makes `expires` and `hold` replace an existing expiry. */
   readonly renew?: boolean;
-  /**
-   * Uses a separate counter for each hour, day or month, such as `visits:2026-12-24`. The result has that counter's
-   * key. A TTL in `expires` then starts at the end of that hour, day or month.
-   */
-  readonly per?: PeriodUnit;
-  /** The time zone for `per`, such as `Europe/Berlin`. The default is `UTC`. */
-  readonly zone?: string;
 }
-
-export type PeriodUnit = "hour" | "day" | "month";
 
 interface Option<Value> extends FieldType {
   /** Converts the value for the request body. Without it, the value is sent unchanged. @throws {Refused} */
@@ -59,8 +51,7 @@ export const INCREMENT: { readonly [Name in keyof Increment]-?: Option<NonNullab
   expires: TIME,
   hold: TIME,
   renew: BOOLEAN,
-  per: STRING,
-  zone: STRING,
+  ...PERIOD,
 };
 
 const OPTIONS = Object.entries(INCREMENT) as readonly [keyof Increment, Option<unknown>][];

@@ -50,10 +50,11 @@ export {
   Refused,
   Unavailable,
 } from "./errors.ts";
-export type { Increment, PeriodUnit } from "./increment.ts";
+export type { Increment } from "./increment.ts";
 export { type Json, parseExact, printExact } from "./json.ts";
 export type { KeyedQuota, LimitResult, Quota } from "./limit.ts";
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
+export type { PeriodOptions, PeriodUnit } from "./period.ts";
 export type {
   Age,
   AllocateOptions,

@@ -85,7 +85,8 @@ export class Shape {
   #isRecord(given: unknown): given is Readonly<Record<string, unknown>> {
     if (typeof given !== "object" || given === null) return false;
     if (Object.prototype.toString.call(given) === "[object Object]") return true;
-    return [...this.#fields.keys()].some((name) => name in given);
+    // An array has a method with the name of the option `at`.
+    return !(Symbol.iterator in given) && [...this.#fields.keys()].some((name) => name in given);
   }
 
   #advise(name: string): string {
@@ -110,6 +111,8 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   window: ["windowms", "duration", "interval"],
   cost: ["by", "points", "weight"],
   zone: ["timezone", "tz"],
+  anchor: ["billinganchor", "billingcycleanchor"],
+  at: ["timestamp", "time"],
   op: ["type", "kind", "operation"],
   ifRevision: ["revision", "ifmatch"],
   ifAbsent: ["nx", "ifnotexists"],

@@ -2,7 +2,8 @@
 
 import type { Int64 } from "./checks.ts";
 import type { Place } from "./errors.ts";
-import type { Increment, PeriodUnit } from "./increment.ts";
+import type { Increment } from "./increment.ts";
+import type { PeriodOptions } from "./period.ts";
 import type { Explicit } from "./readers.ts";
 import type * as wire from "./wire.ts";
 
@@ -112,7 +113,7 @@ export interface DeleteOptions extends WriteOptions {
   readonly ifExists?: boolean;
 }
 
-export interface AllocateOptions extends WriteOptions {
+export interface AllocateOptions extends WriteOptions, PeriodOptions {
   /** Refused with LIMIT_REACHED if a number above this would be handed out. */
   readonly max?: Int64;
 }
@@ -164,15 +165,7 @@ export interface ReadOptions extends CallOptions {
   readonly minIndex?: number;
 }
 
-export interface GetOptions extends ReadOptions {
-  /**
-   * Reads the counter of the current hour, day or month. This is the counter that an increment with the same `per`
-   * changes.
-   */
-  readonly per?: PeriodUnit;
-  /** The time zone for `per`, as in {@link Increment}. */
-  readonly zone?: string;
-}
+export interface GetOptions extends ReadOptions, PeriodOptions {}
 
 export interface ListOptions extends ReadOptions {
   /** Lists only counters whose key starts with this prefix. */

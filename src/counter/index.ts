@@ -36,7 +36,7 @@
  * | expiry.ts | TTLs and holds |
  * | idempotency.ts, fingerprint.ts, session-responses.ts | idempotency keys and client sessions |
  * | tenants.ts | keeps the idempotency keys of tenants apart |
- * | periods.ts | counters of an hour, a day or a month |
+ * | periods.ts | counters of calendar periods |
  * | settings.ts | cluster settings |
  * | digest.ts | row hashes, and the digest that is their sum |
  *
@@ -91,11 +91,12 @@ export {
   splitOutcomes,
   unpackOutcomes,
 } from "./outcome-columns.ts";
+export { findResolved } from "./period-choice.ts";
 export {
   keyInPeriod,
-  PERIOD_BYTES_MAX,
   PERIOD_UNITS,
   type PeriodUnit,
+  periodBytes,
   perOf,
 } from "./periods.ts";
 export { ScratchView } from "./scratch.ts";

@@ -1,7 +1,7 @@
 /** Finds the periods that a change with the `per` option may affect. */
 
 import { defined, METERING_VERSION, TIMED_VERSION } from "../base/index.ts";
-import { keyInPeriod, PERIOD_BYTES_MAX } from "./periods.ts";
+import { keyInPeriod, periodBytes } from "./periods.ts";
 import type { CommandRefusal, Transaction } from "./transaction.ts";
 import type { Add, Change, Operation, Period, PeriodChoice, ResizeHold, ResolveHold } from "./types.ts";
 
@@ -30,14 +30,15 @@ export function currentPeriod(transaction: Transaction, choice: PeriodChoice): P
   const { per, at, resolved } = choice;
   if (per === undefined) return undefined;
   if (resolved === undefined) return namedPeriod(transaction, per);
-  return at === undefined ? findResolved(transaction, resolved)[0] : resolved[0];
+  return at === undefined ? findResolved(resolved, transaction.totals.time)[0] : resolved[0];
 }
 
 /** The periods in which a hold is searched: the current and the previous period, or only the period of an event. */
 function holdPeriods(transaction: Transaction, choice: PeriodChoice): readonly Period[] {
   const { per, at, resolved } = choice;
   if (per === undefined) return [];
-  if (resolved !== undefined) return at === undefined ? findResolved(transaction, resolved) : resolved;
+  if (resolved !== undefined)
+    return at === undefined ? findResolved(resolved, transaction.totals.time) : resolved;
   return [namedPeriod(transaction, per), namedPeriod(transaction, PREVIOUS_PREFIX + per)];
 }
 
@@ -46,8 +47,8 @@ function namedPeriod({ periods }: Transaction, name: string): Period {
 }
 
 /** The current and the previous period, or neither. The first resolved period has no known start, so it is never current. */
-function findResolved({ totals }: Transaction, resolved: readonly Period[]): Period[] {
-  const index = resolved.findIndex(({ until }) => until > totals.time);
+export function findResolved(resolved: readonly Period[], time: number): Period[] {
+  const index = resolved.findIndex(({ until }) => until > time);
   return index < 1 ? [] : resolved.slice(index - 1, index + 1).reverse();
 }
 
@@ -69,7 +70,7 @@ export function perVersion(per: string): number {
 
 /** An upper bound for the bytes of `per`, which is ASCII and is stored twice: in the change and in the table of periods. */
 export function perBytes(per: string): number {
-  return 2 * (per.length + PERIOD_BYTES_MAX);
+  return 2 * (per.length + periodBytes(per));
 }
 
 /** An upper bound for the bytes of a period besides its name: the name's length, and a timestamp. */

@@ -1,22 +1,28 @@
-/** Names the counters of an hour, a day or a month. `time-zones.ts` in src/service finds the period of a timestamp. */
+/** Names the counters of calendar periods. `calendar.ts` in src/service finds the period of a timestamp. */
 
 import type { Period } from "./types.ts";
 
-export type PeriodUnit = "hour" | "day" | "month";
-export const PERIOD_UNITS: readonly PeriodUnit[] = ["hour", "day", "month"];
-
-/** The length of the longest suffix that names an hour, day or month in a key, such as ":2026-10-25T02b". */
-export const PERIOD_BYTES_MAX = 15;
+export type PeriodUnit = "minute" | "hour" | "day" | "week" | "month" | "year";
+export const PERIOD_UNITS: readonly PeriodUnit[] = ["minute", "hour", "day", "week", "month", "year"];
 
 /**
- * The value of `Add.per` for a unit and a time zone, such as "day europe/berlin". A node keeps a cache entry for each
- * distinct value, so the zone is lowercased to make all its spellings share one entry.
+ * The value of `per` in a command or query, such as "day europe/berlin". The zone is lowercased, so that a retry is
+ * recognised whatever its spelling.
+ * @param anchor - for billing months: the day and local time at which they start, such as "31T093000".
  */
-export function perOf(unit: PeriodUnit, zone: string): string {
-  return `${unit} ${zone.toLowerCase()}`;
+export function perOf(unit: PeriodUnit, zone: string, anchor?: string): string {
+  const per = `${unit} ${zone.toLowerCase()}`;
+  return anchor === undefined ? per : `${per} ${anchor}`;
 }
 
-/** The key of the counter for one hour, day or month, such as "visits:2026-12-24". */
+/** How many bytes a key must leave free for the suffix that names a period of `per`. */
+export function periodBytes(per: string): number {
+  if (per.startsWith("minute ")) return ":2026-10-25T02b30".length;
+  const hasAnchor = per.indexOf(" ") !== per.lastIndexOf(" ");
+  return hasAnchor ? ":2026-02@31T093000".length : ":2026-10-25T02b".length;
+}
+
+/** The key of the counter for one period, such as "visits:2026-12-24". */
 export function keyInPeriod(key: string, { name }: Pick<Period, "name">): string {
   return `${key}:${name}`;
 }

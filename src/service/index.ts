@@ -13,12 +13,14 @@
  * | telemetry.ts | the counts, durations and events that a node reports |
  * | thread-use.ts | how busy a thread is |
  * | upgrade-gate.ts | refuses commands that need a later cluster version |
- * | time-zones.ts | the current hour, day or month in a time zone |
+ * | calendar.ts | the period that contains a timestamp |
+ * | time-zones.ts | names and offsets of time zones |
  */
 /** Re-exported because membership requests use these types and functions. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";
 export { BatchingDelay } from "./batching-delay.ts";
 export { Bundler, resultOf, unpackResult } from "./bundler.ts";
+export { formatAnchor, type PeriodAt, periodAt, periodsAround } from "./calendar.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
 export {
@@ -57,7 +59,7 @@ export {
 } from "./telemetry.ts";
 export { TextCache } from "./text-cache.ts";
 export { threadUse } from "./thread-use.ts";
-export { isTimeZone, type PeriodAt, periodAt } from "./time-zones.ts";
+export { findZone, isTimeZone, likelyZones } from "./time-zones.ts";
 export { trustOnly } from "./trust.ts";
 export type {
   Backup,

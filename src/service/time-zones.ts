@@ -1,104 +1,157 @@
+/** Validates the names of time zones, and converts between timestamps and their local time. */
+
+export const MINUTE_MS = 60_000;
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 86_400_000;
+
 /**
- * Finds the hour, day or month of a timestamp in a time zone. Only the leader does this, when it proposes an entry, and it writes
- * the result into the entry, because nodes may have different time zone data.
+ * The abbreviations that `Intl` accepts although they have several meanings, each with the zones that a user is likely
+ * to mean. `Intl` reads BST as Bangladesh, for example, and EST as Panama, which has no daylight saving time.
  */
+const AMBIGUOUS: ReadonlyMap<string, readonly string[]> = new Map([
+  ["act", ["Australia/Sydney", "Australia/Adelaide", "Australia/Darwin", "America/Rio_Branco"]],
+  ["art", ["America/Argentina/Buenos_Aires", "Africa/Cairo"]],
+  ["ast", ["America/Halifax", "America/Puerto_Rico", "Asia/Riyadh", "America/Anchorage"]],
+  ["bet", ["America/Sao_Paulo", "America/Adak"]],
+  ["bst", ["Europe/London", "Asia/Dhaka"]],
+  ["cst", ["America/Chicago", "America/Mexico_City", "Asia/Shanghai", "America/Havana"]],
+  ["ect", ["Europe/Paris", "America/Guayaquil"]],
+  ["est", ["America/New_York", "America/Panama", "Australia/Sydney"]],
+  ["ist", ["Asia/Kolkata", "Europe/Dublin", "Asia/Jerusalem"]],
+  ["mit", ["Pacific/Marquesas", "Pacific/Apia"]],
+  ["mst", ["America/Denver", "America/Phoenix", "Asia/Kuala_Lumpur"]],
+  ["nst", ["America/St_Johns", "Pacific/Auckland"]],
+  ["pnt", ["America/Phoenix", "Pacific/Pitcairn"]],
+  ["prt", ["Europe/Lisbon", "America/Puerto_Rico"]],
+  ["pst", ["America/Los_Angeles", "Asia/Manila"]],
+  ["sst", ["Asia/Singapore", "Pacific/Pago_Pago", "Pacific/Guadalcanal"]],
+  ["vst", ["Asia/Ho_Chi_Minh", "America/Caracas"]],
+]);
 
-import { defined } from "../base/index.ts";
-import type { Period, PeriodUnit } from "../counter/index.ts";
-
-interface Unit {
-  /**
-   * An hour, day or month is named by this many leading characters of the ISO 8601 local time, such as 10 for
-   * "2026-03-01".
-   */
-  readonly characters: number;
-  /** An upper limit for the length of one such hour, day or month, in minutes. */
-  readonly minutes: number;
+/** The zones that an ambiguous abbreviation may stand for. Returns undefined for any other text. */
+export function likelyZones(text: string): readonly string[] | undefined {
+  return AMBIGUOUS.get(text.toLowerCase());
 }
 
-const UNITS: Readonly<Record<PeriodUnit, Unit>> = {
-  hour: { characters: 13, minutes: 60 },
-  day: { characters: 10, minutes: 1_560 },
-  month: { characters: 7, minutes: 46_080 },
-};
-
-const MINUTE_MS = 60_000;
-const HOUR_MS = 3_600_000;
-
 const ZONE = /^[A-Za-z][A-Za-z0-9_+/-]{0,63}$/;
-/** The valid zone names seen so far, in lower case. Only about 600 exist, so the set needs no limit. */
-const known = new Set<string>();
 
-/** Whether this is the name of a time zone, such as Europe/Berlin or UTC. */
+/**
+ * Whether this is the name of a time zone, such as Europe/Berlin or UTC. Ambiguous abbreviations count as names, because
+ * older nodes still forward commands that use them.
+ */
 export function isTimeZone(text: string): boolean {
-  const zone = text.toLowerCase();
-  if (known.has(zone)) return true;
   if (!ZONE.test(text)) return false;
   try {
-    new Intl.DateTimeFormat("en", { timeZone: zone });
+    findZone(text);
+    return true;
   } catch {
     return false;
   }
-  known.add(zone);
-  return true;
 }
 
-interface CachedPeriod extends Period {
-  /** The cached hour, day or month is known to cover the time from this timestamp (ms since 1970) to `until`. */
-  readonly from: number;
+/** The zones used so far, by their name in lower case. Only about 600 exist, so the map needs no limit. */
+const zones = new Map<string, TimeZone>();
+
+/** @throws {RangeError} if there is no such time zone. */
+export function findZone(name: string): TimeZone {
+  const lower = name.toLowerCase();
+  const zone = zones.get(lower) ?? new TimeZone(lower, zones.size);
+  zones.set(lower, zone);
+  return zone;
 }
 
-/** Caches the most recently computed hour, day or month. The key is a unit and a time zone, such as "day UTC". */
-const latest = new Map<string, CachedPeriod>();
+/** A zone's offsets from UTC during one UTC day, in ms. No zone changes its offset twice in a day. */
+interface DayOffsets {
+  readonly before: number;
+  /** The timestamp from which `after` applies. */
+  readonly changesAt: number;
+  readonly after: number;
+}
 
-/** The type of {@link periodAt}. */
-export type PeriodAt = (per: string, time: number) => Period;
-
+/** The cache of offsets is emptied when it has this many entries. */
+const CACHED_DAYS_MAX = 20_000;
+/** Exceeds the number of zones, so that a day and a zone combine into one cache key. */
+const ZONES_MAX = 4_096;
 /**
- * Returns the hour, day or month that contains `time`.
- * @param per - the unit and the time zone, separated by a space, such as "day UTC".
- * @param time - ms since 1970.
- * @throws {RangeError} if there is no such time zone.
+ * The offsets of all zones, by day and zone. Calling `Intl` is the only slow step in finding a period, and this cache
+ * serves every unit, anchor and event timestamp.
  */
-export function periodAt(per: string, time: number): Period {
-  const last = latest.get(per);
-  if (last !== undefined && last.from <= time && time < last.until) return last;
-  const found = findPeriod(per, time);
-  latest.set(per, found);
-  return found;
-}
-
-function findPeriod(per: string, time: number): CachedPeriod {
-  const [unit, timeZone] = per.split(" ");
-  const { characters, minutes } = UNITS[unit as PeriodUnit];
-  const offset = offsetFinder(defined(timeZone, "periods: `per` includes a time zone"));
-  const local = (at: number): string => new Date(at + offset(at)).toISOString().slice(0, characters);
-  const nameAt = (at: number): string => {
-    const name = local(at);
-    // When daylight saving time ends, one local hour occurs twice. The second occurrence gets the suffix "b".
-    return unit === "hour" && local(at - HOUR_MS) === name ? `${name}b` : name;
-  };
-  // Round down to the minute. The minute lies entirely within one local hour, because time zones change their offset
-  // only at whole minutes.
-  const from = Math.floor(time / MINUTE_MS) * MINUTE_MS;
-  const name = nameAt(from);
-  let [inside, outside] = [0, minutes];
-  while (outside - inside > 1) {
-    const middle = (inside + outside) >> 1;
-    if (nameAt(from + middle * MINUTE_MS) === name) inside = middle;
-    else outside = middle;
-  }
-  return { name, from, until: from + outside * MINUTE_MS };
-}
+const cachedDays = new Map<number, DayOffsets>();
 
 const OFFSET = /GMT(?:([+-])([0-9]{2}):([0-9]{2}))?/;
 
-/** Returns a function that gives the time zone's offset from UTC at a timestamp, ms. */
-function offsetFinder(timeZone: string): (at: number) => number {
-  const format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
-  return (at) => {
-    const [, sign, hours, minutes] = OFFSET.exec(format.format(at)) ?? [];
+/** A local time is a timestamp plus the zone's offset, so the UTC methods of `Date` return its calendar fields. */
+export class TimeZone {
+  readonly #format: Intl.DateTimeFormat;
+  readonly #id: number;
+
+  constructor(timeZone: string, id: number) {
+    this.#format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
+    this.#id = id;
+  }
+
+  /** The offset from UTC at a timestamp, in ms. */
+  offset(time: number): number {
+    const day = Math.floor(time / DAY_MS);
+    const key = day * ZONES_MAX + this.#id;
+    let offsets = cachedDays.get(key);
+    if (offsets === undefined) {
+      offsets = this.#readDay(day * DAY_MS);
+      if (cachedDays.size >= CACHED_DAYS_MAX) cachedDays.clear();
+      cachedDays.set(key, offsets);
+    }
+    return time < offsets.changesAt ? offsets.before : offsets.after;
+  }
+
+  localTime(time: number): number {
+    return time + this.offset(time);
+  }
+
+  /**
+   * The first timestamp at which the zone's clocks show `local` or a later time. If the clocks skip `local`, this is
+   * when they jump. If they show it twice, this is the first occurrence.
+   */
+  firstReached(local: number): number {
+    const withOld = local - this.offset(local - DAY_MS);
+    if (this.localTime(withOld) === local) return withOld;
+    const withNew = local - this.offset(local + DAY_MS);
+    if (this.localTime(withNew) === local) return withNew;
+    return firstMinute(withNew, withOld, (time) => this.localTime(time) >= local);
+  }
+
+  /** Whether the local hour at `time` had already begun once before the clocks went back. */
+  isRepeatedHour(time: number): boolean {
+    const [before, now] = [this.offset(time - DAY_MS), this.offset(time)];
+    if (before <= now) return false;
+    const changedAt = firstMinute(time - DAY_MS, time, (at) => this.offset(at) === now);
+    return Math.floor((time + now) / HOUR_MS) * HOUR_MS < changedAt + before;
+  }
+
+  #readDay(start: number): DayOffsets {
+    const end = start + DAY_MS;
+    const [before, after] = [this.#readOffset(start), this.#readOffset(end)];
+    const changesAt =
+      before === after ? end : firstMinute(start, end, (at) => this.#readOffset(at) === after);
+    return { before, changesAt, after };
+  }
+
+  #readOffset(time: number): number {
+    const [, sign, hours, minutes] = OFFSET.exec(this.#format.format(time)) ?? [];
     const ahead = Number(hours ?? 0) * HOUR_MS + Number(minutes ?? 0) * MINUTE_MS;
     return sign === "-" ? -ahead : ahead;
-  };
+  }
+}
+
+/**
+ * Finds by binary search the whole minute at which `holds` becomes true. It must be false at `from` and true at `to`.
+ * Minutes are precise enough, because time zones change their offset only at whole minutes.
+ */
+export function firstMinute(from: number, to: number, holds: (time: number) => boolean): number {
+  let [low, high] = [Math.floor(from / MINUTE_MS), Math.floor(to / MINUTE_MS)];
+  while (high - low > 1) {
+    const middle = Math.floor((low + high) / 2);
+    if (holds(middle * MINUTE_MS)) high = middle;
+    else low = middle;
+  }
+  return high * MINUTE_MS;
 }

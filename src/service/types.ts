@@ -125,6 +125,7 @@ export interface NodeRefusal {
     | "READ_TIMEOUT"
     | "STATE_DIVERGED"
     | "UPGRADE_PENDING"
+    | "CLOCK_SKEW"
     | "INVALID_BODY"
     | "OUTCOME_UNKNOWN"
   >;

@@ -1,6 +1,13 @@
 /** The interface between the node and its store. `openStore` returns a `NodeStore`. */
 
-import type { CounterChange, CounterRow, ItemOutcome, PackedOutcomes, Totals } from "../counter/index.ts";
+import type {
+  CounterChange,
+  CounterRow,
+  ItemOutcome,
+  PackedOutcomes,
+  Period,
+  Totals,
+} from "../counter/index.ts";
 import type {
   Entry,
   HardState,
@@ -86,6 +93,8 @@ export type Query =
        * never sees `per`.
        */
       readonly per?: string;
+      /** For a billing anchor: the periods from which the node selects the current one, as in `PeriodChoice`. */
+      readonly resolved?: readonly Period[];
     }
   /** Reads several counters at once. */
   | { readonly kind: "getMany"; readonly keys: readonly string[] }

@@ -1,6 +1,6 @@
 /** A single node in memory: the real state machine behind the real API, without a log or peers. */
 
-import { NEWEST_VERSION } from "../../src/base/index.ts";
+import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
 import {
   applyPayload,
   type Combined,
@@ -10,6 +10,7 @@ import {
   decodePayload,
   encodePayload,
   entryPeriods,
+  findResolved,
   type ItemOutcome,
   keyInPeriod,
   LIMITS,
@@ -201,7 +202,9 @@ export class MemoryService implements NodeService {
 
   #answer(query: Query): QueryAnswer {
     if (query.kind === "get" && query.per !== undefined) {
-      const key = keyInPeriod(query.key, periodAt(query.per, this.time));
+      const { per, resolved } = query;
+      const period = resolved === undefined ? periodAt(per, this.time) : findResolved(resolved, this.time)[0];
+      const key = keyInPeriod(query.key, defined(period, "the test's clock is near the service's time"));
       return { kind: "get", row: this.#table.read(key), key };
     }
     if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };

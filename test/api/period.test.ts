@@ -92,7 +92,7 @@ describe("a counter of a period", () => {
 
 describe("a period that is no period", () => {
   it.each([
-    [{ per: "week" }, /^per must be "hour" or "day" or "month"; got/],
+    [{ per: "fortnight" }, /^per must be "minute" or "hour" or "day" or "week" or "month" or "year"; got/],
     [{ per: "day", zone: "Mars" }, /^zone must be the name of a time zone/],
     [{ zone: "UTC" }, /^zone needs per/],
   ])("is refused in the body %j", async (body, detail) => {
@@ -100,7 +100,7 @@ describe("a period that is no period", () => {
   });
 
   it.each([
-    ["per=week", /^per must be hour or day or month; got "week"/],
+    ["per=fortnight", /^per must be minute or hour or day or week or month or year; got "fortnight"/],
     ["per=day&zone=Mars", /^zone must be the name of a time zone/],
     ["zone=UTC", /^zone needs per/],
   ])("is refused in the query %s", async (query, detail) => {

@@ -89,7 +89,7 @@ describe("a body of an increment is refused", () => {
       "an unknown field",
       '{"step":5}',
       "INVALID_BODY",
-      'unknown field "step"; known: by, min, max, onLimit, once, expires, hold, renew, per, zone',
+      'unknown field "step"; known: by, min, max, onLimit, once, expires, hold, renew, per, zone, anchor, at',
     ],
     ["__proto__", '{"__proto__":{"by":5}}', "INVALID_BODY", /^unknown field "__proto__"/],
     ["constructor", '{"constructor":1,"by":1}', "INVALID_BODY", /^unknown field "constructor"/],
@@ -407,7 +407,7 @@ describe("a target is refused", () => {
     [
       "GET",
       "/v1/counters/hits?stale=1",
-      'unknown query parameter "stale"; known: per, zone, consistency, minIndex',
+      'unknown query parameter "stale"; known: per, zone, anchor, at, consistency, minIndex',
     ],
     ["GET", "/v1/counters/hits?consistency=no", 'consistency must be linearizable or stale; got "no"'],
     ["GET", "/v1/counters/hits?consistency", 'consistency must be linearizable or stale; got ""'],

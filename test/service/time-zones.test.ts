@@ -1,12 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  keyInPeriod,
-  PERIOD_BYTES_MAX,
-  PERIOD_UNITS,
-  type PeriodUnit,
-  perOf,
-} from "../../src/counter/index.ts";
+import { keyInPeriod, PERIOD_UNITS, type PeriodUnit, periodBytes, perOf } from "../../src/counter/index.ts";
 import { isTimeZone, periodAt } from "../../src/service/index.ts";
 import { cases } from "../support/cases.ts";
 
@@ -67,7 +61,7 @@ describe("a period", () => {
           name: period.name,
           until: period.until,
         });
-        expect(keyInPeriod("", period).length).toBeLessThanOrEqual(PERIOD_BYTES_MAX);
+        expect(keyInPeriod("", period).length).toBeLessThanOrEqual(periodBytes(per));
       }),
       { numRuns: cases(100) },
     );

@@ -5,8 +5,9 @@
  */
 
 import { z } from "zod";
+import { isAmbiguousDuration } from "../../base/index.ts";
 import { type Expiry, INT64_MAX, INT64_MIN, idProblem, keyProblem } from "../../counter/index.ts";
-import { EXPIRY_FORM, parseExpiry } from "../expiry.ts";
+import { EXPIRY_FORM, parseExpiry, UNAMBIGUOUS_FORM } from "../expiry.ts";
 import { describeJson, NumberToken } from "../json.ts";
 
 const WHOLE = /^-?[0-9]+$/;
@@ -83,20 +84,25 @@ export function expiry<const Word extends string = never>(
 ): z.ZodType<Expiry | Word> {
   const wanted = word === undefined ? EXPIRY_FORM : `${EXPIRY_FORM}, or ${JSON.stringify(word)}`;
   const read = (text: string): Expiry | Word | undefined => (text === word ? word : parseExpiry(text));
-  return parsedString(read, wanted).meta({ description: `${what}: ${wanted}` });
+  const describe = (text: string): string => (isAmbiguousDuration(text) ? UNAMBIGUOUS_FORM : wanted);
+  return parsedString(read, describe).meta({ description: `${what}: ${wanted}` });
 }
 
 /**
  * A schema for a string that `read` converts to a value. The string is invalid if `read` returns undefined.
- * @param wanted - describes a valid value in the error message, after "must be".
+ * @param wanted - describes a valid value in the error message, after "must be". It may depend on the invalid text.
  */
-export function parsedString<T>(read: (text: string) => T | undefined, wanted: string): z.ZodType<T> {
+export function parsedString<T>(
+  read: (text: string) => T | undefined,
+  wanted: string | ((text: string) => string),
+): z.ZodType<T> {
   return z.string().transform((text, context): T => {
     const found = read(text);
     if (found !== undefined) return found;
     // The error message does not quote text that may be a URL with credentials, because clients log error messages.
     const got = /@|password=/.test(text) ? "" : `; got ${describeJson(text)}`;
-    context.issues.push({ code: "custom", input: text, message: `must be ${wanted}${got}` });
+    const form = typeof wanted === "string" ? wanted : wanted(text);
+    context.issues.push({ code: "custom", input: text, message: `must be ${form}${got}` });
     return z.NEVER;
   });
 }

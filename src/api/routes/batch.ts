@@ -200,6 +200,8 @@ export const writeBatch = route({
     "REVISION_MISMATCH",
     "COUNTER_NOT_FOUND",
     "HOLD_NOT_FOUND",
+    "EVENT_TOO_LATE",
+    "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],
   curl: {

@@ -1,11 +1,11 @@
 /** The increment route, with the schema, the documentation and the conversion of its options. */
 
 import { z } from "zod";
-import { type Add, PERIOD_UNITS } from "../../counter/index.ts";
+import type { Add } from "../../counter/index.ts";
 import { parseJson } from "../json.ts";
-import { encodePeriod, parseZone, ZONE_FORM } from "../period.ts";
+import { checkPeriod, periodOptions, toPeriodChoice } from "../period.ts";
 import { check, customBody } from "../request/body.ts";
-import { expiry, int64, onceId, oneOf, parsedString } from "../request/fields.ts";
+import { expiry, int64, onceId, oneOf } from "../request/fields.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { route } from "../route.ts";
 import { CHANGE_RESPONDER, performWrite, toCommand } from "../write.ts";
@@ -21,10 +21,7 @@ export const incrementOptions = z.strictObject({
   expires: expiry().optional(),
   hold: expiry<never>(undefined, "When the member goes, and what it added is taken back").optional(),
   renew: z.boolean().optional(),
-  per: oneOf(PERIOD_UNITS).optional(),
-  zone: parsedString(parseZone, ZONE_FORM)
-    .meta({ description: `Whose days and hours count: ${ZONE_FORM}` })
-    .optional(),
+  ...periodOptions,
 });
 
 export type IncrementBody = z.output<typeof incrementOptions>;
@@ -39,8 +36,7 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
     context.addIssue({ code: "custom", path: [field], message });
   if (body.renew === true && body.expires === undefined && body.hold === undefined)
     refuse("renew", "needs expires or hold, the end to renew");
-  if (body.zone !== undefined && body.per === undefined)
-    refuse("zone", "needs per, the period that it is for");
+  checkPeriod(body, context);
   if (body.hold !== undefined && body.once === undefined) refuse("hold", "needs once, the member that holds");
   if (body.hold !== undefined && body.expires !== undefined)
     refuse("hold", "does not go together with expires");
@@ -55,7 +51,7 @@ export const incrementBody = incrementOptions.superRefine(checkCombination);
  * defaults, because the cluster compares a retry with the command that the client first sent.
  */
 export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
-  const { by = 1n, min, max, once, hold, per, zone } = body;
+  const { by = 1n, min, max, once, hold } = body;
   const add: Draft<Add> = { kind: "add", key, by };
   if (min !== undefined) add.min = min;
   if (max !== undefined) add.max = max;
@@ -68,7 +64,7 @@ export function toAdd(key: string, body: IncrementBody, particulars?: { readonly
     if (body.renew === true) expiry = { ...expiry, renews: true };
     add.expiry = hold === undefined ? expiry : { ...expiry, holds: true };
   }
-  if (per !== undefined) add.per = encodePeriod(key, { per, zone }, particulars);
+  if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, particulars));
   return add;
 }
 
@@ -92,8 +88,8 @@ function parseIncrement(text: string): IncrementBody {
   const cached = cachedBodies.get(text);
   if (cached !== undefined) return cached;
   const body = check(incrementBody, parseJson(text));
-  // A body with a `once` ID is rarely repeated, and would displace the other bodies.
-  if (body.once === undefined && text.length <= CACHED_CHARACTERS_MAX) {
+  // A body with a `once` ID or an event timestamp is rarely repeated, and would displace the other bodies.
+  if (body.once === undefined && body.at === undefined && text.length <= CACHED_CHARACTERS_MAX) {
     if (cachedBodies.size >= CACHED_BODIES_MAX) cachedBodies.clear();
     cachedBodies.set(text, body);
   }
@@ -119,9 +115,12 @@ export const incrementCounter = route({
     "`max` this is a quota or a rate limit in one request: the refusal has `value`, `remaining`, `expiresAt` and `Retry-After`.\n\n" +
     "With `hold` the `once` member goes after that time, and what it added is taken back, whatever the bounds: a reservation, a " +
     "running job, a user who is online. `renew` moves the end of a member that is there; an increment without `hold` makes it stay.\n\n" +
-    "With `per` each hour, day or month of a time zone (`zone`, or else UTC) has a counter of its own, such as " +
-    "`visits:2026-12-24`, `visits:2026-12` or `visits:2026-12-24T15`. The cluster's time decides, and the answer has the key. When clocks " +
-    "go back, the repeated hour is `…T02b`. `expires` then counts from the end of the period, and a refusal by `max` names that end.",
+    "With `per`, each period of a time zone (`zone`, or else UTC) has a separate counter: `visits:2026-12-24T1504` for a minute, " +
+    "`…:2026-12-24T15`, `…:2026-12-24`, `…:2026-W52` (ISO weeks), `…:2026-12` or `…:2026`. The cluster's time decides, and the response has " +
+    "the key. When clocks go back, the repeated hour is `…T02b`. `expires` then counts from the end of the period, and a refusal by `max` " +
+    "names that end.\n\n" +
+    "With `anchor`, months start on a subscription's day and time, and have names such as `…:2026-12@31T093000`. With `at`, an event's " +
+    "own timestamp selects the period. The event is refused with EVENT_TOO_LATE if the period's end plus `expires` has passed.",
   help: 'add 1, or {"by":5,"min":0,"max":100,"onLimit":"saturate","once":"member"}',
   param: KEY,
   headers: IDEMPOTENT,
@@ -139,6 +138,12 @@ export const incrementCounter = route({
         idle: { expires: "30m", renew: true },
         reservation: { by: 2, once: "order-17", hold: "15m" },
         daily: { per: "day", zone: "Europe/Berlin", expires: "90d" },
+        billed: {
+          per: "month",
+          anchor: "2026-01-31T09:30:00Z",
+          at: "2026-03-02T17:00:00Z",
+          once: "event-17",
+        },
       },
     },
     parseIncrement,

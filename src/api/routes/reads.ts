@@ -2,11 +2,9 @@
 
 import { z } from "zod";
 import { GLOB_BYTES_MAX } from "../../base/index.ts";
-import { PERIOD_UNITS } from "../../counter/index.ts";
-import { isTimeZone } from "../../service/index.ts";
 import type { Call } from "../call.ts";
 import { noneMatch, prefersText } from "../headers.ts";
-import { encodePeriod, ZONE_FORM } from "../period.ts";
+import { periodParameters, periodQuery } from "../period.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import {
   FRESHNESS,
@@ -24,7 +22,7 @@ import { header, KEY } from "../request/parameters.ts";
 import { choice, limitedText, query, wholeNumber } from "../request/query.ts";
 import { counterText, pageText, selectionText, sumText } from "../response-bodies.ts";
 import { route } from "../route.ts";
-import { queryOf, quote, rawParameter } from "../target.ts";
+import { queryOf, rawParameter } from "../target.ts";
 import { BARE_NUMBER, jsonContent, POSITION, ROW } from "./content.ts";
 
 const PAGE_DEFAULT = 100;
@@ -44,15 +42,11 @@ const readCounter = route({
   description:
     "By default the answer includes every acknowledged write. With `Accept: text/plain` it is the bare number. With " +
     "`If-None-Match` and the `ETag` of an earlier answer, it is 304 while the counter has not changed.\n\n" +
-    "With `per` it is the counter of the current hour, day or month, as increments with `per` count it.",
+    "With `per` it is the counter that an increment with the same `per`, `zone`, `anchor` and `at` would change.",
   help: "?consistency=linearizable|stale&minIndex=, as all that read",
   param: KEY,
   query: query({
-    per: choice(PERIOD_UNITS).optional().meta({ description: "Which period: the answer has the whole key." }),
-    zone: z
-      .string()
-      .optional()
-      .meta({ example: "Europe/Berlin", description: "The time zone of the period; UTC by default." }),
+    ...periodParameters,
     ...FRESHNESS,
   }),
   headers: header({
@@ -74,14 +68,12 @@ const readCounter = route({
     },
     304: { description: "The counter has not changed.", headers: ["ETag", "Raftally-Age-Ms"] },
   },
-  errors: [...READ_ERRORS, "COUNTER_NOT_FOUND", "UPGRADE_PENDING"],
+  errors: [...READ_ERRORS, "COUNTER_NOT_FOUND", "UPGRADE_PENDING", "CLOCK_SKEW"],
   curl: { target: "/v1/counters/visits" },
   async handle({ call, param: key, query: given, headers: ifNoneMatch }, { service }) {
-    const { per, zone } = given;
-    if (zone !== undefined) checkZone(zone, per !== undefined);
-    const period = per === undefined ? {} : { per: encodePeriod(key, { per, zone }) };
-    const read = await readAsCaller(call, service, { kind: "get", key, ...period }, given);
-    const { row, key: found = key } = read.answer;
+    const counter = periodQuery(key, given);
+    const read = await readAsCaller(call, service, { kind: "get", ...counter }, given);
+    const { row, key: found = counter.key } = read.answer;
     if (row === undefined) {
       const detail = `${JSON.stringify(found)} has never been written, was deleted, or has ended`;
       return problemResponse("COUNTER_NOT_FOUND", { detail }, call.requestId());
@@ -98,12 +90,6 @@ const readCounter = route({
     return new Response(body, { status: 200, headers });
   },
 });
-
-function checkZone(zone: string, hasPeriod: boolean): void {
-  if (!hasPeriod) throw new ProblemError("INVALID_QUERY", "zone needs per, the period that it is for");
-  if (!isTimeZone(zone))
-    throw new ProblemError("INVALID_QUERY", `zone must be ${ZONE_FORM}; got ${quote(zone)}`);
-}
 
 const listCounters = route({
   method: "GET",

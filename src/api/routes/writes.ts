@@ -9,6 +9,7 @@ import type {
   SetExpiry,
   SetValue,
 } from "../../counter/index.ts";
+import { checkPeriod, periodOptions, toPeriodChoice } from "../period.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { expiry, int64, integer, onceId } from "../request/fields.ts";
 import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
@@ -233,18 +234,26 @@ const allocateNumbers = route({
   description:
     "Allocates `count` consecutive numbers, `from` to `to`, starting at 1 for a new counter. No other request gets any of " +
     "them. A retry with the same idempotency key gets the same numbers. `max` is the last number to allocate. A client that " +
-    "dies leaves a gap. Numbers stay unique as long as nobody decreases or deletes the counter.",
+    "dies leaves a gap. Numbers stay unique as long as nobody decreases or deletes the counter.\n\n" +
+    "With `per`, the numbers restart at 1 in each period, and `key` in the response names the period, such as `invoices:2026`.",
   help: '{"count":100}: a range of unique numbers',
   param: KEY,
   headers: IDEMPOTENT,
   body: jsonBody({
     name: "AllocateBody",
-    schema: z.strictObject({
-      count: integer(1n, BigInt(ALLOCATE_MAX)).meta({ type: "integer", minimum: 1, maximum: ALLOCATE_MAX }),
-      max: int64.optional(),
-    }),
+    schema: z
+      .strictObject({
+        count: integer(1n, BigInt(ALLOCATE_MAX)).meta({ type: "integer", minimum: 1, maximum: ALLOCATE_MAX }),
+        max: int64.optional(),
+        ...periodOptions,
+      })
+      .superRefine(checkPeriod),
     missing: 'handing out numbers needs a body such as {"count":100}',
-    examples: { hundred: { count: 100 }, limited: { count: 1, max: 9999 } },
+    examples: {
+      hundred: { count: 100 },
+      limited: { count: 1, max: 9999 },
+      yearly: { count: 1, per: "year", zone: "Europe/Berlin" },
+    },
   }),
   responses: {
     200: {
@@ -255,10 +264,17 @@ const allocateNumbers = route({
       }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED"],
+  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "UPGRADE_PENDING"],
   curl: { options: `--json '{"count":100}'`, target: "/v1/counters/orders/allocate" },
-  handle({ call, param: key, headers: idempotency, body: { count, max } }, node) {
-    const add: Add = { kind: "add", key, by: count, ...(max === undefined ? {} : { max }) };
+  handle({ call, param: key, headers: idempotency, body }, node) {
+    const { count, max } = body;
+    const add: Add = {
+      kind: "add",
+      key,
+      by: count,
+      ...(max === undefined ? {} : { max }),
+      ...toPeriodChoice(key, body),
+    };
     const done: WriteResponder["done"] = (_, outcome, at) =>
       new Response(allocatedText(onlyResult(outcome), count, at), { headers: counterHeaders(call, outcome) });
     return performWrite(

@@ -15,6 +15,7 @@ import {
 } from "../command.ts";
 import { CLIENT_OPTIONS, type ClientValues, defaulted, optional, SHARED, toggle } from "../options.ts";
 import { type Column, displayKey, printExplanation, table } from "../output.ts";
+import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
 import { createClient, explainingErrors, omitUndefined } from "../request.ts";
 import type { Terminal } from "../terminal.ts";
 import { choice, describeInvalid, int64, readValue, text, wholeNumber } from "../values.ts";
@@ -58,8 +59,7 @@ const incr = command({
       read: text,
     }),
     renew: toggle("renew", "With --expires or --hold: replace the end that is there."),
-    per: SHARED.per,
-    zone: SHARED.zone,
+    ...PERIOD_OPTIONS,
     idempotencyKey: SHARED.idempotencyKey,
     ...CLIENT_OPTIONS,
   },
@@ -84,19 +84,17 @@ const incr = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = ""] = parsed.positionals;
-    const { by, min, max, onLimit, once, expires, hold, renew, per, zone, idempotencyKey, json } =
-      parsed.values;
+    const { by, min, max, onLimit, once, expires, hold, renew, idempotencyKey, json } = parsed.values;
     if (renew && expires === undefined && hold === undefined)
       throw new UsageError("--renew needs --expires or --hold, the new end", "incr");
     if (hold !== undefined && once === undefined)
       throw new UsageError("--hold needs --once, the member that holds", "incr");
-    if (zone !== undefined && per === undefined)
-      throw new UsageError("--zone needs --per, the period", "incr");
+    const period = periodOptions(parsed.values, "incr");
     const operation = by < 0n ? `take ${-by} from "${key}"` : `add ${by} to "${key}"`;
     return explainingErrors(parsed, terminal, operation, async () => {
       const saturates = onLimit === "saturate" ? onLimit : undefined;
       const expiry = { expires, hold, renew: renew ? renew : undefined };
-      const change = { by, ...omitUndefined({ min, max, once, onLimit: saturates, ...expiry, per, zone }) };
+      const change = { by, ...omitUndefined({ min, max, once, onLimit: saturates, ...expiry }), ...period };
       const result = await createClient(parsed.values).increment(
         key,
         change,
@@ -121,8 +119,7 @@ const get = command({
   about: ["Prints the value. Exits with 1 if the counter was never written.", `KEY is ${KEY_RULE}.`],
   positionals: ["KEY"],
   options: {
-    per: SHARED.per,
-    zone: SHARED.zone,
+    ...PERIOD_OPTIONS,
     consistency: SHARED.consistency,
     minIndex: SHARED.minIndex,
     ...CLIENT_OPTIONS,
@@ -138,11 +135,10 @@ const get = command({
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     const [key = ""] = parsed.positionals;
-    const { consistency, minIndex, per, zone, json } = parsed.values;
-    if (zone !== undefined && per === undefined)
-      throw new UsageError("--zone needs --per, the period", "get");
+    const { consistency, minIndex, json } = parsed.values;
+    const period = periodOptions(parsed.values, "get");
     return explainingErrors(parsed, terminal, `read "${key}"`, async () => {
-      const options = { consistency, ...omitUndefined({ minIndex, per, zone }) };
+      const options = { consistency, ...omitUndefined({ minIndex }), ...period };
       const reading = await createClient(parsed.values).get(key, options);
       if (reading === undefined) {
         if (json) terminal.error(printExact({ code: "COUNTER_NOT_FOUND", outcome: "not-applied" }));
@@ -410,19 +406,25 @@ const allocate = command({
       "that it does not hand out stay unused.",
   ],
   positionals: ["KEY", "COUNT"],
-  options: { max: SHARED.max, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
-  examples: [{ description: "a hundred order numbers", line: "raftally allocate orders 100" }],
+  options: { max: SHARED.max, ...PERIOD_OPTIONS, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
+  examples: [
+    { description: "a hundred order numbers", line: "raftally allocate orders 100" },
+    {
+      description: "an invoice number that restarts each year",
+      line: "raftally allocate invoices 1 --per year --json",
+    },
+  ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = "", text = ""] = parsed.positionals;
     const count = parseInt64Argument(parsed, "COUNT", text);
     const { max, idempotencyKey, json } = parsed.values;
+    const period = periodOptions(parsed.values, "allocate");
     return explainingErrors(parsed, terminal, `take ${count} numbers of "${key}"`, async () => {
-      const result = await createClient(parsed.values).allocate(
-        key,
-        count,
-        omitUndefined({ max, idempotencyKey }),
-      );
+      const result = await createClient(parsed.values).allocate(key, count, {
+        ...omitUndefined({ max, idempotencyKey }),
+        ...period,
+      });
       terminal.out(json ? printExact({ ...result }) : `${result.from} ${result.to}`);
       if (!json && result.replayed)
         terminal.error("(taken before: this is the outcome of the first attempt)");

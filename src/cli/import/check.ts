@@ -3,6 +3,7 @@
  * line is imported.
  */
 
+import { isAmbiguousDuration } from "../../base/index.ts";
 import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
 import { type DecimalMark, readNumber, valueIn, type Written } from "./numbers.ts";
 import { ImportError, type Layout, type Row } from "./table.ts";
@@ -73,7 +74,7 @@ async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise
     if (entries.some(({ expires }) => expires !== undefined)) isEnd ??= await loadExpiryCheck();
     for (const entry of entries) {
       if (entry.expires !== undefined && isEnd?.(entry.expires) === false) {
-        const why = NO_ZONE.test(entry.expires) ? "has no time zone" : "is no moment and no duration";
+        const why = expiryProblem(entry.expires);
         throw wrong(entry.line, `${JSON.stringify(entry.expires.slice(0, 64))} ${why}`);
       }
       rows += 1;
@@ -88,6 +89,11 @@ async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise
       "the file without this line, or with it further up if it is a counter",
     );
   return { rows, examples, mark };
+}
+
+function expiryProblem(text: string): string {
+  if (isAmbiguousDuration(text)) return 'is ambiguous: write "1m" for minutes, or "30d" for about a month';
+  return NO_ZONE.test(text) ? "has no time zone" : "is no moment and no duration";
 }
 
 /**

@@ -6,7 +6,7 @@
  */
 
 import { assert } from "../../base/index.ts";
-import { keyInPeriod } from "../../counter/index.ts";
+import { findResolved, keyInPeriod } from "../../counter/index.ts";
 import {
   type Configuration,
   isQuorum,
@@ -23,11 +23,10 @@ interface WaitingRead {
   readonly id: RequestId;
   query: Query;
   /**
-   * The cluster time that the leader sent with the read index. It determines the current hour, day or month for a
-   * counter that restarts in each such period.
+   * The cluster time that the leader sent with the read index. It determines the current period of a read with `per`.
    */
   time?: number | undefined;
-  /** For a read of the current hour, day or month: the key of that period's counter, such as `visits:2026-12-24`. */
+  /** For a read of the current period: the key of that period's counter, such as `visits:2026-12-24`. */
   counter?: string;
   readonly arrivedMs: number;
   /** The read waits until this log index has been applied. */
@@ -65,6 +64,13 @@ const TIME_UNKNOWN: NodeRefusal = {
   code: "UPGRADE_PENDING",
   detail: "the current period is known once every member runs this version and a majority has told its time",
   retryAfterMs: 250,
+};
+
+const CLOCK_SKEW: NodeRefusal = {
+  kind: "failed",
+  code: "CLOCK_SKEW",
+  detail: "this node's clock is too far from the cluster's time to find the billing month",
+  retryAfterMs: 1_000,
 };
 
 /** The applied and commit indexes of this node. */
@@ -199,15 +205,18 @@ export class ReadQueue {
   }
 
   /**
-   * Rewrites a read of an hourly, daily or monthly counter to use the key of the current hour, day or month. Refuses
-   * the read if the cluster time is unknown.
+   * Rewrites a read with `per` to use the key of the current period. Refuses the read if the cluster time is unknown, or
+   * lies outside the periods that the front end resolved.
    */
   #findPeriod(read: WaitingRead, node: NodeState): void {
     const { query } = read;
     if (query.kind !== "get" || query.per === undefined) return;
     const time = read.time ?? node.time();
     if (time === undefined) return this.#respond(read, TIME_UNKNOWN);
-    read.counter = keyInPeriod(query.key, this.#periodAt(query.per, time));
+    const { per, resolved } = query;
+    const period = resolved === undefined ? this.#periodAt(per, time) : findResolved(resolved, time)[0];
+    if (period === undefined) return this.#respond(read, CLOCK_SKEW);
+    read.counter = keyInPeriod(query.key, period);
     read.query = { kind: "get", key: read.counter };
   }
 

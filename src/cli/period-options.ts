@@ -1,0 +1,40 @@
+/** The options that select the counter of one period. */
+
+import type { PeriodOptions } from "../client/index.ts";
+import { UsageError } from "./command.ts";
+import { optional } from "./options.ts";
+import { omitUndefined } from "./request.ts";
+import { choice, text } from "./values.ts";
+
+export const PERIOD_OPTIONS = {
+  per: optional("per", {
+    placeholder: "PERIOD",
+    help: "Use a separate counter for each minute, hour, day, week, month or year, such as visits:2026-12-24.",
+    read: choice("minute", "hour", "day", "week", "month", "year"),
+  }),
+  zone: optional("zone", {
+    placeholder: "ZONE",
+    help: "With --per: the time zone of the periods, such as Europe/Berlin. UTC if not given.",
+    read: text,
+  }),
+  anchor: optional("anchor", {
+    placeholder: "START",
+    help: "With --per month: start each month on the day and time of START, such as 2026-01-31 or 2026-01-31T09:30:00Z.",
+    read: text,
+  }),
+  at: optional("at", {
+    placeholder: "TIMESTAMP",
+    help: "With --per: use the period that contains TIMESTAMP, such as 2026-01-31T09:30:00Z, instead of the current one.",
+    read: text,
+  }),
+};
+
+type PeriodValues = { readonly [Name in keyof PeriodOptions]?: PeriodOptions[Name] | undefined };
+
+/** Returns the client's options for the given flags. @throws {UsageError} if a flag needs another `--per`. */
+export function periodOptions({ per, zone, anchor, at }: PeriodValues, command: string): PeriodOptions {
+  if (anchor !== undefined && per !== "month") throw new UsageError("--anchor needs --per month", command);
+  if (per === undefined && (zone !== undefined || at !== undefined))
+    throw new UsageError(`${zone === undefined ? "--at" : "--zone"} needs --per, the period`, command);
+  return omitUndefined({ per, zone, anchor, at });
+}
