@@ -5,6 +5,7 @@
 
 import { assert } from "../base/index.ts";
 import type { NodeRefusal, NodeService } from "../service/index.ts";
+import { IdempotencyKeyCounts } from "./idempotency-key-counts.ts";
 import { EVERYTHING, PERMISSIONS, type Permissions } from "./permissions.ts";
 import { type RefusalCounts, Refusals } from "./refusals.ts";
 import { type AccessList, accessOf, hashOfToken, MEMBER_NAME, memberToken, OPERATOR_NAME } from "./tokens.ts";
@@ -90,6 +91,7 @@ export class Authenticator {
 
   /** Counts refused requests for the node's log. */
   readonly refusals: Refusals;
+  readonly idempotencyKeys: IdempotencyKeyCounts = new IdempotencyKeyCounts();
 
   /**
    * @param operators - the operator tokens that are derived from the cluster's secrets.

@@ -7,6 +7,7 @@
  * | permissions.ts | what a permission allows, and which permissions a command or query needs |
  * | tokens.ts | creates tokens, and encodes them as settings |
  * | authenticator.ts | identifies the client of a request |
+ * | idempotency-key-counts.ts | counts the new idempotency keys of each token |
  * | refusals.ts | counts refusals for the log |
  */
 
@@ -17,6 +18,7 @@ export {
   type TokenUses,
   validTokenName,
 } from "./authenticator.ts";
+export { type IdempotencyKeyCounts, type KeysByToken, sumKeyCounts } from "./idempotency-key-counts.ts";
 export {
   EVERYTHING,
   type Need,

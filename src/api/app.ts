@@ -80,6 +80,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const metrics = options.metrics ?? new Metrics(service, options);
   const { rateLimit, limits = new OwnLimits(rateLimit) } = options;
   const authenticator = options.access ?? new Authenticator(service, []);
+  metrics.includeKeyCounts(authenticator.idempotencyKeys);
   const access = new AccessGate(authenticator, options.onOperated);
   const { toLeader, forward } = new LeaderRouter(service, authenticator, options);
   const services: RouteServices = {

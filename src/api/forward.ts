@@ -42,6 +42,7 @@ export type ToLeader = <T extends LeaderResult>(request: LeaderRequest<T>) => Pr
 export interface NodeAccess {
   readonly service: NodeService;
   readonly toLeader: ToLeader;
+  readonly authenticator: Pick<Authenticator, "idempotencyKeys">;
 }
 
 /**

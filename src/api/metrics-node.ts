@@ -1,5 +1,6 @@
 /** The Prometheus metrics of a node: the name, help text and source of each. */
 
+import type { KeysByToken } from "../access/index.ts";
 import { addHistograms, type Histogram } from "../base/index.ts";
 import {
   COUNTS,
@@ -19,10 +20,13 @@ export interface Scrape extends NodeMeasures {
   readonly certificateEndsMs: number | undefined;
   /** One element for each thread that serves HTTP. */
   readonly http: readonly HttpUse[];
+  /** The new idempotency keys of all threads, largest count first. Empty if the caller may not see token names. */
+  readonly recentKeys: KeysByToken;
 }
 
 /** The request counts and resource use of one front-end thread. */
 export interface HttpUse {
+  readonly recentKeys?: KeysByToken | undefined;
   readonly thread: ThreadUse;
   readonly requests: readonly HistogramSeries[];
   readonly redis?: RedisUse;
@@ -145,6 +149,9 @@ const RAFT: readonly NodeMetric[] = [
   ),
 ];
 
+/** The maximum number of tokens whose idempotency keys are exported. */
+const TOKENS_MAX = 10;
+
 const COUNTERS: readonly NodeMetric[] = [
   gauge("counters", "Counters that exist.", ({ status }) => status.counters),
   gauge("revision", "The number of the last change of a counter.", ({ status }) => status.revision),
@@ -153,6 +160,13 @@ const COUNTERS: readonly NodeMetric[] = [
     "idempotency_window_seconds",
     "How long an idempotency key is remembered at least.",
     ({ status }) => status.idempotencyWindowMs / 1_000,
+  ),
+  gauge(
+    "idempotency_keys_recent",
+    `New idempotency keys that clients sent to this node in the last ten minutes, for the ${TOKENS_MAX} tokens with the most. An empty name stands for anonymous clients. Only for callers who may read every counter.`,
+    ({ recentKeys }) =>
+      [...recentKeys].slice(0, TOKENS_MAX).map(([token, value]) => ({ labels: { token }, value })),
+    ["token"],
   ),
 ];
 

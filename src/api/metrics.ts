@@ -1,8 +1,10 @@
 /**
  * Serves `/metrics` for Prometheus. Request durations are measured here, and everything else comes from the node's
- * telemetry. To keep cardinality low, no label holds a key, path or caller, apart from the optional counter export.
+ * telemetry. To keep cardinality low, no label holds a key, path or caller, apart from the optional counter export and
+ * the few tokens that send the most idempotency keys.
  */
 
+import { type IdempotencyKeyCounts, sumKeyCounts } from "../access/index.ts";
 import { assert, Buckets, ERRORS } from "../base/index.ts";
 import { type NodeService, threadUse } from "../service/index.ts";
 import { backupDueMs } from "./backup.ts";
@@ -46,6 +48,7 @@ export class Metrics {
   readonly #certificateEndsMs: () => number | undefined;
   #onLeftOut: MetricsOptions["onLeftOut"];
   #redis: (() => RedisUse) | undefined;
+  #keyCounts: IdempotencyKeyCounts | undefined;
 
   constructor(
     service: NodeService,
@@ -82,16 +85,25 @@ export class Metrics {
     this.#redis = redis;
   }
 
+  /** Adds this thread's counts of idempotency keys to the metrics. */
+  includeKeyCounts(counts: IdempotencyKeyCounts): void {
+    this.#keyCounts = counts;
+  }
+
   /** Returns the request counts and resource use of this thread. */
   use(): HttpUse {
     const redis = this.#redis?.();
-    const use = { thread: threadUse(), requests: [...this.#http.series()] };
+    const use = {
+      thread: threadUse(),
+      requests: [...this.#http.series()],
+      recentKeys: this.#keyCounts?.recent(),
+    };
     return redis === undefined ? use : { ...use, redis };
   }
 
   /**
    * Renders all metrics in the Prometheus text format 0.0.4.
-   * @param withCounters - whether the caller may read every counter. If not, counter values are not exported.
+   * @param withCounters - whether the caller may read every counter. If not, counter values and token names are not exported.
    */
   async text(withCounters: boolean): Promise<string> {
     if (this.#elsewhere !== undefined) return await this.#elsewhere(withCounters);
@@ -108,6 +120,7 @@ export class Metrics {
     const certificateEndsMs = this.#certificateEndsMs();
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },
+      recentKeys: sumKeyCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       backupDueMs: await backupDueMs(this.#service),
     });
     return text + counters;

@@ -38,21 +38,31 @@ interface Write {
  * Checks the caller's permissions and applies the write. On a follower, the request is redirected or forwarded to the
  * leader.
  */
-export function performWrite(write: Write, { service, toLeader }: NodeAccess): Promise<Response> {
+export function performWrite(
+  write: Write,
+  { service, toLeader, authenticator }: NodeAccess,
+): Promise<Response> {
   const { call, command } = write;
-  let owned = command;
+  let authorized: Caller | undefined;
   // A request that is forwarded is authorized again, and only then may its caller and tenant become known.
   const authorize = (caller: Caller): void => {
     authorizeWrite(write, caller);
-    owned = withTenant(command, caller.tenant);
+    authorized = caller;
   };
   // `toLeader` submits nothing for a caller whom the node cannot identify.
   if (call.caller !== undefined && !("kind" in call.caller)) authorize(call.caller);
   return toLeader<Exclude<WriteResult, Redirect>>({
     call,
     authorize,
-    submit: ({ forward }) => (forward ? service.forward(owned) : service.write(owned)),
-    respond: (result) => respondToWrite(write, result),
+    submit: ({ forward }) => {
+      const owned = withTenant(command, authorized?.tenant);
+      return forward ? service.forward(owned) : service.write(owned);
+    },
+    respond: (result) => {
+      if (result.kind === "applied")
+        authenticator.idempotencyKeys.count(authorized?.token, command, result.outcome);
+      return respondToWrite(write, result);
+    },
     repeatable: command.idempotency !== undefined,
   });
 }

@@ -10,6 +10,7 @@ import {
   refusalText,
   unmet,
 } from "../access/index.ts";
+import type { Command, Outcome } from "../counter/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
 import { CommandError, type OperationPlan } from "./plan.ts";
 import { bytesOf } from "./replies.ts";
@@ -19,7 +20,7 @@ const NOT_YET = "CLUSTERDOWN This node cannot say now whether it knows the token
 const NO_PASSWORD =
   "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
-type Access = Pick<Authenticator, "identify" | "find" | "refusals">;
+type Access = Pick<Authenticator, "identify" | "find" | "refusals" | "idempotencyKeys">;
 
 export class Identity {
   readonly #access: Access;
@@ -55,6 +56,11 @@ export class Identity {
   /** The client as {@link restrictions} last identified it. */
   get caller(): Caller | undefined {
     return this.#caller;
+  }
+
+  /** Counts the idempotency key of an applied command for the client's token. */
+  countKey(command: Command, outcome: Outcome): void {
+    this.#access.idempotencyKeys.count(this.#caller?.token, command, outcome);
   }
 
   /** Updates {@link needsAuth}. Returns a promise only if the tokens have to be read first. */

@@ -92,12 +92,12 @@ export class Runner {
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #isGone: () => boolean;
   readonly #leadership: Leadership;
-  readonly #identity: Pick<Identity, "restrictions" | "caller">;
+  readonly #identity: Pick<Identity, "restrictions" | "caller" | "countKey">;
 
   /** @param isGone - returns whether the client has disconnected. */
   constructor(
     { service, forwardOverHttp, leadership }: RunnerParts,
-    identity: Pick<Identity, "restrictions" | "caller">,
+    identity: Pick<Identity, "restrictions" | "caller" | "countKey">,
     isGone: () => boolean = () => false,
   ) {
     this.#service = service;
@@ -194,6 +194,7 @@ export class Runner {
         const command = defined(commands[at], "resp: each plan has a command");
         // Over HTTP each command is a request of its own, which must wait for the previous one to keep the order.
         const outcome = outcomes?.[at] ?? (await this.#writeOverHttp(command));
+        this.#identity.countKey(command, outcome);
         replies.push(...this.#listReplies([plan], outcome));
       } catch (refusal) {
         replies.push(...errorReplies([plan], refusal));

@@ -280,6 +280,21 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     await Promise.all(judged);
   });
 
+  it("names the tokens that fill the table of idempotency keys, over all nodes", async () => {
+    const metrics = (counts: Readonly<Record<string, number>>): string =>
+      Object.entries(counts)
+        .map(([token, keys]) => `raftally_idempotency_keys_recent{token="${token}"} ${keys}\n`)
+        .join("");
+    const urls = await cluster([
+      { id: "n1", status: { idempotencyWindowMs: 90_000 }, metrics: metrics({ "": 500_000, till: 9 }) },
+      { id: "n2", metrics: metrics({ shop: 400_000 }) },
+      { id: "n3", metrics: metrics({ shop: 300_000 }) },
+    ]);
+    expect((await doctor(urls)).text).toContain(
+      "the most keys came from the token shop (700,000) and clients without a token (500,000).",
+    );
+  });
+
   it("says that a cluster on a network is open, and that is no fault", async () => {
     const status = { accessRequired: false, apiUrl: "http://10.0.0.1:4000" };
     const report = await doctor(await cluster(with_("n1", { status })));

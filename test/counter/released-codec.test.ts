@@ -146,3 +146,10 @@ describe("what is remembered for a retry", () => {
     );
   });
 });
+
+it("stops the release at the command of a tenant", async (context) => {
+  const released = await load(context);
+  const command = { operation: { kind: "openSession" }, tenant: "acme" } as const;
+  const bytes = current.encodePayload({ format: 2, elapsed: 0, items: [{ kind: "command", command }] });
+  expect(() => released.decodePayload(bytes)).toThrow("neither a run nor a command");
+});

@@ -109,3 +109,27 @@ it("refuses a revoked token on connections that are open, within a second", asyn
   advanceClock(1_000);
   await expect(client.incr("stock:a")).rejects.toThrow("NOAUTH");
 });
+
+it("keeps the IDMP identifiers of tenants apart, and counts them for each token", async () => {
+  const service = new MemoryService();
+  const tenants = { "acme-1": "acme", globex: "globex", plain: undefined, "acme-2": "acme" };
+  for (const [name, tenant] of Object.entries(tenants))
+    await setting(service, `token:${name}`, { hash: hashOfToken(name), may: { count: [""] }, tenant });
+  const access = new Authenticator(service, []);
+  const server = await serveMemory({ service, access });
+  ends.push(() => server.close(0));
+  const client = new Redis({ port: server.port, retryStrategy: () => null });
+  ends.push(() => client.disconnect());
+  const replies: unknown[] = [];
+  for (const token of Object.keys(tenants)) {
+    await client.auth(token);
+    replies.push(await client.call("INCREX", "a", "IDMP", "shop", "17"));
+  }
+  expect(replies).toEqual([
+    [1, 1],
+    [2, 1],
+    [3, 1],
+    [1, 1],
+  ]);
+  expect(Object.fromEntries(access.idempotencyKeys.recent())).toEqual({ "acme-1": 1, globex: 1, plain: 1 });
+});

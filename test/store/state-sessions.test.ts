@@ -11,9 +11,8 @@ const SESSIONS = 5_000;
 let directory = "";
 let state: StateDatabase;
 
-beforeEach(() => {
-  directory = makeDirectory();
-  state = new StateDatabase({
+function openState(): StateDatabase {
+  return new StateDatabase({
     path: `${directory}/state.db`,
     clusterId: CLUSTER,
     initial: INITIAL,
@@ -21,6 +20,11 @@ beforeEach(() => {
     // A quarter of this caches about 3,000 sessions.
     cacheBytes: 8_000_000,
   });
+}
+
+beforeEach(() => {
+  directory = makeDirectory();
+  state = openState();
 });
 
 afterEach(() => {
@@ -101,4 +105,37 @@ describe.each([1, 2, 100])("client sessions, with a commit every %i entries,", (
     );
     expect(state.totals().sessions).toBe(1);
   });
+});
+
+it("keeps the tenant of a session and of an idempotency key across a restart", () => {
+  const of = (tenant: string, item: Item): Item =>
+    item.kind === "command" ? { kind: "command", command: { ...item.command, tenant } } : item;
+  const keyed: Item = {
+    kind: "command",
+    command: { operation: { kind: "add", key: "a", by: 1n }, idempotency: { kind: "key", key: "k" } },
+  };
+  const log = new LogMaker(1);
+  const first = log.commands([
+    of("acme", OPEN),
+    OPEN,
+    of("globex", OPEN),
+    of("acme", add(1, 1)),
+    of("acme", keyed),
+  ]);
+  state.apply([first], true);
+  state.commit();
+  state.close();
+  state = openState();
+  const retries = [
+    add(1, 1),
+    of("acme", add(1, 1)),
+    add(2, 1),
+    of("globex", add(3, 1)),
+    of("acme", keyed),
+    keyed,
+  ];
+  expect(state.apply([log.commands(retries)], true).outcomes[0]).toMatchObject([
+    { outcome: { code: "SESSION_EXPIRED" } },
+    ...[true, false, false, true, false].map((replayed) => ({ outcome: { kind: "done", replayed } })),
+  ]);
 });

@@ -520,7 +520,7 @@ function write(
   };
   return performWrite(
     { call, command: toCommand(operation, parseIdempotencyToken(call, true)), responder },
-    { service: how.node.service, toLeader: how.node.forward },
+    { ...how.node, toLeader: how.node.forward },
   );
 }
 

@@ -3,6 +3,7 @@
 import { compareDigests, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { isLoopback } from "../values.ts";
 import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.ts";
+import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";
 import { absentMembers, configurationFindings, links, quorum, silentUrls } from "./members.ts";
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
@@ -47,7 +48,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...openAccess(own),
     ...versions(own),
     ...own.flatMap(upgrade),
-    ...own.flatMap(windows),
+    ...idempotencyFindings(own),
     ...(reference === undefined ? [] : configurationFindings(reference)),
   ];
 }
@@ -297,26 +298,6 @@ function upgrade({ status: { version, upgradeAwaits } }: RespondingNode): readon
       what: `The cluster does not use yet what version ${version} adds: ${listed(upgradeAwaits)} ${are} an older one.`,
       todo: "Upgrade and start each of them, or remove it from the cluster.",
       section: "Rolling restart and upgrade",
-    },
-  ];
-}
-
-const WINDOW_MS = 600_000;
-
-function windows({
-  status: { id, idempotencyWindowMs = WINDOW_MS, role },
-}: RespondingNode): readonly Finding[] {
-  if (idempotencyWindowMs >= WINDOW_MS || role !== "leader") return [];
-  return [
-    {
-      code: "short-window",
-      severity: "warning",
-      about: id,
-      what:
-        `There are so many idempotency keys that each is kept for ${Math.round(idempotencyWindowMs / 1_000)} s only ` +
-        "instead of ten minutes. A later retry would count twice.",
-      todo: "Let clients that write a lot use sessions or batches.",
-      section: "Ask the doctor",
     },
   ];
 }

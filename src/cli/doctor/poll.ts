@@ -1,6 +1,7 @@
 /** Polls every node of a cluster for the data that `raftally doctor` needs. All requests are read-only. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import type { KeysByToken } from "../../access/index.ts";
 import {
   type ConfigurationFields,
   FORWARDING_VERSION,
@@ -45,6 +46,8 @@ export interface NodePoll {
   readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
   readonly certificateMs: number | undefined;
+  /** The tokens that have recently sent the most new idempotency keys to the node. */
+  readonly recentKeys?: KeysByToken;
 }
 
 /** A node that responded. */
@@ -305,10 +308,10 @@ async function fetchSnapshot(
   return latest;
 }
 
-type Measured = Pick<NodePoll, "diskSpace" | "certificateMs">;
+type Measured = Pick<NodePoll, "diskSpace" | "certificateMs" | "recentKeys">;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
-/** Reads the disk space and the certificate's expiry from the node's Prometheus metrics. */
+/** Reads the disk space, the certificate's expiry and the counts of idempotency keys from the node's Prometheus metrics. */
 async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Measured> {
   const metrics = await client.metrics({ timeoutMs }).catch(ignoreFailure);
   if (metrics === undefined) return UNMEASURED;
@@ -317,7 +320,9 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   const freeBytes = value("disk_free_bytes");
   const totalBytes = value("disk_size_bytes");
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
+  const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
   return {
+    recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
     diskSpace: Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes },
     certificateMs: Number.isNaN(expirySeconds) ? undefined : expirySeconds * 1_000 - Date.now(),
   };

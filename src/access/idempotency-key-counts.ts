@@ -1,0 +1,58 @@
+/** Counts the new idempotency keys of each token, so that an operator can find the client that fills their table. */
+
+import { type Command, LIMITS, type Outcome } from "../counter/index.ts";
+import { MEMBER_NAME } from "./tokens.ts";
+
+const MINUTE_MS = 60_000;
+/** A count is kept for as long as its keys can be remembered. */
+const MINUTES = LIMITS.windowMs / MINUTE_MS;
+
+/** Numbers of idempotency keys, by the name of the token. The name of anonymous clients is "". */
+export type KeysByToken = ReadonlyMap<string, number>;
+
+/**
+ * The counts of one thread. Only valid tokens are counted, and old counts are dropped, so clients cannot make the counts
+ * grow beyond the number of tokens that the cluster has had in the last `MINUTES` minutes.
+ */
+export class IdempotencyKeyCounts {
+  /** The counts by minute of the monotonic clock. */
+  readonly #minutes: Map<number, Map<string, number>> = new Map();
+
+  /** Counts the command if the state machine has remembered a new idempotency key for it. */
+  count(token: string | undefined, { idempotency }: Command, outcome: Outcome): void {
+    if (idempotency?.kind !== "key" || outcome.replayed) return;
+    if (outcome.kind === "refused" && outcome.code.startsWith("IDEMPOTENCY_")) return;
+    // The member that forwards a Redis command over HTTP counts that command for its client's token.
+    if (token === MEMBER_NAME) return;
+    const minute = currentMinute();
+    let counts = this.#minutes.get(minute);
+    if (counts === undefined) {
+      this.#dropOld(minute);
+      counts = new Map();
+      this.#minutes.set(minute, counts);
+    }
+    const name = token ?? "";
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+
+  /** The counts of the current minute and the `MINUTES` minutes before it. */
+  recent(): KeysByToken {
+    this.#dropOld(currentMinute());
+    return sumKeyCounts([...this.#minutes.values()]);
+  }
+
+  #dropOld(now: number): void {
+    for (const minute of this.#minutes.keys()) if (minute < now - MINUTES) this.#minutes.delete(minute);
+  }
+}
+
+/** Adds up the counts of several minutes, threads or nodes. The token with the most keys comes first. */
+export function sumKeyCounts(parts: readonly KeysByToken[]): KeysByToken {
+  const sums = new Map<string, number>();
+  for (const part of parts) for (const [name, keys] of part) sums.set(name, (sums.get(name) ?? 0) + keys);
+  return new Map([...sums].sort(([, a], [, b]) => b - a));
+}
+
+function currentMinute(): number {
+  return Math.floor(performance.now() / MINUTE_MS);
+}

@@ -1,0 +1,40 @@
+/** The finding that idempotency keys are forgotten early, with the tokens that send the most keys. */
+
+import { sumKeyCounts } from "../../access/index.ts";
+import { LIMITS } from "../../counter/index.ts";
+import { type Finding, listed } from "./finding.ts";
+import type { RespondingNode } from "./poll.ts";
+
+/** The maximum number of tokens that the finding names. */
+const NAMED_MAX = 3;
+/** A token is not named if the busiest token has sent more than this many times as many keys. */
+const NEGLIGIBLE_RATIO = 10;
+
+export function idempotencyFindings(nodes: readonly RespondingNode[]): readonly Finding[] {
+  return nodes.flatMap(({ status: { id, idempotencyWindowMs = LIMITS.windowMs, role } }): Finding[] => {
+    if (idempotencyWindowMs >= LIMITS.windowMs || role !== "leader") return [];
+    const what =
+      `There are so many idempotency keys that each is kept for ${Math.round(idempotencyWindowMs / 1_000)} s only ` +
+      `instead of ten minutes. A later retry would count twice. ${describeSenders(nodes)}`;
+    const todo = "Let clients that write a lot use sessions or batches.";
+    return [{ code: "short-window", severity: "warning", about: id, what, todo, section: "Ask the doctor" }];
+  });
+}
+
+/** Each node counts only the keys that it has received from clients, so the counts of all nodes are added up. */
+function describeSenders(nodes: readonly RespondingNode[]): string {
+  const counts = [...sumKeyCounts(nodes.flatMap(({ recentKeys }) => recentKeys ?? []))];
+  const [, most] = counts[0] ?? [];
+  if (most === undefined)
+    return nodes.some(({ status }) => status.state === "running" && status.digest === undefined)
+      ? "To see which token sends the keys, run the doctor with a token that may read every counter."
+      : "The nodes that responded do not know which token sent the keys.";
+  const senders = counts
+    .slice(0, NAMED_MAX)
+    .filter(([, keys]) => keys * NEGLIGIBLE_RATIO >= most)
+    .map(([name, keys]) => {
+      const sender = name === "" ? "clients without a token" : `the token ${name}`;
+      return `${sender} (${keys.toLocaleString("en-US")})`;
+    });
+  return `In the last ten minutes, the most keys came from ${listed(senders)}.`;
+}

@@ -1,0 +1,22 @@
+import { afterEach, expect, it, vi } from "vitest";
+import { IdempotencyKeyCounts } from "../../src/access/idempotency-key-counts.ts";
+import { add, command, keyed } from "../counter/commands.ts";
+
+afterEach(() => vi.useRealTimers());
+
+it("keeps a count for ten minutes, and then forgets the token", () => {
+  vi.useFakeTimers({ toFake: ["performance"] });
+  const counts = new IdempotencyKeyCounts();
+  const count = (token: string): void =>
+    counts.count(token, command(add("a"), keyed("k")), { kind: "done", results: [], replayed: false });
+  count("old");
+  count("shop");
+  vi.advanceTimersByTime(600_000);
+  count("shop");
+  expect([...counts.recent()]).toEqual([
+    ["shop", 2],
+    ["old", 1],
+  ]);
+  vi.advanceTimersByTime(60_000);
+  expect([...counts.recent()]).toEqual([["shop", 1]]);
+});
