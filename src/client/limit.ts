@@ -2,11 +2,12 @@
 
 import { checkKey, type Int64, int64 } from "./checks.ts";
 import { Refused } from "./errors.ts";
-import { INCREMENT, type Increment } from "./increment.ts";
+import type { Increment } from "./increment.ts";
+import { PERIOD, type PeriodOptions } from "./period.ts";
 import { CHECKED_LATER, type Fields, Shape, STRING } from "./shape.ts";
 
 /** Give `window` or `per`. A quota with neither never resets. */
-export interface Quota extends Pick<Increment, "per" | "zone" | "once"> {
+export interface Quota extends PeriodOptions, Pick<Increment, "once"> {
   /** The total cost that is allowed in one window or period. */
   readonly max: Int64;
   /** How much of the quota this call uses: 0 or more, 1 by default. */
@@ -29,7 +30,7 @@ export interface LimitResult {
   readonly remaining: bigint;
   /**
    * The time until the quota resets, in ms, or 0 if the call is allowed. `Infinity` if waiting does not help, because
-   * the cost exceeds `max` or the counter never resets.
+   * the cost exceeds `max`, the counter never resets, or `at` selects the period.
    */
   readonly retryAfterMs: number;
   /**
@@ -51,9 +52,8 @@ const QUOTA: Fields<Quota> = {
   cost: CHECKED_LATER,
   window: { ...STRING, expected: 'a duration such as "1m"' },
   expires: { ...STRING, expected: 'a duration such as "60d"' },
-  per: INCREMENT.per,
-  zone: INCREMENT.zone,
-  once: INCREMENT.once,
+  once: STRING,
+  ...PERIOD,
 };
 
 const invalid = (message: string): Error => new Refused("INVALID_BODY", message, []);
@@ -73,7 +73,7 @@ export function chargesForQuotas(quotas: readonly KeyedQuota[]): readonly Charge
   return quotas.map((quota) => {
     KEYED.check(quota);
     const charge = toCharge(quota);
-    const counter = JSON.stringify([quota.key, quota.per]);
+    const counter = JSON.stringify([quota.key, quota.per, quota.anchor, quota.at]);
     if (counters.has(counter)) {
       throw invalid(`two quotas would share the counter ${JSON.stringify(quota.key)}; give each its own key`);
     }

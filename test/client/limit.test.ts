@@ -112,6 +112,30 @@ describe("several quotas", () => {
     expect(await call(1)).toEqual(allowed(2n, 0));
   });
 
+  it("report the longest wait if more than one is used up", async () => {
+    const { client } = start();
+    const quotas = [
+      { key: "k", max: 1, per: "hour" },
+      { key: "k", max: 1, per: "day" },
+      { key: "burst", max: 1, window: "1s" },
+    ] as const;
+    await client.limit(quotas);
+    expect(await client.limit(quotas)).toEqual(denied(0n, 11 * HOUR_MS + 45 * MINUTE_MS, 1));
+  });
+
+  it("may limit the calendar month and the billing month of one key", async () => {
+    const { client, service } = start();
+    // The API resolves billing months with the real clock.
+    service.time = Date.now();
+    const quotas = [
+      { key: "k", max: 5, per: "month" },
+      { key: "k", max: 1, per: "month", anchor: new Date("2020-01-15T09:30:00Z") },
+    ] as const;
+    expect(await client.limit(quotas)).toEqual(allowed(0n, 1));
+    const { retryAfterMs } = await client.limit(quotas);
+    expect(new Date(service.time + retryAfterMs).toISOString()).toMatch(/-15T09:30:00.000Z$/);
+  });
+
   it("take the options as the second argument", async () => {
     const { client } = start();
     const call = (): Promise<unknown> => client.limit([{ key: "k", max: 1 }], { idempotencyKey: "a" });
