@@ -3,10 +3,10 @@
  * refreshes the cache while requests arrive.
  */
 
-import { assert } from "../base/index.ts";
+import { assert, type RateLimit } from "../base/index.ts";
 import type { NodeRefusal, NodeService } from "../service/index.ts";
 import { IdempotencyKeyCounts } from "./idempotency-key-counts.ts";
-import { EVERYTHING, PERMISSIONS, type Permissions } from "./permissions.ts";
+import { COUNT_ANY_KEY, EVERYTHING, PERMISSIONS, type Permissions, unmet } from "./permissions.ts";
 import { type RefusalCounts, Refusals } from "./refusals.ts";
 import { type AccessList, accessOf, hashOfToken, MEMBER_NAME, memberToken, OPERATOR_NAME } from "./tokens.ts";
 
@@ -20,6 +20,8 @@ export interface Caller {
   readonly expiresMs: number;
   /** The tenant of the token, which owns the caller's idempotency keys and sessions. */
   readonly tenant?: string | undefined;
+  /** The token's own rate limit. */
+  readonly rateLimit?: RateLimit | undefined;
 }
 
 /**
@@ -29,9 +31,9 @@ export interface Caller {
  */
 export type Identified = Caller | "unknown" | NodeRefusal;
 
-/** The name of the caller's token; undefined unless the token is known to be valid. */
-export function validTokenName(caller: Identified): string | undefined {
-  return caller === "unknown" || "kind" in caller ? undefined : caller.token;
+/** Returns the caller if it has a token that is known to be valid. */
+export function validCaller(caller: Identified): Caller | undefined {
+  return caller === "unknown" || "kind" in caller || caller.token === undefined ? undefined : caller;
 }
 
 /**
@@ -311,15 +313,31 @@ interface Holder {
   readonly may?: Permissions;
   readonly expiresMs?: number;
   readonly tenant?: string;
+  readonly rateLimit?: RateLimit | undefined;
 }
+
+/**
+ * The default tenant of clients that may only increment. These clients are untrusted, and must not be able to occupy or
+ * replay the idempotency keys of applications.
+ */
+const INCREMENT_TENANT = "increment-only";
 
 /** Builds a caller who has the permissions of the token plus the permissions of anonymous clients. */
 function makeCaller(
-  { name, may = {}, expiresMs = Number.POSITIVE_INFINITY, tenant }: Holder,
+  { name, may = {}, expiresMs = Number.POSITIVE_INFINITY, tenant, rateLimit }: Holder,
   { anyone }: AccessList,
 ): Caller {
   const permissions = anyone === undefined ? EVERYTHING : mergePermissions(may, anyone);
-  return { permissions, token: name, isOperator: (may.operate ?? []).length > 0, expiresMs, tenant };
+  const { increment = [] } = name === undefined ? permissions : may;
+  const onlyIncrements = increment.length > 0 && unmet(permissions, [COUNT_ANY_KEY]) !== undefined;
+  return {
+    permissions,
+    token: name,
+    isOperator: (may.operate ?? []).length > 0,
+    expiresMs,
+    tenant: tenant ?? (onlyIncrements ? INCREMENT_TENANT : undefined),
+    rateLimit,
+  };
 }
 
 function mergePermissions(a: Permissions, b: Permissions): Permissions {

@@ -16,11 +16,12 @@ export {
   type Caller,
   type Identified,
   type TokenUses,
-  validTokenName,
+  validCaller,
 } from "./authenticator.ts";
 export { type IdempotencyKeyCounts, type KeysByToken, sumKeyCounts } from "./idempotency-key-counts.ts";
 export {
   EVERYTHING,
+  INCREMENT_MAX,
   type Need,
   needsOfListed,
   needsOfOperation,

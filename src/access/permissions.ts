@@ -1,20 +1,29 @@
 /** Defines the permissions, and which of them each command and query needs. */
 
-import { compileGlob } from "../base/index.ts";
+import { compileGlob, defined } from "../base/index.ts";
 import type { Change, ListedOperation, Operation } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 
 /**
- * `read` allows reading values, sums, lists and changes. `count` allows increments, decrements, holds (temporary
- * increments) and client sessions. `write` allows every change to counters. `operate` allows membership changes,
- * leadership transfers and backups.
+ * `read` allows reading values, sums, lists and changes. `increment` allows only small positive increments, and is meant
+ * for untrusted clients. `count` allows all increments, decrements, holds (temporary increments) and client sessions.
+ * `write` allows every change to counters. `operate` allows membership changes, leadership transfers and backups.
  */
-export type Permission = "read" | "count" | "write" | "operate";
+export type Permission = "read" | "increment" | "count" | "write" | "operate";
 
-export const PERMISSIONS: readonly Permission[] = ["read", "count", "write", "operate"];
+export const PERMISSIONS: readonly Permission[] = ["read", "increment", "count", "write", "operate"];
 
 /** The key prefixes that each permission is granted for; "" matches all keys. `operate` applies to the whole cluster. */
 export type Permissions = Readonly<Partial<Record<Permission, readonly string[]>>>;
+
+/** The most that one request may add with the `increment` permission, summed over all of its counters. */
+export const INCREMENT_MAX = 100;
+
+/**
+ * The fields of an add that the `increment` permission allows. Any other field needs `count`, including one that is
+ * introduced later. `strict` has no effect on a positive add without limits.
+ */
+const INCREMENT_FIELDS: ReadonlySet<string> = new Set(["kind", "key", "by", "per", "strict"]);
 
 export const EVERYTHING: Permissions = { read: [""], count: [""], write: [""], operate: [""] };
 
@@ -22,19 +31,31 @@ export interface Need {
   readonly permission: Permission;
   /** The key or key prefix that is accessed. Undefined if having the permission for any key is enough. */
   readonly start: string | undefined;
+  /** The change that needs the permission. If it is a small increment, `increment` can stand in for `count`. */
+  readonly change?: Change;
 }
 
 type Query = Parameters<NodeService["read"]>[0];
 
-/** Returns the first entry of `needs` that `permissions` do not cover, or undefined if all are covered. */
+/**
+ * Returns the first entry of `needs` that `permissions` do not cover, or undefined if all are covered.
+ * @param needs - all needs of one request, because {@link INCREMENT_MAX} limits their total.
+ */
 export function unmet(permissions: Permissions, needs: readonly Need[]): Need | undefined {
-  return needs.find(({ permission, start }) => !has(permissions, permission, start));
+  let total = 0;
+  return needs.find(({ permission, start, change }) => {
+    if (has(permissions, permission, start)) return false;
+    if (change?.kind !== "add" || change.by <= 0n || !has(permissions, "increment", start)) return true;
+    total += Number(change.by);
+    return total > INCREMENT_MAX || Object.keys(change).some((field) => !INCREMENT_FIELDS.has(field));
+  });
 }
 
 function has(permissions: Permissions, permission: Permission, start: string | undefined): boolean {
   const prefixes = permissions[permission];
   if (prefixes !== undefined && (start === undefined ? prefixes.length > 0 : covers(prefixes, start)))
     return true;
+  if (permission === "increment") return has(permissions, "count", start);
   return permission === "count" && has(permissions, "write", start);
 }
 
@@ -46,6 +67,7 @@ function covers(prefixes: readonly string[], start: string): boolean {
 
 const VERBS: Readonly<Record<Exclude<Permission, "operate">, string>> = {
   read: "read",
+  increment: `add 1 to ${INCREMENT_MAX} per request, with no option except per and zone, to`,
   count: "count in",
   write: "change",
 };
@@ -53,13 +75,16 @@ const VERBS: Readonly<Record<Exclude<Permission, "operate">, string>> = {
 /** The message for a refused request. It names the missing permission, or the keys that the caller may access. */
 export function refusalText(
   { permissions, token }: { readonly permissions: Permissions; readonly token: string | undefined },
-  { permission }: Need,
+  need: Need,
 ): string {
-  const prefixes = permissions[permission] ?? [];
-  const some =
-    permission === "operate" || prefixes.length === 0
-      ? undefined
-      : `${VERBS[permission]} ${keysText(prefixes)}`;
+  // A caller who may not even increment is told about `count`, the usual permission for applications.
+  const permission = need.permission === "increment" ? "count" : need.permission;
+  const related: readonly Permission[] = permission === "count" ? ["count", "increment"] : [permission];
+  const allowed = related.flatMap((one) => {
+    const prefixes = permissions[one] ?? [];
+    return one === "operate" || prefixes.length === 0 ? [] : [`${VERBS[one]} ${keysText(prefixes)}`];
+  });
+  const some = allowed.length === 0 ? undefined : allowed.join(", and ");
   if (token !== undefined)
     return some === undefined
       ? `the token ${token} has no right to ${permission}`
@@ -73,7 +98,7 @@ function keysText(prefixes: readonly string[]): string {
   return `keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(" or ")}`;
 }
 
-const COUNT_ANY_KEY: Need = { permission: "count", start: undefined };
+export const COUNT_ANY_KEY: Need = { permission: "count", start: undefined };
 const READ_ANY_KEY: Need = { permission: "read", start: undefined };
 
 /**
@@ -107,13 +132,18 @@ function needsOfParts(operation: Operation): readonly Need[] {
 
 export function needsOfListed(operation: ListedOperation): readonly Need[] {
   if (operation.kind === "read") return [{ permission: "read", start: operation.key }];
-  return operation.kind === "batch" ? operation.changes.map(needOf) : [needOf(operation)];
+  if (operation.kind !== "batch") return [needOf(operation)];
+  const { changes, order } = operation;
+  if (order === undefined) return changes.map(needOf);
+  return Array.from(order, (index) => needOf(defined(changes[index], "batch: each index names a change")));
 }
 
-function needOf({ kind, key }: Change): Need {
+function needOf(change: Change): Need {
+  const { kind, key } = change;
   return {
     permission: kind === "add" || kind === "resolveHold" || kind === "resizeHold" ? "count" : "write",
     start: key,
+    change,
   };
 }
 

@@ -1,6 +1,7 @@
 /** API tokens and the permissions of anonymous clients, and their encoding as cluster settings. */
 
 import { createHash, createHmac, randomBytes } from "node:crypto";
+import { isRateLimit, type RateLimit } from "../base/index.ts";
 import { PERMISSIONS, type Permissions } from "./permissions.ts";
 
 /**
@@ -23,6 +24,8 @@ export interface Token {
   readonly expiresMs?: number;
   /** Tokens of the same tenant share their idempotency keys and sessions, which no other client can use. */
   readonly tenant?: string;
+  /** Replaces the `--rate-limit` of every node for this token. */
+  readonly rateLimit?: RateLimit | undefined;
 }
 
 export interface AccessList {
@@ -73,13 +76,14 @@ export function tokenNameProblem(name: string): string | undefined {
     : "must have 1 to 64 of a-z, 0-9, dot, _ and -, and begin with a letter or digit";
 }
 
-export function encodeToken({ hash, may, createdMs, expiresMs, tenant }: Token): string {
+export function encodeToken({ hash, may, createdMs, expiresMs, tenant, rateLimit }: Token): string {
   return JSON.stringify({
     hash,
     may,
     created: createdMs,
     ...(expiresMs === undefined ? {} : { ends: expiresMs }),
     tenant,
+    rateLimit,
   });
 }
 
@@ -92,7 +96,7 @@ export function accessOf(settings: ReadonlyMap<string, string>): AccessList {
   const tokens = new Map<string, Token>();
   for (const [name, text] of settings) {
     if (!name.startsWith(TOKEN_SETTING)) continue;
-    const { hash, may, created, ends, tenant } = parseObject(text);
+    const { hash, may, created, ends, tenant, rateLimit } = parseObject(text);
     if (typeof hash !== "string") continue;
     const createdMs = typeof created === "number" ? created : 0;
     const token = {
@@ -101,6 +105,7 @@ export function accessOf(settings: ReadonlyMap<string, string>): AccessList {
       may: parsePermissions(may),
       createdMs,
       ...(typeof tenant === "string" ? { tenant } : {}),
+      ...(isRateLimit(rateLimit) ? { rateLimit } : {}),
     };
     tokens.set(
       hash,

@@ -36,13 +36,31 @@ export interface OperatorRequest {
   readonly requestId: string;
 }
 
+/** Serves the request of a caller whose token has its own rate limit. */
+interface TokenLimiter {
+  serve(context: ApiContext, caller: Caller, respond: () => Response | Promise<Response>): Promise<Response>;
+}
+
+/** A request to a route, with the token that it carries. */
+interface Routed {
+  readonly route: Route;
+  readonly handler: ApiHandler;
+  readonly token: string | undefined;
+}
+
 export class AccessGate {
+  readonly #limiter: TokenLimiter;
   readonly #authenticator: Authenticator;
   readonly #onOperated: ((request: OperatorRequest) => void) | undefined;
   readonly #streams: Map<ServerResponse, OpenStream> = new Map();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(authenticator: Authenticator, onOperated: ((request: OperatorRequest) => void) | undefined) {
+  constructor(
+    authenticator: Authenticator,
+    limiter: TokenLimiter,
+    onOperated: ((request: OperatorRequest) => void) | undefined,
+  ) {
+    this.#limiter = limiter;
     this.#authenticator = authenticator;
     this.#onOperated = onOperated;
   }
@@ -57,8 +75,8 @@ export class AccessGate {
       const token = tokenOf(context);
       const known = this.#identify(context, route, token);
       // This handler is not `async`, because an extra promise per request would measurably slow down increments.
-      if (!(known instanceof Promise)) return this.#serve(context, { route, handler, token }, known);
-      return known.then((caller) => this.#serve(context, { route, handler, token }, caller));
+      if (!(known instanceof Promise)) return this.#admit(context, { route, handler, token }, known);
+      return known.then((caller) => this.#admit(context, { route, handler, token }, caller));
     };
   }
 
@@ -94,16 +112,18 @@ export class AccessGate {
     }
   }
 
+  #admit(context: ApiContext, request: Routed, caller: Identified): Response | Promise<Response> {
+    if (caller === "unknown") throw unknownTokenError();
+    if ("kind" in caller || caller.rateLimit === undefined || request.route.unlimited)
+      return this.#serve(context, request, caller);
+    return this.#limiter.serve(context, caller, () => this.#serve(context, request, caller));
+  }
+
   #serve(
     context: ApiContext,
-    {
-      route: { permission: need, stream },
-      handler,
-      token,
-    }: { readonly route: Route; readonly handler: ApiHandler; readonly token: string | undefined },
-    caller: Identified,
+    { route: { permission: need, stream }, handler, token }: Routed,
+    caller: Exclude<Identified, "unknown">,
   ): Response | Promise<Response> {
-    if (caller === "unknown") throw unknownTokenError();
     if ("kind" in caller) {
       // The node cannot identify the caller at the moment. Operator routes fail right here. Other routes fail later, in
       // `requirePermissions`, so that they can report the error in their own format.
@@ -267,11 +287,11 @@ export function requirePermissions(
 /**
  * Refuses client sessions for anonymous callers while access control is on. The cluster uses sessions to deduplicate
  * retries, and a session id can be guessed. A client that uses someone else's session could make the cluster forget or
- * refuse the owner's retries.
+ * refuse the owner's retries. For the same reason, the `increment` permission is not enough.
  */
 export function requireSessionToken({ caller }: Pick<Call, "caller">): void {
-  if (caller === undefined || "kind" in caller || caller.token !== undefined) return;
-  if (caller.permissions === EVERYTHING) return;
+  if (caller === undefined || "kind" in caller || caller.permissions === EVERYTHING) return;
+  if (caller.token !== undefined) return checkRoutePermission(caller, "count");
   throw new ProblemError(
     "TOKEN_REQUIRED",
     "a client session needs a token; without one, send Idempotency-Key",

@@ -2,9 +2,9 @@
 
 import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
-import { InvariantViolation } from "../base/index.ts";
+import { InvariantViolation, type RateLimit } from "../base/index.ts";
 import { MemberAddresses } from "../legacy-forwarding/index.ts";
-import { type NodeLimits, type NodeService, OwnLimits, type RateLimit } from "../service/index.ts";
+import { type NodeLimits, type NodeService, OwnLimits } from "../service/index.ts";
 import { AccessGate, type OperatorRequest } from "./access.ts";
 import { type BackupWriter, writeBackupFile } from "./backup.ts";
 import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./call.ts";
@@ -34,7 +34,7 @@ export interface ApiOptions extends ForwardOptions {
   readonly badges?: boolean;
   /** The origins of web pages that may use the whole API. The origins of the cluster's members are always allowed. */
   readonly origins?: readonly string[] | undefined;
-  /** The rate limit of each client; undefined for none. */
+  /** The rate limit of each client whose token has none of its own; undefined for none. */
   readonly rateLimit?: RateLimit | undefined;
   /** Identifies callers by their tokens. Without this option, the API accepts no operator token. */
   readonly access?: Authenticator | undefined;
@@ -81,7 +81,8 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const { rateLimit, limits = new OwnLimits(rateLimit) } = options;
   const authenticator = options.access ?? new Authenticator(service, []);
   metrics.includeKeyCounts(authenticator.idempotencyKeys);
-  const access = new AccessGate(authenticator, options.onOperated);
+  const limiter = new RateLimiter(rateLimit, limits, new MemberAddresses(service), authenticator);
+  const access = new AccessGate(authenticator, limiter, options.onOperated);
   const { toLeader, forward } = new LeaderRouter(service, authenticator, options);
   const services: RouteServices = {
     service,
@@ -101,10 +102,6 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const routes = [...new Set([...READ_ROUTES, ...ROUTES])].filter(
     ({ enabled }) => enabled?.(services) ?? true,
   );
-  const limiter =
-    rateLimit === undefined
-      ? undefined
-      : new RateLimiter(rateLimit, limits, new MemberAddresses(service), authenticator);
   const gate = new Gate(new Origins(service, options.origins), limiter);
   for (const route of routes.map((declaration) => mount(declaration, services)))
     api.on(

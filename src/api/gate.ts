@@ -16,23 +16,23 @@ const NO_ORIGIN =
 
 export class Gate {
   readonly #origins: Origins;
-  readonly #limiter: RateLimiter | undefined;
+  readonly #limiter: RateLimiter;
 
-  constructor(origins: Origins, limiter: RateLimiter | undefined) {
+  constructor(origins: Origins, limiter: RateLimiter) {
     this.#origins = origins;
     this.#limiter = limiter;
   }
 
   /**
-   * Wraps a route's handler in the checks. Without a rate limit, a request that has no Origin header costs only one header lookup.
+   * Wraps a route's handler in the checks. Without `--rate-limit`, a request that has no Origin header costs only one header lookup.
    */
   guard({ handler, unlimited }: Route): ApiHandler {
-    if (this.#limiter === undefined || unlimited === true) {
+    if (!this.#limiter.limitsEveryone || unlimited === true) {
       return (context) =>
         requestOrigin(context) === undefined ? handler(context) : this.#pass(context, handler);
     }
     return async (context) => {
-      await this.#limiter?.admit(context);
+      await this.#limiter.admit(context);
       return this.#pass(context, handler);
     };
   }
@@ -53,7 +53,7 @@ export class Gate {
 
   /** Counts a request that matches no route against the rate limit. */
   async admit(context: ApiContext): Promise<void> {
-    await this.#limiter?.admit(context);
+    await this.#limiter.admit(context);
   }
 
   /** Whether the request comes from an allowed origin. */
@@ -66,7 +66,7 @@ export class Gate {
   leave(context: ApiContext, response: Response): Response {
     const origin = requestOrigin(context);
     if (origin !== undefined) this.#origins.mark(response, origin, context);
-    return this.#limiter?.mark(response, context) ?? response;
+    return this.#limiter.mark(response, context);
   }
 }
 

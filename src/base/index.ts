@@ -25,6 +25,7 @@ export { type ConfigurationFields, type MemberFields, readMember } from "./membe
 export { plainFault } from "./msgpack.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { Prng } from "./prng.ts";
+export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from "./rate-limit.ts";
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
@@ -37,5 +38,6 @@ export {
   SCRIPTS_VERSION,
   TENANTS_VERSION,
   TIMED_VERSION,
+  TOKEN_LIMITS_VERSION,
 } from "./versions.ts";
 export { visible } from "./visible.ts";

@@ -4,6 +4,7 @@ import { printExact } from "../client/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
 import type { DOCTOR_OPTIONS } from "./commands/lazy-options.ts";
+import { anonymousFindings } from "./doctor/anonymous.ts";
 import { judgeCluster, summary } from "./doctor/cluster.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
 import { type NodePoll, pollCluster } from "./doctor/poll.ts";
@@ -19,7 +20,8 @@ export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: 
   const nodes = hasUrl ? await pollCluster(withLocalNodes(url, data), timeout, token) : [];
   const cluster = hasUrl ? examineCluster(nodes, url) : NOTHING;
   const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
-  const findings = [...cluster.findings, ...directory.findings];
+  const anonymous = await anonymousFindings(nodes, timeout, token);
+  const findings = [...cluster.findings, ...anonymous, ...directory.findings];
   const blind = [...cluster.blind, ...directory.blind];
   const wrong = findings.filter(({ severity }) => severity !== "note");
   const isBlind = blind.length > 0 && wrong.length === 0;

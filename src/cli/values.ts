@@ -1,10 +1,16 @@
 /** Parsers for the values of options: numbers, durations, addresses, URLs and members. */
 
 import { existsSync } from "node:fs";
-import { durationMs, suggest, visible } from "../base/index.ts";
+import {
+  durationMs,
+  isRateLimit,
+  RATE_REQUESTS_MAX,
+  type RateLimit,
+  suggest,
+  visible,
+} from "../base/index.ts";
 import type { Right } from "../client/index.ts";
 import type { MemberAddress } from "../node/index.ts";
-import type { RateLimit } from "../service/index.ts";
 
 /** A parsed value, or the reason why the text is invalid. */
 export type ValueResult<T> = { readonly ok: true; readonly value: T } | InvalidValue;
@@ -127,7 +133,7 @@ export interface Grant {
   readonly prefix: string | undefined;
 }
 
-const PERMISSIONS: readonly Right[] = ["read", "count", "write", "operate"];
+const PERMISSIONS: readonly Right[] = ["read", "increment", "count", "write", "operate"];
 
 /**
  * Parses a list of permissions such as `read,count=stock:`. Spaces do not separate items, because a key prefix that was
@@ -144,7 +150,7 @@ export function grants(given: string): ValueResult<readonly Grant[]> {
   if (all.length === found.length) return valid(all);
   const right = suggest(given.toLowerCase(), PERMISSIONS);
   return invalid(
-    "read, count, write or operate, separated by commas, or RIGHT=PREFIX such as count=stock:",
+    "read, increment, count, write or operate, separated by commas, or RIGHT=PREFIX such as count=stock:",
     right,
   );
 }
@@ -202,8 +208,6 @@ export function formatDuration(ms: number): string {
   return ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
 }
 
-const REQUESTS_MAX = 1_000_000;
-const SECONDS_MAX = 86_400;
 const UNIT_S: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600 };
 
 /** Parses a rate limit such as `100/10s` or `1000/m`. A unit without a number means one of that unit. */
@@ -211,9 +215,8 @@ export function rate(text: string): ValueResult<RateLimit> {
   const [, count, times = "1", unit = ""] = /^([0-9]{1,7})\/([0-9]{1,5})?([smh])$/.exec(text) ?? [];
   const requests = Number(count);
   const seconds = Number(times) * (UNIT_S[unit] ?? Number.NaN);
-  const isRate = requests >= 1 && requests <= REQUESTS_MAX && seconds >= 1 && seconds <= SECONDS_MAX;
-  if (isRate) return valid({ requests, seconds });
-  return invalid(`requests per time, such as 100/10s or 5000/m: 1 to ${REQUESTS_MAX} in 1s to 24h`);
+  if (isRateLimit({ requests, seconds })) return valid({ requests, seconds });
+  return invalid(`requests per time, such as 100/10s or 5000/m: 1 to ${RATE_REQUESTS_MAX} in 1s to 24h`);
 }
 
 /** Formats a rate limit in the form that {@link rate} parses. */

@@ -28,10 +28,22 @@ export function listTokens(caller: Caller, limits: CallLimits): Promise<Tokens> 
  */
 export async function createToken(
   caller: Caller,
-  { name, may, expires, tenant }: CreateTokenOptions & { readonly name: string; readonly may: Rights },
+  {
+    name,
+    may,
+    expires,
+    tenant,
+    rateLimit,
+  }: CreateTokenOptions & { readonly name: string; readonly may: Rights },
   limits: CallLimits,
 ): Promise<NewToken> {
-  const body = printExact({ name, may: permissionsBody(may), expires: formatTime(expires), tenant });
+  const body = printExact({
+    name,
+    may: permissionsBody(may),
+    expires: formatTime(expires),
+    tenant,
+    rateLimit: rateLimit && { ...rateLimit },
+  });
   const request: HttpRequest = { method: "POST", path: TOKENS, headers: WITH_BODY, body };
   const effect = { kind: "change" } as const;
   const attemptTimeoutMs = CHANGE_ATTEMPT_MS;
@@ -81,6 +93,6 @@ export function setAccess(caller: Caller, anyone: Anyone, limits: CallLimits): P
  */
 function permissionsBody(permissions: Rights): Json {
   PERMISSIONS.check(permissions);
-  const { read, count, write, operate } = permissions;
-  return { read, count, write, operate };
+  const { read, increment, count, write, operate } = permissions;
+  return { read, increment, count, write, operate };
 }

@@ -131,6 +131,10 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ...CALL,
     expires: EXPIRY,
     tenant: STRING,
+    rateLimit: {
+      expected: "an object such as { requests: 100, seconds: 10 }",
+      accepts: (value) => typeof value === "object" && value !== null,
+    },
   }),
   write: writeOptions<WriteOptions>("this write", WRITE),
   increment: writeOptions<WriteOptions>("increment()", WRITE, {
@@ -201,6 +205,7 @@ const PREFIXES: FieldType = { expected: "an array of key prefixes", accepts: Arr
 
 export const PERMISSIONS: Shape = body<Rights>("the permissions", {
   read: PREFIXES,
+  increment: PREFIXES,
   count: PREFIXES,
   write: PREFIXES,
   operate: PREFIXES,

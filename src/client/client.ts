@@ -471,7 +471,7 @@ export class RaftallyClient {
   }
 
   /**
-   * Sets the permissions of anonymous clients: `{}` for none, `{ count: ["views:"] }`, or `"everything"`. Repeating
+   * Sets the permissions of anonymous clients: `{}` for none, `{ increment: ["views:"] }`, or `"everything"`. Repeating
    * the call is safe.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */

@@ -320,9 +320,9 @@ export interface MembershipPlan extends Pick<wire.MembershipPlan, "before" | "af
 }
 
 /**
- * A permission. `read` allows reading values, sums and lists, and watching. `count` allows increments (including
- * temporary ones), decrements and sessions. `write` allows every change to counters. `operate` allows managing members,
- * backups and tokens.
+ * A permission. `read` allows reading values, sums and lists, and watching. `increment` allows adding a total of 1 to
+ * 100 per request, with no option except `per` and `zone`. `count` allows all increments (including temporary ones),
+ * decrements and sessions. `write` allows every change to counters. `operate` allows managing members, backups and tokens.
  */
 export type Right = keyof wire.Permissions;
 
@@ -337,6 +337,8 @@ export interface CreateTokenOptions extends CallOptions {
   readonly expires?: string | Date;
   /** Makes the token's idempotency keys and sessions private to the tokens of this tenant. */
   readonly tenant?: string;
+  /** Each node allows the token `requests` requests in `seconds`. Replaces the nodes' `--rate-limit` for this token. */
+  readonly rateLimit?: { readonly requests: number; readonly seconds: number };
 }
 
 /** A newly created token. Its secret text cannot be retrieved again. */

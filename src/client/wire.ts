@@ -528,21 +528,33 @@ export const NodeStatus: Readers<NodeStatus> = {
 
 export interface Permissions {
   readonly read?: readonly string[];
+  readonly increment?: readonly string[];
   readonly count?: readonly string[];
   readonly write?: readonly string[];
   readonly operate?: readonly string[];
 }
 export const Permissions: Readers<Permissions> = {
   read: optional(list(string)),
+  increment: optional(list(string)),
   count: optional(list(string)),
   write: optional(list(string)),
   operate: optional(list(string)),
+};
+
+export interface TokenRateLimit {
+  readonly requests: number;
+  readonly seconds: number;
+}
+export const TokenRateLimit: Readers<TokenRateLimit> = {
+  requests: number,
+  seconds: number,
 };
 
 export interface Token {
   readonly name: string;
   readonly may: Permissions;
   readonly tenant?: string;
+  readonly rateLimit?: TokenRateLimit;
   readonly created: string;
   readonly expiresAt?: string;
   readonly lastUsed?: string;
@@ -551,6 +563,7 @@ export const Token: Readers<Token> = {
   name: string,
   may: object(Permissions),
   tenant: optional(string),
+  rateLimit: optional(object(TokenRateLimit)),
   created: string,
   expiresAt: optional(string),
   lastUsed: optional(string),
@@ -561,6 +574,7 @@ export interface CreatedToken {
   readonly token: string;
   readonly may: Permissions;
   readonly tenant?: string;
+  readonly rateLimit?: TokenRateLimit;
   readonly expiresAt?: string;
 }
 export const CreatedToken: Readers<CreatedToken> = {
@@ -568,6 +582,7 @@ export const CreatedToken: Readers<CreatedToken> = {
   token: string,
   may: object(Permissions),
   tenant: optional(string),
+  rateLimit: optional(object(TokenRateLimit)),
   expiresAt: optional(string),
 };
 

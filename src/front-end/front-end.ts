@@ -229,9 +229,9 @@ function sharedHandlers(
 ): Pick<NodeCalls, SharedCalls> {
   const others = (): readonly Link<FrontEndCalls>[] => links.filter((link) => link !== frontEnd);
   return {
-    charge: (address, token) => limits.charge(address, token),
-    enter: (kind, most) => limits.enter(kind, most),
-    leave: (kind) => limits.leave(kind),
+    charge: (address, token, own) => limits.charge(address, token, own),
+    enter: (kind, most, tenant) => limits.enter(kind, most, tenant),
+    leave: (kind, tenant) => limits.leave(kind, tenant),
     otherUses: () => Promise.all(others().map((link) => link.call("use"))),
     otherTokenUses: () => Promise.all(others().map((link) => link.call("tokenUses"))),
     metrics: (withCounters) =>

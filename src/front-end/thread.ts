@@ -28,9 +28,9 @@ const metrics = new Metrics(service, {
 /** HTTP and Redis clients count against the same limits. */
 const limits: NodeLimits = settings.hasSeveralThreads
   ? {
-      charge: (address, token) => node.call("charge", address, token),
-      enter: (kind, most) => node.call("enter", kind, most),
-      leave: (kind) => node.notify("leave", kind),
+      charge: (address, token, own) => node.call("charge", address, token, own),
+      enter: (kind, most, tenant) => node.call("enter", kind, most, tenant),
+      leave: (kind, tenant) => node.notify("leave", kind, tenant),
     }
   : new OwnLimits(settings.api.rateLimit);
 let { operatorTokens } = settings;
@@ -87,7 +87,7 @@ node.serve<FrontEndCalls>({
       writeMs: forwardAnswerMs,
       access,
       token: operatorTokens.length === 0 ? undefined : () => memberToken(operatorTokens[0] ?? ""),
-      rateLimit: rateLimit === undefined ? undefined : { limit: rateLimit, limits },
+      rateLimit: { limit: rateLimit, limits },
       onError: (error: Error) => node.notify("reportError", toCloneableError(error)),
     };
     return await portOrFailure(

@@ -45,6 +45,7 @@ function row(
   return { name, arity, flags, keys, needs, description, plan };
 }
 
+const increment = [WRITE, ONE_KEY, "increment"] as const;
 const count = [WRITE, ONE_KEY, "count"] as const;
 const write = [WRITE, ONE_KEY, "write"] as const;
 const exchange = [WRITE, ONE_KEY, "read", "write"] as const;
@@ -54,11 +55,17 @@ const free = [FREE, NO_KEYS] as const;
 
 export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
   counting: [
-    row("incr", 2, count, "adds 1", counting.incr),
+    row("incr", 2, increment, "adds 1", counting.incr),
     row("decr", 2, count, "takes 1", counting.decr),
-    row("incrby", 3, count, "adds", counting.incrby),
+    row("incrby", 3, increment, "adds; less than 1 or more than 100 needs `count`", counting.incrby),
     row("decrby", 3, count, "takes", counting.decrby),
-    row("increx", -2, count, "adds within bounds, and gives an end", counting.increx),
+    row(
+      "increx",
+      -2,
+      increment,
+      "adds like `INCRBY`; with bounds or a TTL, it needs `count`",
+      counting.increx,
+    ),
     row("get", 2, read, "reads", counting.get),
     row("set", -3, write, "sets: `NX XX GET EX PX EXAT PXAT KEEPTTL`", counting.set),
     row("setnx", 3, write, "sets if absent", counting.setnx),

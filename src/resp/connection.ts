@@ -7,7 +7,7 @@ import { isSelect } from "./databases.ts";
 import { ErrorTracker, type OnErrorReply } from "./error-tracker.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
 import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
-import type { Admit } from "./rate-limit.ts";
+import type { RateLimiter } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { isPlainAdd, type Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
@@ -64,8 +64,7 @@ const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
 export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
-  /** Counts requests against the rate limit. Undefined if there is no rate limit. */
-  readonly admit: Admit | undefined;
+  readonly limiter: Pick<RateLimiter, "applies" | "admit">;
   /**
    * Called for the statistics with the name of each command, and the number of times that the command was repeated in a
    * row.
@@ -183,7 +182,7 @@ export class Connection {
    * of requests can ask for megabytes of replies.
    */
   async #parse(): Promise<void> {
-    const { session, admit } = this.#parts;
+    const { session, limiter } = this.#parts;
     this.#isParsing = true;
     while (this.#hasInput && !this.#isOver) {
       const refreshed = session.identity.refresh();
@@ -194,7 +193,7 @@ export class Connection {
         clearTimeout(this.#authTimer);
         this.#authTimer = undefined;
       }
-      if (admit !== undefined) await this.#chargeBuffered(admit);
+      if (limiter.applies) await this.#chargeBuffered();
       else {
         for (let next = this.#planBuffered(); next !== undefined; next = this.#planBuffered())
           if (!this.#socket.destroyed) await this.#checkAndPlan(next);
@@ -245,14 +244,14 @@ export class Connection {
    * Counts the buffered requests against the rate limit and queues them. Stops after the first request that can change
    * the client's identity.
    */
-  async #chargeBuffered(admit: Admit): Promise<void> {
-    const { session } = this.#parts;
+  async #chargeBuffered(): Promise<void> {
+    const { session, limiter } = this.#parts;
     const requests: (readonly string[])[] = [];
     for (let request = this.#nextRequest(); request !== undefined; request = this.#nextRequest()) {
       requests.push(request);
       if (CHANGES_IDENTITY.test(request[0] ?? "")) break;
     }
-    const refusals = await admit(requests);
+    const refusals = await limiter.admit(requests);
     for (const [at, request] of requests.entries()) {
       if (this.#mustDrain) {
         this.#begin();

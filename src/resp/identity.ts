@@ -9,6 +9,7 @@ import {
   needsOfListed,
   refusalText,
   unmet,
+  validCaller,
 } from "../access/index.ts";
 import type { Command, Outcome } from "../counter/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
@@ -27,6 +28,7 @@ export class Identity {
   #token: string | undefined;
   #needsAuth = false;
   #caller: Caller | undefined;
+  #tokenHolder: Caller | undefined;
 
   constructor(authenticator: Access) {
     this.#access = authenticator;
@@ -63,7 +65,12 @@ export class Identity {
     this.#access.idempotencyKeys.count(this.#caller?.token, command, outcome);
   }
 
-  /** Updates {@link needsAuth}. Returns a promise only if the tokens have to be read first. */
+  /** The client if its token is valid, as of the latest {@link refresh}. */
+  get tokenHolder(): Caller | undefined {
+    return this.#tokenHolder;
+  }
+
+  /** Updates {@link needsAuth} and {@link tokenHolder}. Returns a promise only if the tokens have to be read first. */
   refresh(): Promise<void> | undefined {
     const caller = this.#access.identify(this.#token, "latest");
     if (caller instanceof Promise) return caller.then((known) => this.#update(known));
@@ -72,6 +79,7 @@ export class Identity {
   }
 
   #update(caller: Identified): void {
+    this.#tokenHolder = validCaller(caller);
     if (caller === "unknown") this.#needsAuth = true;
     // If the node cannot read the token list, `#needsAuth` keeps its previous value. Commands on counters are checked
     // again when they run.
@@ -153,13 +161,14 @@ export class Restrictions {
   }
 
   /**
-   * Returns the permissions that apply to the commands inside a script.
+   * Returns the permissions that apply to the commands inside a script. `increment` is not among them, because a
+   * loop would add any amount with one command.
    * @throws {CommandError} if the client's token is no longer valid.
    */
   scriptCaller(): Pick<Caller, "permissions" | "token"> {
     if (this.#caller === "unknown") throw new CommandError(this.#refuseAnonymous());
-    const { permissions, token } = this.#caller;
-    return { permissions, token };
+    const { increment: _, ...permissions } = this.#caller.permissions;
+    return { permissions, token: this.#caller.token };
   }
 
   #refuseAnonymous(): string {

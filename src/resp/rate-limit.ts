@@ -1,54 +1,74 @@
 /**
- * Implements `--rate-limit` for one connection. A command counts against the connection's token, or against the
- * client's address if there is no valid token.
- *
- * Pipelined commands are counted before a preceding AUTH has run, so the limiter tracks AUTH, HELLO and RESET itself.
- * The limiter grants no permissions: those come from `Identity`.
+ * Implements `--rate-limit` and the rate limits of tokens for one connection. A command counts against the connection's
+ * token, or against the client's address if there is no valid token.
  */
 
-import { type Authenticator, validTokenName } from "../access/index.ts";
-import { type NodeLimits, networkOf, type RateLimit } from "../service/index.ts";
+import { type Authenticator, type Caller, validCaller } from "../access/index.ts";
+import type { RateLimit } from "../base/index.ts";
+import { type NodeLimits, networkOf } from "../service/index.ts";
+import type { Identity } from "./identity.ts";
 import { error } from "./replies.ts";
 
 type Request = readonly string[];
 
-/**
- * Counts requests against the rate limit, in order. Resolves with one element per request: the error reply if the
- * request is refused, and otherwise undefined. Calls must not overlap.
- */
-export type Admit = (requests: readonly Request[]) => Promise<readonly (string | undefined)[]>;
+export interface RateLimitOptions {
+  /** The node's `--rate-limit`, if any. */
+  readonly limit: RateLimit | undefined;
+  readonly limits: NodeLimits;
+}
 
-export function rateLimiter(
-  remoteAddress: string | undefined,
-  { limit, limits }: { readonly limit: RateLimit; readonly limits: NodeLimits },
-  access: Pick<Authenticator, "identify" | "find">,
-): Admit {
-  const address = networkOf(remoteAddress);
-  const refusal = error(`TOOMANYREQUESTS more than ${limit.requests} commands in ${limit.seconds} s`);
-  let token: string | undefined;
-  return async (requests) => {
-    const offered = requests.map(offeredToken);
-    // All tokens are looked up concurrently, so that unknown tokens share one query to the cluster.
-    const [current, ...callers] = await Promise.all([
-      token === undefined ? undefined : access.identify(token, "latest"),
-      ...offered.map((one) => (one === undefined ? undefined : access.find(one))),
-    ]);
-    let name = current === undefined ? undefined : validTokenName(current);
-    const charges = requests.map(async (request, at) => {
-      const caller = callers[at];
-      const signedIn = caller === undefined ? undefined : validTokenName(caller);
-      const switches = signedIn !== undefined || (token !== undefined && isReset(request));
-      if (switches) [token, name] = [offered[at], signedIn];
-      // The node is starting and cannot verify the offered token yet. Remember the token anyway, because the node may
-      // accept it by the time that AUTH runs.
-      else if (typeof caller === "object" && "kind" in caller) token ??= offered[at];
-      const { isRefused } = await limits.charge(address, name);
-      // A command that changes the client's identity is never refused. Otherwise the following commands would run as
-      // one client but be counted against another.
-      return isRefused && !switches ? refusal : undefined;
+export class RateLimiter {
+  readonly #address: string;
+  readonly #options: RateLimitOptions;
+  readonly #identity: Pick<Identity, "tokenHolder">;
+  readonly #access: Pick<Authenticator, "find">;
+
+  constructor(
+    remoteAddress: string | undefined,
+    options: RateLimitOptions,
+    identity: Pick<Identity, "tokenHolder">,
+    access: Pick<Authenticator, "find">,
+  ) {
+    this.#address = networkOf(remoteAddress);
+    this.#options = options;
+    this.#identity = identity;
+    this.#access = access;
+  }
+
+  /** Whether a rate limit applies to the connection's current client. */
+  get applies(): boolean {
+    return (this.#identity.tokenHolder?.rateLimit ?? this.#options.limit) !== undefined;
+  }
+
+  /**
+   * Counts requests against the rate limit, in order. Resolves with one element per request: the error reply if the
+   * request is refused, and otherwise undefined. Only the last request may change the client's identity.
+   */
+  admit(requests: readonly Request[]): Promise<readonly (string | undefined)[]> {
+    const caller = this.#identity.tokenHolder;
+    const charges = requests.map(async (request) => {
+      const offered = offeredToken(request);
+      const next = offered === undefined ? undefined : validCaller(await this.#access.find(offered));
+      if (next === undefined && !(caller !== undefined && isReset(request)))
+        return await this.#charge(caller);
+      // A command that changes the client's identity counts for the new identity, and is never refused. Otherwise the
+      // following commands would run as the wrong client.
+      await this.#charge(next);
+      return undefined;
     });
-    return await Promise.all(charges);
-  };
+    return Promise.all(charges);
+  }
+
+  /** Counts one command, and returns the error reply if it is refused. */
+  async #charge(caller: Caller | undefined): Promise<string | undefined> {
+    const own = caller?.rateLimit;
+    const limit = own ?? this.#options.limit;
+    if (limit === undefined) return undefined;
+    const { isRefused, resetMs } = await this.#options.limits.charge(this.#address, caller?.token, own);
+    if (!isRefused) return undefined;
+    const advice = own === undefined ? "" : ` with this token; retry in ${Math.ceil(resetMs / 1_000)} s`;
+    return error(`TOOMANYREQUESTS more than ${limit.requests} commands in ${limit.seconds} s${advice}`);
+  }
 }
 
 /** The token in `AUTH [user] token` or `HELLO version [AUTH user token] [SETNAME name]`. */

@@ -4,13 +4,7 @@ import { type AddressInfo, createServer, type Socket } from "node:net";
 import type { Authenticator } from "../access/index.ts";
 import { ListenError } from "../base/index.ts";
 import { lazyRedisForwarder } from "../legacy-forwarding/index.ts";
-import {
-  type Certificate,
-  type NodeLimits,
-  type NodeService,
-  type RateLimit,
-  SecurePort,
-} from "../service/index.ts";
+import { type Certificate, type NodeService, SecurePort } from "../service/index.ts";
 import { findCommand } from "./commands.ts";
 import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
 import { ErrorStats } from "./error-stats.ts";
@@ -18,7 +12,7 @@ import { Identity } from "./identity.ts";
 import { infoText, type PortUse } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
-import { rateLimiter } from "./rate-limit.ts";
+import { RateLimiter, type RateLimitOptions } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { Runner } from "./runner.ts";
 import { ScriptRunner } from "./script-runner.ts";
@@ -35,7 +29,7 @@ export interface RedisOptions {
   readonly writeMs: number;
   /** How long a client may take to authenticate if authentication is required, in ms; 10 s by default. */
   readonly authTimeoutMs?: number;
-  readonly rateLimit?: { readonly limit: RateLimit; readonly limits: NodeLimits } | undefined;
+  readonly rateLimit: RateLimitOptions;
   readonly access: Pick<Authenticator, "identify" | "find" | "refusals" | "idempotencyKeys">;
   /** Returns the token with which this node forwards writes over HTTP; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
@@ -92,7 +86,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     const connection = new Connection(socket, {
       session,
       runner,
-      admit: options.rateLimit && rateLimiter(socket.remoteAddress, options.rateLimit, options.access),
+      limiter: new RateLimiter(socket.remoteAddress, options.rateLimit, identity, options.access),
       count: (name, times) => commands.set(name, (commands.get(name) ?? 0) + times),
       onErrorReply: (name, message) =>
         errors.countReply(name, message, identity.needsAuth ? undefined : describeClient(session, address)),

@@ -295,7 +295,14 @@ const compatibility = {
 
 const timestamp = z.iso.datetime();
 const prefixes = z.array(z.string()).optional();
-const permissions = z.object({ read: prefixes, count: prefixes, write: prefixes, operate: prefixes });
+const permissions = z.object({
+  read: prefixes,
+  increment: prefixes,
+  count: prefixes,
+  write: prefixes,
+  operate: prefixes,
+});
+const rateLimit = z.object({ requests: whole, seconds: whole });
 const anyone = z.union([z.literal("everything"), permissions]);
 
 const backupDue = z.object({ due: timestamp });
@@ -307,6 +314,7 @@ const access = {
         name: z.string(),
         may: permissions,
         tenant: z.string().optional(),
+        rateLimit: rateLimit.optional(),
         created: timestamp,
         expiresAt: timestamp.optional(),
         lastUsed: timestamp.optional(),
@@ -319,6 +327,7 @@ const access = {
     token: z.string(),
     may: permissions,
     tenant: z.string().optional(),
+    rateLimit: rateLimit.optional(),
     expiresAt: timestamp.optional(),
   }),
   RevokedToken: z.object({ revoked: z.string() }),

@@ -28,7 +28,7 @@ export {
   type NodeLimits,
   networkOf,
   OwnLimits,
-  type RateLimit,
+  type StreamKind,
 } from "./limits.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {

@@ -2,14 +2,7 @@
 
 import { isIPv6 } from "node:net";
 import type { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
-import { hash52 } from "../base/index.ts";
-
-export interface RateLimit {
-  /** The number of requests that a client may make in each window, from 1 to 1,000,000. */
-  readonly requests: number;
-  /** The length of the window in seconds, from 1 to 86,400. */
-  readonly seconds: number;
-}
+import { defined, hash52, type RateLimit } from "../base/index.ts";
 
 /** The state of a client's quota after a request was counted. */
 export interface Charge {
@@ -24,18 +17,22 @@ export interface Charge {
 /** The kinds of streams whose number is limited per node. */
 export type StreamKind = "watch" | "events";
 
+export type StreamAdmission = "entered" | "nodeFull" | "tenantFull";
+
 export interface NodeLimits {
   /**
    * Counts one request against the rate limit of its token or, if it has no valid token, of its client address.
    * @param token - the name of a token that has been verified.
+   * @param own - the token's own limit, which replaces the node's. Required if the node has no limit.
    */
-  charge(address: string, token: string | undefined): Charge | Promise<Charge>;
+  charge(address: string, token: string | undefined, own?: RateLimit): Charge | Promise<Charge>;
   /**
-   * Reserves a slot for a stream, unless `max` streams of this kind are open. If the result is true, the caller must
-   * later call {@link leave}.
+   * Reserves a slot for a stream, unless `max` streams of this kind are open. A tenant gets a slot only while it holds
+   * fewer slots than remain free: the first tenant can take half of them, and the next one half of the rest. After
+   * `entered`, the caller must call {@link leave}.
    */
-  enter(kind: StreamKind, max: number): boolean | Promise<boolean>;
-  leave(kind: StreamKind): void;
+  enter(kind: StreamKind, max: number, tenant?: string): StreamAdmission | Promise<StreamAdmission>;
+  leave(kind: StreamKind, tenant?: string): void;
 }
 
 /**
@@ -67,36 +64,62 @@ export function networkOf(address: string | undefined): string {
 
 /** Enforces the limits with counts that are kept in the current thread. */
 export class OwnLimits implements NodeLimits {
-  readonly #accounts: Promise<RateLimiterMemory> | undefined;
+  readonly #limit: RateLimit | undefined;
   readonly #clients: Clients | undefined;
+  /** The accounts for each distinct limit. Only operators create tokens, so this map needs no size limit. */
+  readonly #accounts: Map<string, Promise<RateLimiterMemory>> = new Map();
   readonly #streams: Record<StreamKind, number> = { watch: 0, events: 0 };
+  readonly #tenantStreams: Record<StreamKind, Map<string, number>> = { watch: new Map(), events: new Map() };
 
+  /** @param limit - the rate limit of clients whose token has none of its own. */
   constructor(limit: RateLimit | undefined) {
-    if (limit === undefined) return;
-    this.#clients = new Clients(limit.seconds * 1_000, CLIENTS_MAX);
-    // The package is loaded lazily, because most nodes have no rate limit and start faster without it.
-    this.#accounts = import("rate-limiter-flexible").then(
-      (limiter) => new limiter.RateLimiterMemory({ points: limit.requests, duration: limit.seconds }),
-    );
+    this.#limit = limit;
+    this.#clients = limit && new Clients(limit.seconds * 1_000, CLIENTS_MAX);
   }
 
-  async charge(address: string, token: string | undefined): Promise<Charge> {
-    const [accounts, clients] = [await this.#accounts, this.#clients];
-    if (accounts === undefined || clients === undefined) throw new RangeError("there is no rate limit");
+  async charge(address: string, token: string | undefined, own?: RateLimit): Promise<Charge> {
+    const accounts = await this.#findAccounts(
+      defined(own ?? this.#limit, "limits: a charge needs a rate limit"),
+    );
     // Each token has its own rate-limit account. The number of these accounts needs no limit, because only operators
     // create tokens.
     if (token !== undefined) return await consume(accounts, `token ${token}`, "token");
+    const clients = defined(this.#clients, "limits: only the node's rate limit applies to addresses");
     return await consume(accounts, clients.accountOf(`address ${address}`), "address");
   }
 
-  enter(kind: StreamKind, max: number): boolean {
-    if (this.#streams[kind] >= max) return false;
-    this.#streams[kind] += 1;
-    return true;
+  #findAccounts({ requests, seconds }: RateLimit): Promise<RateLimiterMemory> {
+    const name = `${requests}/${seconds}`;
+    let accounts = this.#accounts.get(name);
+    if (accounts === undefined) {
+      // The package is loaded lazily, because most nodes have no rate limit and start faster without it.
+      accounts = import("rate-limiter-flexible").then(
+        (limiter) => new limiter.RateLimiterMemory({ points: requests, duration: seconds }),
+      );
+      this.#accounts.set(name, accounts);
+    }
+    return accounts;
   }
 
-  leave(kind: StreamKind): void {
+  enter(kind: StreamKind, max: number, tenant?: string): StreamAdmission {
+    const free = max - this.#streams[kind];
+    if (free <= 0) return "nodeFull";
+    if (tenant !== undefined) {
+      const held = this.#tenantStreams[kind].get(tenant) ?? 0;
+      if (held >= free) return "tenantFull";
+      this.#tenantStreams[kind].set(tenant, held + 1);
+    }
+    this.#streams[kind] += 1;
+    return "entered";
+  }
+
+  leave(kind: StreamKind, tenant?: string): void {
     this.#streams[kind] -= 1;
+    if (tenant === undefined) return;
+    const tenants = this.#tenantStreams[kind];
+    const held = tenants.get(tenant) ?? 0;
+    if (held > 1) tenants.set(tenant, held - 1);
+    else tenants.delete(tenant);
   }
 }
 

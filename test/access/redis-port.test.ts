@@ -23,7 +23,7 @@ async function start(
   for (const [name, may] of Object.entries(TOKENS))
     await set(`token:${name}`, { hash: hashOfToken(name), may });
   const limit = requests === undefined ? undefined : { requests, seconds: 60 };
-  const server = await serveMemory({ service, rateLimit: limit && { limit, limits: new OwnLimits(limit) } });
+  const server = await serveMemory({ service, rateLimit: { limit, limits: new OwnLimits(limit) } });
   onTestFinished(() => server.close(0));
   const connect = (): Pipeline => {
     const client = new RedisConnection(server.port);

@@ -31,6 +31,7 @@ function usersOf(need: RoutePermission): readonly (Permission | undefined)[] {
   if (need === "nothing") return [undefined, ...PERMISSIONS];
   if (need === "known") return PERMISSIONS;
   if (need === "operator") return ["operate"];
+  if (need === "increment") return ["increment", "count", "write"];
   return need === "count" ? ["count", "write"] : [need];
 }
 
@@ -41,7 +42,8 @@ describe("the table of what routes need is what nodes do", () => {
   it.each(OPERATIONS.map((one) => [`${one.method} ${one.path}`, one] as const))(
     "%s",
     async (_name, operation) => {
-      const users = usersOf(operation.permission);
+      // The example of a batch has a decrement, which `increment` does not allow.
+      const users = usersOf(operation.path === "/v1/batch" ? "count" : operation.permission);
       let bench = await closedBench();
       const before = bench.service.digest;
       for (const caller of [undefined, ...PERMISSIONS]) {

@@ -74,7 +74,7 @@ describe("raftally token create", () => {
   it.each([
     [["--may", "count", "--prefix", ""], "--prefix must be what keys begin with"],
     [["--may", "count", "--prefix", "a b, c"], "--prefix must be what keys begin with"],
-    [["--may", "count="], "--may must be read, count, write or operate"],
+    [["--may", "count="], "--may must be read, increment, count, write or operate"],
     [["--may", "operate=a:"], "--may must be read, count, write or operate"],
     [["--may", "operate", "--prefix", "a:"], "--prefix cannot limit operate"],
     [["--may", "operate,count", "--prefix", "a:"], "--prefix cannot limit operate"],
@@ -155,6 +155,17 @@ describe("raftally token revoke, access require and access open", () => {
       '{"anyone":"everything"}',
     ]);
   });
+});
+
+it("raftally token create sends a rate limit and the increment permission", async () => {
+  const fields = { may: { increment: ["views:"] }, rateLimit: { requests: 600, seconds: 60 } };
+  const { url, asked } = await fakeNode(made(fields));
+  const ran = await raftally([
+    ..."token create shop --may increment=views: --rate-limit 600/m --url".split(" "),
+    url,
+  ]);
+  expect(JSON.parse(asked[0]?.body ?? "")).toEqual({ name: "shop", ...fields });
+  expect(ran.error).toContain("shop may increment views:* at 600/60s");
 });
 
 describe("a command asks", () => {

@@ -17,6 +17,8 @@ interface Planned {
   readonly picture?: Extra;
   readonly readyz?: string;
   readonly metrics?: string;
+  /** The permissions of anonymous clients. */
+  readonly anyone?: Extra;
   /** It does not run. */
   readonly isDown?: true;
 }
@@ -60,6 +62,7 @@ async function cluster(plan: readonly Planned[], configuration: Extra = {}): Pro
         },
         "GET /v1/cluster": (one, response) =>
           json(200, statusOf(own, at, isLater() ? own.later : {}), own.headers)(one, response),
+        "GET /v1/tokens": json(200, JSON.stringify({ tokens: [], anyone: own.anyone ?? {} })),
         "GET /readyz": (_asked, response) => void response.end(own.readyz ?? "[+]all ok\n"),
         "GET /metrics": (_asked, response) => void response.end(own.metrics ?? ""),
       }),
@@ -89,8 +92,8 @@ function withoutFigures(text: string): string {
   return text.replaceAll(/\d+/g, "N");
 }
 
-async function doctor(urls: readonly string[]): Promise<Report> {
-  const line = ["doctor", "--url", urls.join(","), "--timeout", "5s"];
+async function doctor(urls: readonly string[], ...options: readonly string[]): Promise<Report> {
+  const line = ["doctor", "--url", urls.join(","), "--timeout", "5s", ...options];
   const ran = await raftally(line);
   const asJson = await raftally([...line, "--json"]);
   expect(asJson.exitCode).toBe(ran.exitCode);
@@ -304,6 +307,14 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     );
     const closed = { ...status, accessRequired: true };
     expect((await doctor(await cluster(with_("n1", { status: closed })))).codes).toEqual([]);
+  });
+
+  it.each([
+    [{ count: ["views:"] }, ["anonymous-count"]],
+    [{ increment: ["views:"] }, []],
+  ])("reports for the anonymous permissions %j: %j", async (anyone, codes) => {
+    const urls = await cluster(WELL.map((node) => ({ ...node, anyone, status: { accessRequired: true } })));
+    expect(await doctor(urls, "--token", "operator")).toMatchObject({ exitCode: 0, codes });
   });
 
   it("tells a node that catches up from one that does not move", async () => {

@@ -39,6 +39,7 @@ const DECODED = {
   RedisRefusal: RESPONSES.NodeStatus.shape.redisRefusals.unwrap().element,
   NodeStatus: RESPONSES.NodeStatus,
   Permissions: RESPONSES.CreatedToken.shape.may,
+  TokenRateLimit: RESPONSES.CreatedToken.shape.rateLimit.unwrap(),
   Token: RESPONSES.Tokens.shape.tokens.element,
   CreatedToken: RESPONSES.CreatedToken,
   Problem: RESPONSES.Problem,

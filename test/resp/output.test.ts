@@ -39,7 +39,11 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
   });
   const planned = { commands: 0 };
   new Connection(socket as unknown as Socket, {
-    ...{ session, runner, admit: isCharged ? async (requests) => requests.map(() => undefined) : undefined },
+    ...{
+      session,
+      runner,
+      limiter: { applies: isCharged, admit: async (requests) => requests.map(() => undefined) },
+    },
     onErrorReply: () => undefined,
     count: () => planned.commands++,
     onError: (error) => expect.fail(String(error)),

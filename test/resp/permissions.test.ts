@@ -80,12 +80,16 @@ function answered(text: string): Promise<string> {
 
 function suffices(holder: Permission | "both", needs: readonly Permission[]): boolean {
   const may: readonly Permission[] = holder === "both" ? ["read", "write", "count"] : [holder];
-  return needs.every((need) => may.includes(need) || (need === "count" && may.includes("write")));
+  const included: Partial<Record<Permission, readonly Permission[]>> = {
+    count: ["increment"],
+    write: ["increment", "count"],
+  };
+  return needs.every((need) => may.some((one) => one === need || included[one]?.includes(need)));
 }
 
 it.each(TABLE)("$name needs $needs", async ({ name, keys: [first], needs }) => {
   const line = [name, first > 0 ? "a" : (WHOLE[name] ?? ""), ARGUMENTS[name] ?? ""].join(" ").trim();
-  for (const holder of ["read", "count", "write", "operate", "both"] as const) {
+  for (const holder of ["read", "increment", "count", "write", "operate", "both"] as const) {
     const said = await answered(`AUTH ${holder}\r\n${line}\r\n`);
     expect([holder, said.includes("-NOPERM")], said).toEqual([holder, !suffices(holder, needs)]);
   }

@@ -115,7 +115,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "there is no token named shop",
   ),
   TOO_MANY_REQUESTS: explain(
-    "This client has used up its share (`--rate-limit`). `RateLimit` says how much is left, `RateLimit-Policy` how large the share is.",
+    "The client has exceeded `--rate-limit` or the rate limit of its token, or its tenant has used its share of the node's streams. " +
+      "For a rate limit, `RateLimit` says how much is left, and `RateLimit-Policy` gives the limit.",
     "Wait for `Retry-After`, or combine increments into batches.",
     "more than 100 requests in 10 s",
   ),

@@ -86,7 +86,8 @@ demands that credentials are allowed.
 that do not lead forward such requests, because curl and browsers do not send a token on when they are redirected; with
 \`Prefer: redirect\` they redirect.
 
-**Rate limits.** With \`--rate-limit\` each valid token has its own limit. Requests without a valid token share the limit of their address.`;
+**Rate limits.** With \`--rate-limit\` each valid token has its own limit. Requests without a valid token share the limit of their address.
+A token that was created with \`rateLimit\` has that limit instead, even on nodes without \`--rate-limit\`.`;
 
 const json = "application/json";
 const PROBLEM = "application/problem+json";

@@ -1,5 +1,6 @@
 /** Derives the full description of a route, with all its parameters and errors, from its declaration. */
 
+import { INCREMENT_MAX } from "../../access/index.ts";
 import type { ErrorCode } from "../../base/index.ts";
 import type { RoutePermission } from "../call.ts";
 import type { BodyDescription, Parameter, RouteDeclaration } from "../route.ts";
@@ -16,6 +17,9 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   known: "Once access is required, this needs any token.",
   operator: "Needs a token with the right to `operate`, also while access is not required.",
   read: "Once access is required, this needs the right to `read`.",
+  increment:
+    "Once access is required, this needs the right to `count`. The right to `increment` is enough to add a total of " +
+    `1 to ${INCREMENT_MAX}, with no option except \`per\` and \`zone\`.`,
   count: "Once access is required, this needs the right to `count`.",
   write: "Once access is required, this needs the right to `write`.",
   operate: "Once access is required, this needs the right to `operate`.",

@@ -4,6 +4,7 @@
  */
 
 import { z } from "zod";
+import { needsOfOperation } from "../../access/index.ts";
 import { keyProblem } from "../../counter/index.ts";
 import { requirePermissions } from "../access.ts";
 import { type BadgeStyle, drawBadge } from "../badge.ts";
@@ -34,7 +35,7 @@ const COLORS: Readonly<Record<string, string>> = {
 export const hitBadge = route({
   method: "GET",
   path: "/hit/:key.svg",
-  permission: "count",
+  permission: "increment",
   id: "hitBadge",
   tag: "Counting",
   summary: "Count a visit and show the number as a picture",
@@ -88,16 +89,17 @@ export const hitBadge = route({
   enabled: (node) => node.badges,
   async handle({ call, param: key, query: { label, color }, headers: idempotency }, node) {
     const style = { label, color: COLORS[color] ?? `#${color}` };
+    const add = { kind: "add", key, by: 1n } as const;
     if (call.method === "HEAD" || isPrefetch(call)) {
-      // HEAD requests and prefetches read the counter without incrementing it. They need only the `count` permission,
-      // because an increment reveals the value anyway.
-      requirePermissions(call, () => [{ permission: "count", start: key }]);
+      // HEAD requests and prefetches read the counter without incrementing it. They need only the permission to
+      // increment it, because an increment reveals the value anyway.
+      requirePermissions(call, () => needsOfOperation(add));
       const { answer } = await readState(node.service, { kind: "get", key }, LINEARIZABLE);
       return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, style);
     }
     const done: WriteResponder["done"] = (_, outcome) =>
       badge(call, { value: onlyResult(outcome).value, replayed: outcome.replayed }, style);
-    const command = toCommand({ kind: "add", key, by: 1n }, idempotency);
+    const command = toCommand(add, idempotency);
     return performWrite({ call, command, responder: { positions: false, done } }, node);
   },
 });

@@ -155,7 +155,7 @@ const BATCH_RESPONDER: WriteResponder = {
 export const writeBatch = route({
   method: "POST",
   path: "/v1/batch",
-  permission: "count",
+  permission: "increment",
   id: "writeBatch",
   tag: "Counting",
   summary: "Apply up to 1,000 operations, all or none",

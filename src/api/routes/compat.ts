@@ -79,7 +79,7 @@ const KEY_VALUE = {
 const incrementElsewhere = route({
   method: "POST",
   path: "/increment",
-  permission: "count",
+  permission: "increment",
   id: "incrementElsewhere",
   tag: TAG,
   summary: "Add `value` to `key`",
@@ -109,7 +109,7 @@ const incrementElsewhere = route({
 const incrementData = route({
   method: "POST",
   path: "/api/v1/increment",
-  permission: "count",
+  permission: "increment",
   id: "incrementData",
   tag: TAG,
   summary: "Add `value` to `key`, answered as `data`",
@@ -336,7 +336,7 @@ const readItemCount = route({
 const incrementLabels = route({
   method: "POST",
   path: "/metrics",
-  permission: "count",
+  permission: "increment",
   id: "incrementLabels",
   tag: TAG,
   summary: "Add to several counters at once",

@@ -6,12 +6,12 @@ import { mayReadAll } from "../access.ts";
 import { NODE_ID_FORM } from "../address.ts";
 import { Call } from "../call.ts";
 import { followOtherMembers } from "../member-feeds.ts";
-import { ProblemError } from "../problem.ts";
 import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { redactStatus } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { eventText, SseStream } from "../sse.ts";
+import { reserveStream } from "../stream-slots.ts";
 import { EVENTS_TEXT } from "./content.ts";
 import { fetchReport, NODE_ERRORS } from "./other-member.ts";
 
@@ -92,12 +92,15 @@ export const watchCluster = route({
     // Check that the member responds, because an error can no longer be sent once the stream has begun.
     const member = node === ALL_MEMBERS ? undefined : node;
     if (member !== undefined) await fetchReport(new Call(context), service, member);
-    if (!(await limits.enter("events", STREAMS_MAX))) {
-      throw new ProblemError("OVERLOADED", `${STREAMS_MAX} callers watch this node already`);
-    }
+    const whenFull = `${STREAMS_MAX} callers watch this node already`;
+    const freeSlot = await reserveStream(new Call(context), limits, {
+      kind: "events",
+      max: STREAMS_MAX,
+      whenFull,
+    });
     let stop = (): void => undefined;
     const onEnd = (): void => {
-      limits.leave("events");
+      freeSlot();
       stop();
     };
     const stream = new SseStream(context, { onEnd });

@@ -99,7 +99,7 @@ function parseIncrement(text: string): IncrementBody {
 export const incrementCounter = route({
   method: "POST",
   path: "/v1/counters/:key/increment",
-  permission: "count",
+  permission: "increment",
   id: "incrementCounter",
   tag: "Counting",
   summary: "Add to a counter, optionally within bounds",

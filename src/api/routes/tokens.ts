@@ -13,7 +13,12 @@ import {
   TOKEN_SETTING,
   tokenNameProblem,
 } from "../../access/index.ts";
-import { TENANTS_VERSION } from "../../base/index.ts";
+import {
+  RATE_REQUESTS_MAX,
+  RATE_SECONDS_MAX,
+  TENANTS_VERSION,
+  TOKEN_LIMITS_VERSION,
+} from "../../base/index.ts";
 import { KEY_BYTES_MAX, tenantProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import type { Call } from "../call.ts";
@@ -21,7 +26,7 @@ import { requireClusterVersion } from "../cluster-version.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
 import { jsonBody, noBody } from "../request/body.ts";
-import { checkedString, expiry } from "../request/fields.ts";
+import { checkedString, expiry, integer } from "../request/fields.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
 import { formatTimestamp } from "../response-bodies.ts";
 import { route } from "../route.ts";
@@ -44,6 +49,7 @@ const prefixes = z
 const permissions = z
   .strictObject({
     read: prefixes.optional(),
+    increment: prefixes.optional(),
     count: prefixes.optional(),
     write: prefixes.optional(),
     operate: prefixes.meta({ description: 'Must be [""], because it covers the whole cluster' }).optional(),
@@ -52,6 +58,17 @@ const permissions = z
     (given): Permissions =>
       Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)),
   );
+
+function positiveUpTo(max: number): z.ZodType<number, unknown> {
+  return integer(1n, BigInt(max)).transform(Number).meta({ type: "integer", minimum: 1, maximum: max });
+}
+
+const ownRateLimit = z
+  .strictObject({ requests: positiveUpTo(RATE_REQUESTS_MAX), seconds: positiveUpTo(RATE_SECONDS_MAX) })
+  .meta({
+    description:
+      "Each node allows the token `requests` HTTP requests and Redis commands in `seconds`. Replaces `--rate-limit` for this token",
+  });
 
 async function readAccessList(service: NodeService): Promise<AccessList> {
   const { answer } = await readState(service, { kind: "settings" }, LINEARIZABLE);
@@ -82,7 +99,7 @@ const listTokens = route({
               lastUsed: "2026-02-01T12:30:00.000Z",
             },
           ],
-          anyone: { count: ["views:"] },
+          anyone: { increment: ["views:"] },
         },
         open: { tokens: [], anyone: "everything" },
       }),
@@ -96,10 +113,11 @@ const listTokens = route({
       authenticator.usedAtNode(),
     ]);
     const body = {
-      tokens: [...tokens.values()].map(({ name, may, createdMs, expiresMs, tenant }) => ({
+      tokens: [...tokens.values()].map(({ name, may, createdMs, expiresMs, tenant, rateLimit }) => ({
         name,
         may,
         tenant,
+        rateLimit,
         created: formatTimestamp(createdMs),
         ...(expiresMs === undefined ? {} : { expiresAt: formatTimestamp(expiresMs) }),
         ...lastUsed(used.get(name), createdMs),
@@ -146,6 +164,7 @@ const createToken = route({
             "Makes the token's idempotency keys and sessions private to the tokens of this tenant. Same characters as `name`",
         })
         .optional(),
+      rateLimit: ownRateLimit.optional(),
     }),
     missing: 'a token needs a body such as {"name":"shop","may":{"count":["stock:"]}}',
     examples: { shop: SHOP },
@@ -162,18 +181,29 @@ const createToken = route({
     options: `-H "Authorization: Bearer $OPERATOR" --json '${JSON.stringify(SHOP)}'`,
     target: "/v1/tokens",
   },
-  async handle({ call, body: { name, may, expires, tenant } }, node) {
+  async handle({ call, body: { name, may, expires, tenant, rateLimit } }, node) {
     refuseLimitedOperate(may, "may");
-    // An older node would ignore the field.
+    // An older node would ignore these fields.
     if (tenant !== undefined)
       await requireClusterVersion(node.service, TENANTS_VERSION, "a token with a tenant");
+    if (rateLimit !== undefined)
+      await requireClusterVersion(node.service, TOKEN_LIMITS_VERSION, "a token with a rate limit");
+    await requireKnownPermissions(node.service, may);
     const token = newToken();
     const createdMs = Date.now();
     const expiresAtMs =
       expires === undefined ? undefined : "at" in expires ? expires.at : createdMs + expires.afterMs;
     const lifetime = expiresAtMs === undefined ? {} : { expiresMs: expiresAtMs };
     const owner = tenant === undefined ? {} : { tenant };
-    const value = encodeToken({ name, hash: hashOfToken(token), may, createdMs, ...lifetime, ...owner });
+    const value = encodeToken({
+      name,
+      hash: hashOfToken(token),
+      may,
+      createdMs,
+      rateLimit,
+      ...lifetime,
+      ...owner,
+    });
     const operation = { kind: "setting", name: TOKEN_SETTING + name, value, ifAbsent: true } as const;
     const done: WriteResponder["done"] = (_, outcome) => {
       const headers = {
@@ -186,6 +216,7 @@ const createToken = route({
         token,
         may,
         tenant,
+        rateLimit,
         ...(expiresAtMs === undefined ? {} : { expiresAt: formatTimestamp(expiresAtMs) }),
       };
       return new Response(JSON.stringify(body), { status: 201, headers });
@@ -255,7 +286,7 @@ const setAccess = route({
   tag: "Access",
   summary: "Say what is allowed without a token",
   description:
-    '`{"anyone":{}}` requires a token for everything, `{"anyone":{"count":["views:"]}}` for all but counting there, and ' +
+    '`{"anyone":{}}` requires a token for everything, `{"anyone":{"increment":["views:"]}}` for all but small increments there, and ' +
     `\`{"anyone":"everything"}\` for nothing.`,
   help: 'what is allowed without a token: {"anyone":{}}',
   headers: NOT_IDEMPOTENT,
@@ -269,7 +300,7 @@ const setAccess = route({
     missing: 'this takes a body such as {"anyone":{}} or {"anyone":"everything"}',
     examples: {
       required: { anyone: {} },
-      views: { anyone: { count: ["views:"] } },
+      views: { anyone: { increment: ["views:"] } },
       open: { anyone: "everything" },
     },
   }),
@@ -279,13 +310,16 @@ const setAccess = route({
       content: jsonContent("Access", { required: { anyone: {} } }),
     },
   },
-  errors: ["SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  errors: ["READ_TIMEOUT", "SETTINGS_LIMIT", "UPGRADE_PENDING"],
   curl: {
     options: `-X PUT -H "Authorization: Bearer $OPERATOR" --json '{"anyone":{}}'`,
     target: "/v1/access",
   },
-  handle({ call, body: { anyone } }, node) {
-    if (anyone !== "everything") refuseLimitedOperate(anyone, "anyone");
+  async handle({ call, body: { anyone } }, node) {
+    if (anyone !== "everything") {
+      refuseLimitedOperate(anyone, "anyone");
+      await requireKnownPermissions(node.service, anyone);
+    }
     const value = anyone === "everything" ? undefined : encodePermissions(anyone);
     const operation = { kind: "setting", name: ACCESS_SETTING, value } as const;
     const done = (from: Call): Response => uncached(from, JSON.stringify({ anyone }));
@@ -301,6 +335,15 @@ function refuseLimitedOperate({ operate = [] }: Permissions, field: string): voi
   if (operate.every((prefix) => prefix === "")) return;
   const detail = `${field}.operate must be [""]: it covers the whole cluster, and a prefix cannot limit it`;
   throw new ProblemError("INVALID_BODY", detail);
+}
+
+/**
+ * @throws {ProblemError} UPGRADE_PENDING if an older member would ignore the `increment` permission, and so refuse the
+ * requests that the other members accept.
+ */
+async function requireKnownPermissions(service: NodeService, { increment = [] }: Permissions): Promise<void> {
+  if (increment.length > 0)
+    await requireClusterVersion(service, TOKEN_LIMITS_VERSION, "the increment permission");
 }
 
 export const TOKEN_ROUTES = [listTokens, createToken, revokeToken, setAccess];

@@ -10,6 +10,7 @@ import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { perNode, route } from "../route.ts";
 import { eventText, SseStream } from "../sse.ts";
+import { reserveStream } from "../stream-slots.ts";
 import { quote } from "../target.ts";
 import { WATCH_LIMITS, type WatchFilter, WatchHub } from "../watch.ts";
 import { EVENTS_TEXT } from "./content.ts";
@@ -90,14 +91,12 @@ export const watchCounters = route({
     ]);
     const after = parseResumeRevision(lastEventId, given.after);
     const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
-    if (!(await limits.enter("watch", watchersMax))) {
-      const detail = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
-      throw new ProblemError("OVERLOADED", detail);
-    }
+    const whenFull = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
+    const freeSlot = await reserveStream(call, limits, { kind: "watch", max: watchersMax, whenFull });
     let forget = (): void => undefined;
     const leave = (): void => {
       forget();
-      limits.leave("watch");
+      freeSlot();
     };
     const begin = after === undefined ? openEvent(service, filter, given) : undefined;
     const first = await begin?.catch((error: unknown) => {

@@ -26,7 +26,7 @@ import { CLIENT_OPTIONS, type ClientValues, optional, SHARED } from "../options.
 import { type Column, printable, table } from "../output.ts";
 import { createClient, explainingErrors, omitUndefined } from "../request.ts";
 import type { Terminal } from "../terminal.ts";
-import { type Grant, grants, text } from "../values.ts";
+import { formatRate, type Grant, grants, rate, text } from "../values.ts";
 
 export const TOKEN_GROUP: CommandGroup = {
   name: "token",
@@ -66,7 +66,8 @@ const tokenCreate = command({
     may: optional("may", {
       placeholder: "RIGHT[=PREFIX][,…]",
       help:
-        "What the token allows. read: values, sums, lists and changes. count: increments up and down, and holds. write: " +
+        "What the token allows. read: values, sums, lists and changes. increment: only adding 1 to 100 per request, for " +
+        "untrusted clients. count: increments up and down, with TTLs and holds. write: " +
         "everything that changes counters. operate: members, backups and tokens. With =PREFIX, only for keys that begin with " +
         "PREFIX.",
       read: grants,
@@ -82,6 +83,11 @@ const tokenCreate = command({
       placeholder: "NAME",
       help: "Make the token's idempotency keys and sessions private to the tokens of this tenant.",
       read: text,
+    }),
+    tokenRate: optional("rate-limit", {
+      placeholder: "N/TIME",
+      help: "Each node refuses the token's requests beyond N in TIME, such as 100/10s. Replaces the node's --rate-limit.",
+      read: rate,
     }),
     data: SHARED.data,
     ...CLIENT_OPTIONS,
@@ -100,17 +106,21 @@ const tokenCreate = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
-    const { may, prefixes, tokenExpires: expires, tenant, json } = parsed.values;
+    const { may, prefixes, tokenExpires: expires, tenant, tokenRate: rateLimit, json } = parsed.values;
     if (may === undefined) throw new UsageError("--may is needed: what the token allows", "token create");
     const permissions = buildPermissions(may, prefixes, "token create");
     return explainingErrors(parsed, terminal, `make the token ${name}`, async () => {
       const client = createClient(parsed.values);
-      const created = await client.createToken(name, permissions, omitUndefined({ expires, tenant }));
+      const created = await client.createToken(
+        name,
+        permissions,
+        omitUndefined({ expires, tenant, rateLimit }),
+      );
       terminal.out(json ? printExact(created as unknown as Json) : created.token);
       if (json) return EXIT.done;
       const until = created.expiresAt === undefined ? "" : ` until ${formatToMinute(created.expiresAt)} UTC`;
       terminal.error(
-        `(${name} may ${printable(formatPermissions(created.may))}${until}; the token is not shown again)`,
+        `(${name} may ${printable(formatPermissions(created.may))}${formatTokenRate(created.rateLimit)}${until}; the token is not shown again)`,
       );
       const anyone = await client.tokens({ timeoutMs: HINT_TIMEOUT_MS }).catch(() => undefined);
       if (anyone?.anyone === "everything") terminal.error(`(${OPEN_ACCESS_NOTE})`);
@@ -175,9 +185,9 @@ const tokenList = command({
         terminal.out(printExact({ tokens, anyone } as unknown as Json, 2));
         return EXIT.done;
       }
-      const rows = tokens.map(({ name, may, created, expiresAt, lastUsed, tenant = "" }) => [
+      const rows = tokens.map(({ name, may, created, expiresAt, lastUsed, tenant = "", rateLimit }) => [
         name,
-        formatPermissions(may),
+        formatPermissions(may) + formatTokenRate(rateLimit),
         formatToMinute(created),
         expiresAt === undefined ? "never" : formatExpiry(expiresAt),
         lastUsed === undefined ? "" : formatToMinute(lastUsed),
@@ -311,7 +321,7 @@ const accessRequire = command({
     { description: "nothing without a token", line: "raftally access require" },
     {
       description: "except to count page views",
-      line: "raftally access require --anyone-may count --prefix views:",
+      line: "raftally access require --anyone-may increment --prefix views:",
     },
   ],
   exits: WRITE_EXITS,
@@ -366,6 +376,10 @@ function formatPermissions(permissions: Rights): string {
       : [[right, ...prefixes.map((prefix) => `${prefix}*`)].join(" ")];
   });
   return parts.join(", ");
+}
+
+function formatTokenRate(rateLimit: TokenView["rateLimit"]): string {
+  return rateLimit === undefined ? "" : ` at ${formatRate(rateLimit)}`;
 }
 
 function formatExpiry(timestamp: string): string {

@@ -8,6 +8,7 @@ import type { Prng } from "../../../src/base/index.ts";
 import { applyPayload, EMPTY_TOTALS, LIMITS, WorkingSet } from "../../../src/counter/index.ts";
 import { NO_CONFIGURATION } from "../../../src/raft/index.ts";
 import { serveRedis } from "../../../src/resp/index.ts";
+import { OwnLimits } from "../../../src/service/index.ts";
 import { RowWriter } from "../../../src/store/state/row-writer.ts";
 import { createState, verifyRows } from "../../../src/store/state/sqlite-schema.ts";
 import { StoredState } from "../../../src/store/state/stored-state.ts";
@@ -71,7 +72,14 @@ export async function runSteps(steps: readonly Step[]): Promise<readonly Step[]>
   const access = new Authenticator(service, [OPERATOR]);
   const api = createApi(service, { access, badges: true, onError, onFatal: onError });
   const place = { host: "127.0.0.1", port: 0 };
-  const redis = await serveRedis(service, { ...place, writeMs: 5_000, access, token: undefined, onError });
+  const redis = await serveRedis(service, {
+    ...place,
+    writeMs: 5_000,
+    access,
+    token: undefined,
+    onError,
+    rateLimit: { limit: undefined, limits: new OwnLimits(undefined) },
+  });
   const connection = new RedisConnection(redis.port);
   const logged: Step[] = [];
   try {

@@ -112,7 +112,7 @@ function answered(bytes: Buffer): Promise<string> {
     const parts = {
       session,
       runner,
-      admit: undefined,
+      limiter: { applies: false, admit: async () => [] },
       count: () => undefined,
       onErrorReply: () => undefined,
       onError: reject,

@@ -1,0 +1,152 @@
+/** The `increment` permission, on every path that can add to a counter. */
+
+import { describe, expect, it } from "vitest";
+import { hashOfToken, needsOfOperation, unmet } from "../../src/access/index.ts";
+import type { Operation } from "../../src/counter/index.ts";
+import { type Bench, expectRefusal, get, type Headers, makeBench, OPERATOR, post } from "../api/kit.ts";
+import { exchange, serveRestricted, setSetting } from "../resp/restricted.ts";
+
+const VIEWS = { increment: ["views:"] };
+const PAGE = "/v1/counters/views:a/increment";
+
+/** Anonymous clients and the token "page" may increment views. The token "app" may count everywhere. */
+async function publicBench(): Promise<Bench> {
+  const bench = makeBench({ badges: true });
+  bench.service.about = { clusterVersion: 4 };
+  await setSetting(bench.service, "access", { may: VIEWS });
+  await setSetting(bench.service, "token:page", { hash: hashOfToken("page"), may: VIEWS });
+  await setSetting(bench.service, "token:app", { hash: hashOfToken("app"), may: { count: [""] } });
+  return bench;
+}
+
+function send(bench: Bench, path: string, body: object, headers: Headers = {}): Promise<Response> {
+  return post(bench, path, { body: JSON.stringify(body), headers });
+}
+
+describe("over HTTP", () => {
+  it("allows adding 1 to 100, also to the counter of a period and through a badge", async () => {
+    const bench = await publicBench();
+    for (const body of [{}, { by: 100 }, { per: "day", zone: "Europe/Berlin" }])
+      expect((await send(bench, PAGE, body)).status).toBe(200);
+    expect((await get(bench, "/hit/views:a.svg")).status).toBe(200);
+    expect((await bench.api.request("/hit/views:a.svg", { method: "HEAD" })).status).toBe(200);
+    expect(bench.service.counter("views:a")?.value).toBe(102n);
+  });
+
+  it.each<[string, object]>([
+    ...[
+      { by: 0 },
+      { by: -1 },
+      { by: 101 },
+      { by: Number.MAX_SAFE_INTEGER },
+      { expires: "1ms" },
+      { once: "a" },
+      { once: "a", hold: "1m" },
+      { max: 5 },
+      { min: 5 },
+    ].map((body): [string, object] => [PAGE, body]),
+    ["/v1/counters/stock:a/increment", {}],
+    ["/v1/counters/views:a/allocate", { count: 1 }],
+    ["/v1/counters/views:a/release", { once: "a" }],
+    ["/v1/batch", { operations: [{ op: "delete", key: "views:a" }] }],
+    ["/v1/batch", { operations: [{ op: "confirm", key: "views:a", once: "a" }] }],
+    ["/increment", { key: "views:a", value: 101 }],
+    ["/metrics", { labels: ["views:a", "views:a"], increment: 51 }],
+    ["/v1/sessions", {}],
+  ])("refuses %s %j", async (path, body) => {
+    const bench = await publicBench();
+    const before = bench.service.digest;
+    expect((await send(bench, path, body)).status).toBe(401);
+    expect((await send(bench, path, body, { Authorization: "Bearer page" })).status).toBe(403);
+    expect(bench.service.digest).toBe(before);
+  });
+
+  it("limits the total of a batch, including repeated operations", async () => {
+    const bench = await publicBench();
+    const batch = (length: number): Promise<Response> =>
+      send(bench, "/v1/batch", { operations: Array.from({ length }, () => ({ key: "views:a", by: 2 })) });
+    const problem = await expectRefusal(await batch(1_000), "TOKEN_REQUIRED", /may add 1 to 100 per request/);
+    expect(problem["position"]).toBe(50);
+    expect((await batch(50)).status).toBe(200);
+    expect(bench.service.counter("views:a")?.value).toBe(100n);
+  });
+
+  it("does not allow writing in a session", async () => {
+    const headers = { Authorization: "Bearer page", "Raftally-Session": "id=1, seq=1, first=1" };
+    await expectRefusal(await send(await publicBench(), PAGE, {}, headers), "NOT_ALLOWED");
+  });
+
+  it.each<Headers>([{}, { Authorization: "Bearer page" }])(
+    "deduplicates the retries of %j apart from the idempotency keys of applications",
+    async (caller) => {
+      const bench = await publicBench();
+      const key = { "Idempotency-Key": "order-17" };
+      for (const headers of [caller, caller, { Authorization: "Bearer app" }])
+        expect((await send(bench, PAGE, {}, { ...key, ...headers })).status).toBe(200);
+      expect(bench.service.counter("views:a")?.value).toBe(2n);
+    },
+  );
+});
+
+it.each<[object, boolean]>([
+  [{}, true],
+  [{ at: 1 }, false],
+  [{ resolved: [] }, false],
+  [{ futureOption: true }, false],
+  [{ kind: "futureChange" }, false],
+])("an add with %j is allowed: %s", (fields, isAllowed) => {
+  const operation = { kind: "add", key: "views:a", by: 1n, ...fields } as Operation;
+  expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
+});
+
+it("does not count changes that another permission allows towards the total", () => {
+  const changes = ["stock:a", "views:a"].map((key) => ({ kind: "add", key, by: 100n }) as const);
+  expect(
+    unmet({ ...VIEWS, count: ["stock:"] }, needsOfOperation({ kind: "batch", changes })),
+  ).toBeUndefined();
+});
+
+describe("on the Redis port", () => {
+  async function run(
+    ...commands: readonly string[]
+  ): Promise<{ replies: string; value: bigint | undefined }> {
+    const { server, service } = await serveRestricted({ anonymous: VIEWS });
+    service.about = { clusterVersion: 4 };
+    const replies = await exchange(server.port, `${commands.join("\r\n")}\r\n`);
+    return { replies, value: service.counter("views:a")?.value };
+  }
+
+  it("allows small increments", async () => {
+    const { value } = await run("INCR views:a", "INCRBY views:a 100", "INCREX views:a IDMP p 1");
+    expect(value).toBe(102n);
+  });
+
+  it.each([
+    "DECR views:a",
+    "INCRBY views:a 101",
+    "INCREX views:a PX 1",
+    "INCREX views:a PERSIST",
+    "INCREX views:a LBOUND 5000 SATURATE",
+    "MULTI\r\nINCRBY views:a 100\r\nINCR views:a\r\nEXEC",
+    `EVAL "for i = 1, 200 do redis.call('INCR', KEYS[1]) end" 1 views:a`,
+  ])("refuses %j", async (command) => {
+    expect(await run(command)).toEqual({ replies: expect.stringContaining("NOAUTH"), value: undefined });
+  });
+});
+
+it("cannot be granted before every member knows it", async () => {
+  const bench = makeBench();
+  const headers = { Authorization: `Bearer ${OPERATOR}`, "Content-Type": "application/json" };
+  const open = async (): Promise<Response> =>
+    await bench.api.request("/v1/access", {
+      method: "PUT",
+      headers,
+      body: JSON.stringify({ anyone: VIEWS }),
+    });
+  const create = (): Promise<Response> => send(bench, "/v1/tokens", { name: "page", may: VIEWS }, headers);
+  bench.service.about = { clusterVersion: 3 };
+  await expectRefusal(await open(), "UPGRADE_PENDING", /increment permission/);
+  await expectRefusal(await create(), "UPGRADE_PENDING", /increment permission/);
+  bench.service.about = { clusterVersion: 4 };
+  expect([(await open()).status, (await create()).status]).toEqual([200, 201]);
+});
