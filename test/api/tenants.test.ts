@@ -1,4 +1,5 @@
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import { Authenticator } from "../../src/access/index.ts";
 import { parseExposition } from "./exposition.ts";
 import {
   type Bench,
@@ -116,4 +117,14 @@ it("exports the new idempotency keys of each token, but only to a caller who may
     ["", 1],
   ]);
   expect(await recentKeys(shop)).toEqual([]);
+});
+
+it("uses the tenant of a caller who is identified only when the request is forwarded", async () => {
+  const acme = await createToken("shop", "acme");
+  await isReplayed(acme, "k");
+  const starting = { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 } as const;
+  const identify = vi.spyOn(Authenticator.prototype, "identify").mockReturnValueOnce(starting);
+  onTestFinished(() => identify.mockRestore());
+  expect(await isReplayed(acme, "k")).toBe(true);
+  expect(identify).toHaveBeenCalledTimes(2);
 });
