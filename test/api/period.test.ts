@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type Bench, expectRefusal, get, INCREMENT, makeBench, post } from "./kit.ts";
 
 let bench: Bench;
@@ -90,11 +90,138 @@ describe("a counter of a period", () => {
   });
 });
 
+/** Sends a body, and returns the parsed response. */
+async function send(path: string, body: object, headers = {}): Promise<unknown> {
+  return (await post(bench, path, { body: JSON.stringify(body), headers })).json();
+}
+
+describe("a billing month", () => {
+  const BILLED = { per: "month", anchor: "2029-10-31T23:00:00.250Z" };
+
+  beforeEach(() => {
+    const clock = vi.spyOn(Date, "now").mockImplementation(() => bench.service.time);
+    onTestFinished(() => clock.mockRestore());
+  });
+
+  it("changes by the cluster's time, for writes and reads", async () => {
+    const current = `/v1/counters/hits?per=month&anchor=${BILLED.anchor}`;
+    vi.mocked(Date.now).mockReturnValue(bench.service.time + 3_600_000);
+    expect(await send(INCREMENT, { ...BILLED, expires: "1d" })).toMatchObject({
+      key: "hits:2029-12@31T230000",
+      expiresAt: "2030-02-01T23:00:00.000Z",
+    });
+    expect(await (await get(bench, current)).json()).toMatchObject({
+      key: "hits:2029-12@31T230000",
+      value: 1,
+    });
+    const refused = await increment({ ...BILLED, max: 1 });
+    expect(refused.headers.get("retry-after")).toBe("60");
+    await expectRefusal(refused, "LIMIT_REACHED");
+    bench.service.time += 60_000;
+    await expectRefusal(await get(bench, current), "COUNTER_NOT_FOUND", /hits:2030-01@31T230000/);
+    expect(await send(INCREMENT, BILLED)).toMatchObject({ key: "hits:2030-01@31T230000", value: 1 });
+  });
+
+  it("replays a retry in a later month, and refuses a retry with another anchor", async () => {
+    const headers = { "Idempotency-Key": "event-1" };
+    vi.mocked(Date.now).mockReturnValue(bench.service.time - 10 * 86_400_000);
+    await send(INCREMENT, BILLED, headers);
+    vi.mocked(Date.now).mockReturnValue(bench.service.time + 10 * 86_400_000);
+    bench.service.time += 60_000;
+    expect(await send(INCREMENT, BILLED, headers)).toMatchObject({ key: "hits:2029-12@31T230000", value: 1 });
+    await expectRefusal(
+      await increment({ ...BILLED, anchor: "2029-10-30" }, headers),
+      "IDEMPOTENCY_KEY_REUSED",
+    );
+  });
+
+  it.each([
+    [{ anchor: "2029-10-15" }, "2030-01@15T000000"],
+    [{ anchor: "2029-10-15", zone: "America/New_York" }, "2030-01@15T000000"],
+    [{ anchor: "2029-10-15T00:30:00+02:00" }, "2030-01@14T223000"],
+    // The anchor is in summer, and keeps its local time in winter.
+    [{ anchor: "2029-07-14T22:30:00Z", zone: "Europe/Berlin" }, "2030-01@15T003000"],
+    [{ anchor: "2029-10-01" }, "2030-01@01T000000"],
+  ])("with %j is %s", async (options, name) => {
+    expect(await send(INCREMENT, { per: "month", ...options })).toMatchObject({ key: `hits:${name}` });
+  });
+});
+
+describe("an event's timestamp", () => {
+  const EVENT = { ...DAILY, at: "2030-01-30T23:59:59.999+01:00", once: "event-1", expires: "24h" };
+
+  it("selects the period of writes, batches and reads", async () => {
+    expect(await send(INCREMENT, EVENT)).toMatchObject({ key: "hits:2030-01-30", value: 1, changed: true });
+    const operations = [EVENT, { ...DAILY, at: "2030-01-30T23:00:00Z" }].map((event) => ({
+      key: "hits",
+      ...event,
+    }));
+    expect(await send("/v1/batch", { operations })).toMatchObject({
+      results: [{ key: "hits:2030-01-30", value: 1, changed: false }, { key: "hits:2030-01-31" }],
+    });
+    const read = await get(bench, `${TODAY}&at=${encodeURIComponent(EVENT.at)}`);
+    expect(await read.json()).toMatchObject({ key: "hits:2030-01-30", value: 1 });
+  });
+
+  it("is too late from the end of its period plus expires", async () => {
+    bench.service.time += 59_999;
+    expect(await send(INCREMENT, EVENT)).toMatchObject({ expiresAt: "2030-01-31T23:00:00.000Z" });
+    bench.service.time += 1;
+    await expectRefusal(await increment(EVENT), "EVENT_TOO_LATE");
+  });
+});
+
+describe("numbers that are allocated per year", () => {
+  it("restart at 1, except for a retry and for an earlier date", async () => {
+    const allocate = (body: object, headers = {}) =>
+      send(
+        "/v1/counters/invoices/allocate",
+        { count: 2, per: "year", zone: "Europe/Berlin", ...body },
+        headers,
+      );
+    const headers = { "Idempotency-Key": "invoice-1" };
+    bench.service.time = Date.parse("2030-12-31T22:59:59Z");
+    expect(await allocate({}, headers)).toMatchObject({ key: "invoices:2030", from: 1, to: 2 });
+    bench.service.time += 1_000;
+    expect(await allocate({})).toMatchObject({ key: "invoices:2031", from: 1, to: 2 });
+    expect(await allocate({}, headers)).toMatchObject({ key: "invoices:2030", from: 1, to: 2 });
+    expect(await allocate({ at: "2030-06-01T00:00:00Z" })).toMatchObject({ key: "invoices:2030", from: 3 });
+    expect(await allocate({ per: undefined })).toMatchObject({ code: "INVALID_BODY" });
+  });
+});
+
+describe("an ambiguous option", () => {
+  it("is refused with the zones that an abbreviation may stand for", async () => {
+    const detail = /^zone must be a name such as "Europe\/London" or "Asia\/Dhaka", because .* ambiguous/;
+    await expectRefusal(await increment({ per: "day", zone: "BST" }), "INVALID_BODY", detail);
+    await expectRefusal(await get(bench, "/v1/counters/hits?per=day&zone=bst"), "INVALID_QUERY", detail);
+  });
+
+  it.each(["UTC", "GMT", "CET", "JST", "EST5EDT", "NZ"])("is not the zone %s", async (zone) => {
+    expect(await send(INCREMENT, { per: "year", zone })).toMatchObject({ key: "hits:2030" });
+  });
+
+  it("is refused with the spellings of a duration that work", async () => {
+    const detail = /ambiguous: use "1m" or "1min" for minutes, and "30d" or "4w"/;
+    await expectRefusal(await increment({ max: 1000, expires: "1M" }), "INVALID_BODY", detail);
+    await expectRefusal(await increment({ once: "a", hold: "15M" }), "INVALID_BODY", detail);
+    expect(await send(INCREMENT, { expires: "1w" })).toMatchObject({
+      value: 1,
+      expiresAt: "2030-02-07T22:59:00.000Z",
+    });
+  });
+});
+
 describe("a period that is no period", () => {
   it.each([
     [{ per: "fortnight" }, /^per must be "minute" or "hour" or "day" or "week" or "month" or "year"; got/],
     [{ per: "day", zone: "Mars" }, /^zone must be the name of a time zone/],
     [{ zone: "UTC" }, /^zone needs per/],
+    [{ at: "2030-01-01T00:00:00Z" }, /^at needs per/],
+    [{ per: "day", at: "2030-01-01T00:00:00" }, /^at must be a timestamp with a time zone/],
+    [{ per: "day", at: "9999-12-31T23:00:00Z" }, /^at must be .* in the years 1970 to 9998/],
+    [{ per: "day", anchor: "2030-01-01" }, /^anchor needs per to be "month"/],
+    [{ per: "month", anchor: "2030-02-29" }, /^anchor must be a date/],
   ])("is refused in the body %j", async (body, detail) => {
     expect((await expectRefusal(await increment(body), "INVALID_BODY"))["detail"]).toMatch(detail);
   });
@@ -103,9 +230,21 @@ describe("a period that is no period", () => {
     ["per=fortnight", /^per must be minute or hour or day or week or month or year; got "fortnight"/],
     ["per=day&zone=Mars", /^zone must be the name of a time zone/],
     ["zone=UTC", /^zone needs per/],
+    ["anchor=2030-01-01", /^anchor needs per to be "month"/],
+    ["per=day&at=yesterday", /^at must be a timestamp/],
   ])("is refused in the query %s", async (query, detail) => {
     const refused = await get(bench, `/v1/counters/hits?${query}`);
     expect((await expectRefusal(refused, "INVALID_QUERY"))["detail"]).toMatch(detail);
+  });
+
+  it.each([
+    [{ per: "minute" }, 495],
+    [{ per: "month" }, 497],
+    [{ per: "month", anchor: "2030-01-31", at: "2030-01-31T00:00:00Z" }, 494],
+  ])("limits a key with %j to %i bytes", async (body, bytes) => {
+    const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
+    expect(await withKey(bytes)).toMatchObject({ value: 1 });
+    expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
   });
 
   it("is refused where it makes the key too long", async () => {

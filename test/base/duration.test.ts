@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { durationMs } from "../../src/base/index.ts";
+import { durationMs, isAmbiguousDuration } from "../../src/base/index.ts";
 
 describe("a duration", () => {
   it.each([
@@ -8,6 +8,9 @@ describe("a duration", () => {
     ["1h30m", 5_400_000],
     ["1.5 hours", 5_400_000],
     ["2 Days", 172_800_000],
+    ["1w", 604_800_000],
+    ["2 weeks 1d", 1_296_000_000],
+    ["5M", 300_000],
   ])("%s", (text, ms) => {
     expect(durationMs(text)).toBe(ms);
   });
@@ -15,6 +18,17 @@ describe("a duration", () => {
   it.each(["", "5", "5x", "m", "1h 30", "-1s", "1e3s", "s5"])("is not %j", (text) => {
     expect(durationMs(text)).toBeNaN();
   });
+
+  it.each(["1M", "1 M", "1.5M", "12M", "1M15d", "1d1M", "1M1h"])("is ambiguous as %j", (text) => {
+    expect(isAmbiguousDuration(text)).toBe(true);
+  });
+
+  it.each(["1m", "1MIN", "1 Minute", "500MS", "1H30M", "1h 30 M", "1M30S", "M", "1Mo"])(
+    "is not ambiguous as %j",
+    (text) => {
+      expect(isAmbiguousDuration(text)).toBe(false);
+    },
+  );
 
   it("is refused at once however long the text is", () => {
     expect(durationMs("1s".repeat(500_000))).toBeNaN();

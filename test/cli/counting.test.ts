@@ -108,6 +108,30 @@ describe("raftally allocate", () => {
   });
 });
 
+describe("the period options", () => {
+  const FLAGS = "--per month --zone Asia/Tokyo --anchor 2026-01-31 --at 2026-03-01T00:00:00+01:00".split(" ");
+  const SENT = { per: "month", zone: "Asia/Tokyo", anchor: "2026-01-31", at: "2026-03-01T00:00:00+01:00" };
+
+  it.each(["incr k", "allocate k 1", "get k"])("are sent by %s", async (line) => {
+    const node = await fakeNode(json(200, ROW.replace("{", '{"from":1,"to":1,"count":1,')));
+    expect((await raftally([...line.split(" "), ...FLAGS, "--url", node.url])).exitCode).toBe(0);
+    const { path = "", body = "" } = node.asked[0] ?? {};
+    const sent = body === "" ? Object.fromEntries(new URL(path, node.url).searchParams) : JSON.parse(body);
+    expect(sent).toMatchObject(SENT);
+  });
+
+  it.each([
+    ["incr k --at 2026-03-01T00:00:00Z", "--at needs --per"],
+    ["allocate k 1 --zone UTC", "--zone needs --per"],
+    ["get k --per day --anchor 2026-01-31", "--anchor needs --per month"],
+  ])("are refused in %s", async (line, message) => {
+    expect(await raftally(line.split(" "))).toMatchObject({
+      exitCode: 2,
+      error: expect.stringContaining(message),
+    });
+  });
+});
+
 describe("raftally incr --on-limit saturate", () => {
   it("says how much could be added", async () => {
     const row = ROW.replace('"index"', '"applied":2,"index"');

@@ -117,6 +117,7 @@ describe("a file is refused as a whole, with the line and the reason", () => {
     ["key,value\na,9223372036854775808\n", "beyond 64 bits"],
     ["key,value\na,1.2E+10\n", "was rounded by a spreadsheet"],
     ["key,value\na,1\nb,2\nTotal,3\n", '"Total" looks like the sum of the lines above'],
+    ["key,value,expires\na,1,1M\n", 'Line 2: "1M" is ambiguous: write "1m" for minutes'],
     ["key,value,expires\na,1,soon\n", 'Line 2: "soon" is no moment and no duration.'],
     ["key,value,expires\na,1,2030-01-31 12:00:00\n", 'Line 2: "2030-01-31 12:00:00" has no time zone.'],
     ["sku,size,colour\na,1,2\n", 'there are "sku", "size", "colour"'],

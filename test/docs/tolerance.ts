@@ -23,6 +23,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/\(process [0-9]+\)/g, "(process PID)"],
   [/\b(index|term|up to|at byte|byte|append|digest) [0-9]+\b/g, "$1 N"],
   [/(?<=:)[0-9]{4}-[0-9]{2}(?:-[0-9]{2}(?:T[0-9]{2}b?)?)?(?=")/g, "PERIOD"],
+  [/(?<=:)2[0-9]{3}(?=","from")/g, "PERIOD"],
   [/\b[0-9]{4}-[0-9]{2}-[0-9]{2}(?: [0-9:.]+)?\b/g, "DATE"],
   [/\brecovered-[0-9a-f]{8}\b/g, "recovered-ID"],
   [/\b[0-9]{20}\.wal\b/g, "SEGMENT.wal"],

@@ -129,6 +129,25 @@ describe("a linearizable read", () => {
     expect(follower.answer(later)).toMatchObject({ answer: { key: "a:2027-01-17" } });
   });
 
+  it("of a billing month selects among the resolved periods by the cluster's time", () => {
+    const { cluster } = led(3);
+    const follower = cluster.at(2);
+    const read = (...days: number[]) => {
+      const resolved = days.map((day) => ({
+        name: `ends${day}`,
+        until: 1_800_000_000_000 + day * 86_400_000,
+      }));
+      // Computing a period for this zone would throw.
+      const id = cluster.read(follower, { ...GET, per: "month nowhere 31T000000", resolved });
+      cluster.settle();
+      return follower.answer(id);
+    };
+    expect(read(-31, -1, 30)).toMatchObject({ answer: { key: "a:ends30" } });
+    expect(read(-30, 1, 31)).toMatchObject({ answer: { key: "a:ends1" } });
+    expect(read(-31, -1)).toMatchObject({ kind: "failed", code: "CLOCK_SKEW" });
+    expect(read(1, 31)).toMatchObject({ kind: "failed", code: "CLOCK_SKEW" });
+  });
+
   it("of today waits for the upgrade of the cluster", () => {
     const { cluster, leader } = led(3, { version: 2 });
     const reads = [leader, cluster.at(2)].map((member) => ({

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { keyInPeriod, PERIOD_UNITS, type PeriodUnit, periodBytes, perOf } from "../../src/counter/index.ts";
-import { isTimeZone, periodAt } from "../../src/service/index.ts";
+import { isTimeZone, likelyZones, periodAt } from "../../src/service/index.ts";
 import { cases } from "../support/cases.ts";
 
 function at(unit: PeriodUnit, zone: string, moment: string): [name: string, until: string] {
@@ -65,6 +65,20 @@ describe("a period", () => {
       }),
       { numRuns: cases(100) },
     );
+  });
+
+  it("suggests valid zones for each ambiguous abbreviation, and none for the others", () => {
+    // ICU accepts the three-letter IDs of Java and of the time zone database.
+    const ambiguous = "ACT ART AST BET BST CST ECT EST IST MIT MST NST PNT PRT PST SST VST".split(" ");
+    const clear = "AET AGT CAT CET CNT CTT EAT EET GMT HST IET JST MET NET PLT PRC ROC ROK UCT UTC WET".split(
+      " ",
+    );
+    for (const zone of clear) expect([isTimeZone(zone), likelyZones(zone)]).toEqual([true, undefined]);
+    for (const zone of ambiguous) {
+      expect(likelyZones(zone)?.every(isTimeZone)).toBe(true);
+      // An older node may still forward a command with the abbreviation.
+      expect(periodAt(perOf("year", zone), Date.parse("2030-06-01")).name).toBe("2030");
+    }
   });
 
   it("is of a time zone that has a name", () => {

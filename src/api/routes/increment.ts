@@ -162,7 +162,14 @@ export const incrementCounter = route({
       },
     }),
   },
-  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "UPGRADE_PENDING"],
+  errors: [
+    "COUNTER_OVERFLOW",
+    "LIMIT_REACHED",
+    "EXPIRY_PASSED",
+    "EVENT_TOO_LATE",
+    "CLOCK_SKEW",
+    "UPGRADE_PENDING",
+  ],
   curl: {
     options: `--json '{"by":5}' -H 'Idempotency-Key: "order-17"'`,
     target: "/v1/counters/visits/increment",

@@ -264,7 +264,7 @@ const allocateNumbers = route({
       }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "UPGRADE_PENDING"],
+  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `--json '{"count":100}'`, target: "/v1/counters/orders/allocate" },
   handle({ call, param: key, headers: idempotency, body }, node) {
     const { count, max } = body;
