@@ -60,15 +60,13 @@ function positionFields(at: Position): string {
 
 /** The response to an increment, a set or a delete. */
 export function changedText(changed: Changed, at: Position): string {
-  return `{${counterFields(changed)},"changed":${changed.changed},${appliedField(changed)}${positionFields(at)}}`;
+  return `{${counterFields(changed)},"changed":${changed.changed}${optionalFields(changed)},${positionFields(at)}}`;
 }
 
-/**
- * Formats the `applied` field. Only an increment with `"onLimit":"saturate"` has it, because that may add less than
- * requested.
- */
-function appliedField({ applied }: Changed): string {
-  return applied === undefined ? "" : `"applied":${applied},`;
+/** Formats `applied`, which only a saturating increment has, and `hold`. Each starts with a comma. */
+function optionalFields({ applied, hold }: Changed): string {
+  const text = applied === undefined ? "" : `,"applied":${applied}`;
+  return hold === undefined ? text : `${text},"hold":{"by":${hold.by}${expiryField(hold.expiresAt)}}`;
 }
 
 /**
@@ -84,9 +82,10 @@ export function allocatedText({ key, value, revision }: Changed, count: bigint, 
 export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: Position): string {
   let list = "";
   if (outcome.series === undefined) {
-    for (const { key, value, revision, changed, applied, expiresAt } of outcome.results) {
+    for (const result of outcome.results) {
+      const { key, value, revision, changed, expiresAt } = result;
       list += `,{"key":${quoted(key)},"value":${formatValue(value)},"revision":${revision}${expiryField(expiresAt)}`;
-      list += `,"changed":${changed}${applied === undefined ? "" : `,"applied":${applied}`}}`;
+      list += `,"changed":${changed}${optionalFields(result)}}`;
     }
   } else {
     eachResult(

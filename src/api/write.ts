@@ -114,7 +114,7 @@ function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }:
   // An error about the idempotency key or the session concerns the whole batch, so it reports no `position`.
   const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
   if (limit === undefined) return problemResponse(code, { detail, replayed, ...where }, call.requestId());
-  const remaining = remainingAmount(changesOf(command.operation)[position], limit.value);
+  const remaining = remainingAmount(changesOf(command.operation)[position], limit.value, detail);
   return problemResponse(
     code,
     { detail, replayed, limit: { remaining, ...limit }, ...where },
@@ -126,10 +126,12 @@ function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }:
  * Returns how far the counter could still move, in the direction of the refused increment, before it reaches `min` or
  * `max`.
  */
-function remainingAmount(change: Change | undefined, value: bigint): bigint {
-  if (change?.kind !== "add" || change.by === 0n) return 0n;
+function remainingAmount(change: Change | undefined, value: bigint, detail: string): bigint {
+  if (change?.kind !== "resizeHold" && (change?.kind !== "add" || change.by === 0n)) return 0n;
   const { by, min = value, max = value } = change;
-  const room = by > 0n ? max - value : value - min;
+  // The direction of a resize depends on the old amount, which the request lacks. The text of a refusal never changes.
+  const isUpwards = change.kind === "add" ? by > 0n : detail.includes("above the maximum");
+  const room = isUpwards ? max - value : value - min;
   return room > 0n ? room : 0n;
 }
 

@@ -202,6 +202,8 @@ const SEE_MEMBERS = "raftally member list shows who belongs to the cluster, and 
 const ADVICE: Readonly<Record<string, string>> = {
   COUNTER_NOT_FOUND: "raftally list shows the counters that exist",
   HOLD_NOT_FOUND: "raftally incr with --hold again, which is refused if nothing is left",
+  HOLD_TOO_SMALL: "--by with the same sign as the hold, or raftally resize to hold more first",
+  EXPIRY_PASSED: "a later timestamp, or a duration such as 15m",
   COUNTER_OVERFLOW: "a smaller step, or another counter: values are signed 64-bit integers",
   REVISION_MISMATCH: "raftally get KEY --json shows the value and the revision that it has now",
   LIMIT_REACHED: "raftally get shows the value that meets the bound",

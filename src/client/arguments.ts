@@ -2,6 +2,15 @@
 
 import type { CombiningOptions } from "./combine.ts";
 import { Refused } from "./errors.ts";
+import {
+  CONFIRMATION,
+  type ConfirmOptions,
+  RESIZE,
+  type ReleaseOptions,
+  type Resize,
+  type ResizeOperation,
+  type SettleOperation,
+} from "./hold-changes.ts";
 import { INCREMENT, type Increment } from "./increment.ts";
 import { PERIOD } from "./period.ts";
 import {
@@ -35,7 +44,6 @@ import type {
   ReadOptions,
   Rights,
   SetOptions,
-  SettleOperation,
   StatusOptions,
   StreamOptions,
   SumOptions,
@@ -119,7 +127,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("client" | "combining" | "call" | "createToken")
-  | ("increment" | "set" | "expire" | "delete" | "allocate" | "write")
+  | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
 /** The options that each method accepts. The entries `write` and `call` serve methods without options of their own. */
@@ -148,6 +156,8 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ifExists: orNull(BOOLEAN),
   }),
   expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER }),
+  confirm: writeOptions<ConfirmOptions>("confirm()", { ...WRITE, ...CONFIRMATION }),
+  release: writeOptions<ReleaseOptions>("release()", { ...WRITE, ...PERIOD }),
   delete: writeOptions<DeleteOptions>("delete()", {
     ...WRITE,
     ifRevision: CHECKED_LATER,
@@ -182,11 +192,15 @@ export const INCREMENT_CHANGE: Shape = body<Increment>("the increment", INCREMEN
   sibling: { fields: WRITE, argument: "the options, the third argument" },
 });
 
+export const RESIZE_CHANGE: Shape = body<Resize>("the resize", RESIZE, {
+  sibling: { fields: WRITE, argument: "the options, the fourth argument" },
+});
+
 type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
 const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
 const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
 const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER };
-const RESOLVE_HOLD: Fields<SettleOperation> = { ...OPERATION, once: STRING };
+const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING };
 
 /** The operations of a batch, by their `op`. */
 export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
@@ -197,8 +211,9 @@ export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
   ],
   ["delete", body<OperationOf<"delete">>("a delete", CONDITIONAL, IN_BATCH)],
   ["expire", body<ExpireOperation>("an expire", { ...CONDITIONAL, expires: EXPIRY }, IN_BATCH)],
-  ["confirm", body<SettleOperation>("a confirm", RESOLVE_HOLD, IN_BATCH)],
-  ["release", body<SettleOperation>("a release", RESOLVE_HOLD, IN_BATCH)],
+  ["confirm", body<SettleOperation>("a confirm", { ...ON_HOLD, ...CONFIRMATION }, IN_BATCH)],
+  ["release", body<Omit<SettleOperation, "by">>("a release", ON_HOLD, IN_BATCH)],
+  ["resize", body<ResizeOperation>("a resize", { ...ON_HOLD, ...RESIZE }, IN_BATCH)],
 ]);
 
 const PREFIXES: FieldType = { expected: "an array of key prefixes", accepts: Array.isArray };

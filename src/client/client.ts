@@ -1,7 +1,14 @@
 /** The client for a cluster, with one method for each operation. */
 
 import { createToken, listTokens, revokeToken, setAccess } from "./access.ts";
-import { checkVariant, INCREMENT_CHANGE, NEW_ADDRESSES, OPERATIONS, OPTIONS } from "./arguments.ts";
+import {
+  checkVariant,
+  INCREMENT_CHANGE,
+  NEW_ADDRESSES,
+  OPERATIONS,
+  OPTIONS,
+  RESIZE_CHANGE,
+} from "./arguments.ts";
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import { Caller, type CallerOptions } from "./call.ts";
 import {
@@ -34,6 +41,14 @@ import {
   decodeSum,
 } from "./decode.ts";
 import { Refused } from "./errors.ts";
+import {
+  type ConfirmOptions,
+  holdBody,
+  type ReleaseOptions,
+  type Resize,
+  type ResizeOperation,
+  type SettleOperation,
+} from "./hold-changes.ts";
 import { type Increment, incrementBody } from "./increment.ts";
 import { type Json, printExact } from "./json.ts";
 import {
@@ -84,7 +99,6 @@ import type {
   Rights,
   Selection,
   SetOptions,
-  SettleOperation,
   StatusOptions,
   Sum,
   SumOptions,
@@ -93,6 +107,8 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
+
+type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOperation;
 
 /** The server's rule for idempotency keys: printable ASCII, with spaces allowed only inside. */
 const IDEMPOTENCY_KEY = /^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/;
@@ -190,13 +206,13 @@ export class RaftallyClient {
 
   /**
    * Confirms a temporary increment (one made with the `hold` option), which makes it permanent. `once` is the ID that
-   * the increment was given.
+   * the increment was given. With the option `by`, only that part stays and the rest is released.
    * @throws {Refused} HOLD_NOT_FOUND if the hold has expired, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
-  async confirm(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
-    OPTIONS.write.check(options);
-    return this.#write(resolveHoldRequest(key, "confirm", once), options, decodeIncremented);
+  async confirm(key: string, once: string, options: ConfirmOptions = {}): Promise<Incremented> {
+    OPTIONS.confirm.check(options);
+    return this.#write(holdRequest(key, "confirm", once, options), options, decodeIncremented);
   }
 
   /**
@@ -205,9 +221,19 @@ export class RaftallyClient {
    * @throws {Refused} HOLD_NOT_FOUND if the hold was confirmed, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
-  async release(key: string, once: string, options: WriteOptions = {}): Promise<Incremented> {
+  async release(key: string, once: string, options: ReleaseOptions = {}): Promise<Incremented> {
+    OPTIONS.release.check(options);
+    return this.#write(holdRequest(key, "release", once, options), options, decodeIncremented);
+  }
+
+  /**
+   * Changes the amount of a hold atomically. The counter changes by the difference, within `min` and `max`.
+   * @throws {Refused} LIMIT_REACHED, HOLD_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  async resize(key: string, once: string, change: Resize, options: WriteOptions = {}): Promise<Incremented> {
+    RESIZE_CHANGE.check(change);
     OPTIONS.write.check(options);
-    return this.#write(resolveHoldRequest(key, "release", once), options, decodeIncremented);
+    return this.#write(holdRequest(key, "resize", once, change), options, decodeIncremented);
   }
 
   /**
@@ -233,10 +259,7 @@ export class RaftallyClient {
    * @throws {Refused} (`position` identifies the operation) | {Unavailable} | {OutcomeUnknown}, or the signal's
    * reason.
    */
-  async batch(
-    operations: readonly (Operation | ExpireOperation | SettleOperation)[],
-    options: WriteOptions = {},
-  ): Promise<BatchDone> {
+  async batch(operations: readonly BatchOperation[], options: WriteOptions = {}): Promise<BatchDone> {
     OPTIONS.write.check(options);
     return this.#write(batchRequest(operations), options, decodeBatchDone);
   }
@@ -601,9 +624,10 @@ function expireRequest(key: string, expires: string | Date, { ifRevision }: Expi
   return { method: "PUT", path: `${counterPath(key)}/expiry`, headers, body };
 }
 
-/** @throws {Refused} INVALID_KEY. */
-function resolveHoldRequest(key: string, action: "confirm" | "release", once: string): HttpRequest {
-  return { method: "POST", path: `${counterPath(key)}/${action}`, headers: {}, body: printExact({ once }) };
+/** @throws {Refused} INVALID_KEY, INVALID_BODY. */
+function holdRequest(key: string, action: string, once: string, change: Partial<Resize>): HttpRequest {
+  const body = printExact(holdBody(once, change));
+  return { method: "POST", path: `${counterPath(key)}/${action}`, headers: {}, body };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_HEADER. */
@@ -628,13 +652,13 @@ function allocateRequest(key: string, count: Int64, options: AllocateOptions): H
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY. */
-function batchRequest(operations: readonly (Operation | ExpireOperation | SettleOperation)[]): HttpRequest {
+function batchRequest(operations: readonly BatchOperation[]): HttpRequest {
   checkArray("the operations", operations, "INVALID_BODY");
   const body = printExact({ operations: operations.map(operationBody) });
   return { method: "POST", path: "/v1/batch", headers: {}, body };
 }
 
-function operationBody(operation: Operation | ExpireOperation | SettleOperation): Json {
+function operationBody(operation: BatchOperation): Json {
   // A misspelt or null `op` must not be treated as an increment.
   checkVariant(OPERATIONS, operation, "op", operation?.op === undefined ? "increment" : operation.op);
   const { op, key } = operation;
@@ -646,7 +670,8 @@ function operationBody(operation: Operation | ExpireOperation | SettleOperation)
     }
     case "confirm":
     case "release":
-      return { op, key, once: operation.once };
+    case "resize":
+      return { op, key, ...holdBody(operation.once, operation) };
     case "expire":
       return { op, key, expires: formatTime(operation.expires), ifRevision: operation.ifRevision };
     case "delete":

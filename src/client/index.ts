@@ -50,6 +50,13 @@ export {
   Refused,
   Unavailable,
 } from "./errors.ts";
+export type {
+  ConfirmOptions,
+  ReleaseOptions,
+  Resize,
+  ResizeOperation,
+  SettleOperation,
+} from "./hold-changes.ts";
 export type { Increment } from "./increment.ts";
 export { type Json, parseExact, printExact } from "./json.ts";
 export type { KeyedQuota, LimitResult, Quota } from "./limit.ts";
@@ -109,7 +116,6 @@ export type {
   Rights,
   Selection,
   SetOptions,
-  SettleOperation,
   StatusOptions,
   StatusReport,
   StreamOptions,

@@ -231,16 +231,6 @@ export interface ExpireOperation {
   readonly ifRevision?: number | "any";
 }
 
-/**
- * A batch operation on a temporary increment (one made with the `hold` option): `confirm` makes the increment
- * permanent, and `release` undoes it.
- */
-export interface SettleOperation {
-  readonly op: "confirm" | "release";
-  readonly key: string;
-  readonly once: string;
-}
-
 /** `results` has one item for each operation, in order. */
 export interface BatchDone extends wire.BatchDone {
   readonly replayed: boolean;

@@ -45,6 +45,17 @@ export const Counter: Readers<Counter> = {
   ageMs: optional(number),
 };
 
+export type HeldAmount = {
+  /** The amount that is held */
+  readonly by: bigint;
+  /** When the hold expires */
+  readonly expiresAt: string;
+};
+export const HeldAmount: Readers<HeldAmount> = {
+  by: int64,
+  expiresAt: string,
+};
+
 export interface BatchResult {
   /** The counter's key */
   readonly key: string;
@@ -58,6 +69,7 @@ export interface BatchResult {
   readonly changed: boolean;
   /** With `"onLimit":"saturate"`: how much was added */
   readonly applied?: bigint;
+  readonly hold?: HeldAmount;
 }
 export const BatchResult: Readers<BatchResult> = {
   key: string,
@@ -66,6 +78,7 @@ export const BatchResult: Readers<BatchResult> = {
   expiresAt: optional(string),
   changed: boolean,
   applied: optional(int64),
+  hold: optional(object(HeldAmount)),
 };
 
 export interface BatchDone {

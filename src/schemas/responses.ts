@@ -19,6 +19,15 @@ const changed = z.boolean().meta({
   description: "False if nothing changed, for example because the `once` member had counted before",
 });
 const applied = int64.describe('With `"onLimit":"saturate"`: how much was added').optional();
+const hold = z
+  .object({
+    by: int64.describe("The amount that is held"),
+    expiresAt: z.iso.datetime().meta({ description: "When the hold expires" }),
+  })
+  .describe(
+    "For an increment with `hold`, and for a resize: the hold that the `once` ID has now. Absent if the ID holds nothing",
+  )
+  .optional();
 const age = {
   ageMs: whole
     .describe("For stale reads: ms since this node last heard from a leader; absent if it never has")
@@ -33,9 +42,9 @@ const counterRow = z.object({ key, value, revision, expiresAt });
 const leader = z.object({ id: nodeId, url: z.string() });
 
 const counter = counterRow.extend({ ...position, ...age });
-const incremented = counterRow.extend({ changed, applied, ...position });
+const incremented = counterRow.extend({ changed, applied, hold, ...position });
 const changedCounter = counterRow.extend({ changed, ...position });
-const batchDone = z.object({ results: z.array(counterRow.extend({ changed, applied })), ...position });
+const batchDone = z.object({ results: z.array(counterRow.extend({ changed, applied, hold })), ...position });
 const session = z.object({ session: whole.describe("The id, for `Raftally-Session`"), ...position });
 const forwarded = z.object({
   outcome: z.string().meta({ description: "In the form of the log, in base64" }),

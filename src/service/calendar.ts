@@ -21,8 +21,7 @@ export interface CalendarPeriod extends Period {
   readonly from: number;
 }
 
-/** The type of {@link periodAt}, as far as commands and queries need it. */
-export type PeriodAt = (per: string, time: number) => Period;
+export type PeriodAt = typeof periodAt;
 
 /**
  * Returns the period that contains `time`.

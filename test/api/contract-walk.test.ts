@@ -26,6 +26,7 @@ const EMPTY = [
   "PUT /v1/counters/:key/expiry",
   "POST /v1/counters/:key/confirm",
   "POST /v1/counters/:key/release",
+  "POST /v1/counters/:key/resize",
   "GET /metrics/query",
 ];
 
@@ -110,7 +111,7 @@ const decides =
       detail: `because of ${code}`,
       position: 0,
       // Again the outcome of a first attempt, where that is remembered.
-      replayed: /_(?:OVERFLOW|REACHED|MISMATCH|NOT_FOUND)$/.test(code),
+      replayed: /_(?:OVERFLOW|REACHED|MISMATCH|NOT_FOUND|TOO_SMALL|PASSED|TOO_LATE)$/.test(code),
     } as never;
     bench.service.instead = { kind: "applied", outcome, index: 1, term: 3 };
     return sent;
@@ -254,6 +255,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
         "NOT_CAUGHT_UP",
         "INVALID_CHANGE",
         "TRANSFER_FAILED",
+        "CLOCK_SKEW",
       ] as const
     ).map((code) => [code, refuses(code)]),
   ),
@@ -263,6 +265,9 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
         "COUNTER_OVERFLOW",
         "LIMIT_REACHED",
         "HOLD_NOT_FOUND",
+        "HOLD_TOO_SMALL",
+        "EXPIRY_PASSED",
+        "EVENT_TOO_LATE",
         "SETTINGS_LIMIT",
         "REVISION_MISMATCH",
         "IDEMPOTENCY_KEY_REUSED",

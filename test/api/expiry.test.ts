@@ -252,7 +252,7 @@ describe("a hold whose time is over before it begins", () => {
     const hold = { key: "hits", once: "m", hold: "2020-01-01T00:00:00Z" };
     const operations = [hold, { op: "confirm", key: "hits", once: "m" }];
     const refused = await post(bench, "/v1/batch", { body: JSON.stringify({ operations }) });
-    await expectRefusal(refused, "HOLD_NOT_FOUND");
+    await expectRefusal(refused, "EXPIRY_PASSED");
     expect(bench.service.counter("hits")).toBeUndefined();
   });
 });

@@ -220,7 +220,7 @@ describe("a batch is refused", () => {
       "an unknown operation",
       '{"operations":[{"key":"a","op":"double"}]}',
       "INVALID_BODY",
-      'operations[0].op must be "increment", "set", "delete", "expire", "confirm" or "release"; got the string "double"',
+      'operations[0].op must be "increment", "set", "delete", "expire", "confirm", "release" or "resize"; got the string "double"',
     ],
     [
       "a misspelt field",

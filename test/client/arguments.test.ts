@@ -77,6 +77,7 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   expire: ["k", "1h"],
   confirm: ["k", "id"],
   release: ["k", "id"],
+  resize: ["k", "id", { by: 1 }],
   delete: ["k"],
   allocate: ["k", 1],
   batch: [[{ key: "k" }]],

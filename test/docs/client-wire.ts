@@ -14,6 +14,7 @@ export const WIRE_FILE: string = fileURLToPath(new URL("../../src/client/wire.ts
 const DECODED = {
   CounterRow: RESPONSES.CounterRow,
   Counter: RESPONSES.Counter,
+  HeldAmount: RESPONSES.BatchDone.shape.results.element.shape.hold.unwrap(),
   BatchResult: RESPONSES.BatchDone.shape.results.element,
   BatchDone: RESPONSES.BatchDone,
   Session: RESPONSES.Session,
@@ -84,6 +85,8 @@ export function generatedWire(): string {
   const declarations = Object.entries(schemas).map(([name, schema]) => {
     const { type, reader } = translateFields(schema as JsonSchema, "");
     const table = name in DECODED ? `export const ${name}: Readers<${name}> = ${reader};\n` : "";
+    // Unlike an interface, a type alias is assignable to `Json`, so `printExact({ ...result })` compiles for a hold.
+    if (name === "HeldAmount") return `export type ${name} = ${type};\n${table}`;
     return `export interface ${name} ${type}\n${table}`;
   });
   return [HEADER, ...declarations].join("\n");

@@ -49,8 +49,8 @@ const HALF_AN_HOUR_MS = 1_800_000;
 
 /** By other time zone data: nodes must agree on the counter of an increment nevertheless. */
 const withOtherData: PeriodAt = (per, time) => {
-  const { name, until } = periodAt(per, time - HALF_AN_HOUR_MS);
-  return { name, until: until + HALF_AN_HOUR_MS };
+  const { name, from, until } = periodAt(per, time - HALF_AN_HOUR_MS);
+  return { name, from: from + HALF_AN_HOUR_MS, until: until + HALF_AN_HOUR_MS };
 };
 
 /** How often a node tells its clock, ms. */

@@ -3,6 +3,7 @@
 import { z } from "zod";
 import { type Add, BATCH_MAX, type Batch, type Change, type ExpectedRevision } from "../../counter/index.ts";
 import { describeJson, ownProperty, parseJson } from "../json.ts";
+import { checkPeriod } from "../period.ts";
 import { ProblemError } from "../problem.ts";
 import { check, customBody } from "../request/body.ts";
 import { counterKey, exactInteger } from "../request/fields.ts";
@@ -11,8 +12,16 @@ import { batchText } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";
+import {
+  checkResize,
+  confirmOptions,
+  releaseOptions,
+  resizeOptions,
+  toResizeHold,
+  toResolveHold,
+} from "./hold-changes.ts";
 import { checkCombination, incrementOptions, toAdd } from "./increment.ts";
-import { expiryBody, holdBody, revisionCondition, setBody, toSet, toSetExpiry } from "./writes.ts";
+import { expiryBody, revisionCondition, setBody, toSet, toSetExpiry } from "./writes.ts";
 
 /** The `ifRevision` of a batch operation, which replaces the `If-Match` and `If-None-Match` headers. */
 const revisionSchema: z.ZodType<ExpectedRevision> = z
@@ -39,11 +48,19 @@ const operationSchema = z.discriminatedUnion(
       .strictObject({ op: z.literal("increment").optional(), key: counterKey, ...incrementOptions.shape })
       .superRefine(checkCombination),
     z.strictObject({ op: z.literal("set"), key: counterKey, ...setBody.shape, ifRevision }),
-    z.strictObject({ op: z.enum(["confirm", "release"]), key: counterKey, ...holdBody.shape }),
+    z
+      .strictObject({ op: z.literal("confirm"), key: counterKey, ...confirmOptions.shape })
+      .superRefine(checkPeriod),
+    z
+      .strictObject({ op: z.literal("release"), key: counterKey, ...releaseOptions.shape })
+      .superRefine(checkPeriod),
+    z
+      .strictObject({ op: z.literal("resize"), key: counterKey, ...resizeOptions.shape })
+      .superRefine(checkResize),
     z.strictObject({ op: z.literal("expire"), key: counterKey, ...expiryBody.shape, ifRevision }),
     z.strictObject({ op: z.literal("delete"), key: counterKey, ifRevision }),
   ],
-  { error: 'must be "increment", "set", "delete", "expire", "confirm" or "release"' },
+  { error: 'must be "increment", "set", "delete", "expire", "confirm", "release" or "resize"' },
 );
 
 /** The number of operations is checked by {@link refuseSize}, before the operations themselves. */
@@ -74,12 +91,9 @@ function toChange(operation: z.output<typeof operationSchema>, position: number)
       return { ...toSet(operation.key, operation), ...revisionCondition(operation) };
     case "confirm":
     case "release":
-      return {
-        kind: "resolveHold",
-        key: operation.key,
-        id: operation.once,
-        confirms: operation.op === "confirm",
-      };
+      return toResolveHold(operation.key, operation.op, operation, { position });
+    case "resize":
+      return toResizeHold(operation.key, operation, { position });
     case "expire":
       return { ...toSetExpiry(operation.key, operation.expires), ...revisionCondition(operation) };
     case "delete":
@@ -161,8 +175,9 @@ export const writeBatch = route({
   summary: "Apply up to 1,000 operations, all or none",
   description:
     "1 to 1,000 operations, applied in order and atomically. `op` is `increment` (the default), `set`, `delete`, `expire`, " +
-    "`confirm` or `release`. `set`, `delete` and `expire` take `ifRevision`: the revision that the counter must have, 0 if it must not exist, or " +
-    '`"any"` if it must exist. If the batch is refused, `position` says which operation was the reason.',
+    "`confirm`, `release` or `resize`. `set`, `delete` and `expire` take `ifRevision`: the revision that the counter must have, 0 if it must not exist, or " +
+    '`"any"` if it must exist. If the batch is refused, `position` says which operation was the reason. If several quotas are used up, ' +
+    "the refusal describes the quota that resets last, so that `Retry-After` is long enough for all of them.",
   help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
   headers: IDEMPOTENT,
   body: customBody(
@@ -200,6 +215,8 @@ export const writeBatch = route({
     "REVISION_MISMATCH",
     "COUNTER_NOT_FOUND",
     "HOLD_NOT_FOUND",
+    "HOLD_TOO_SMALL",
+    "EXPIRY_PASSED",
     "EVENT_TOO_LATE",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",

@@ -114,7 +114,9 @@ export const incrementCounter = route({
     "has an end keeps it, so a window begins with its first count; with `renew` each increment that changes it moves the end. Together with " +
     "`max` this is a quota or a rate limit in one request: the refusal has `value`, `remaining`, `expiresAt` and `Retry-After`.\n\n" +
     "With `hold` the `once` member goes after that time, and what it added is taken back, whatever the bounds: a reservation, a " +
-    "running job, a user who is online. `renew` moves the end of a member that is there; an increment without `hold` makes it stay.\n\n" +
+    "running job, a user who is online. `renew` moves the end of a member that is there; an increment without `hold` makes it stay. " +
+    "Repeating a hold does not change its amount: the `hold` of the response has the amount and expiry that are in effect. " +
+    "A timestamp in `expires` or `hold` that has already passed is refused with EXPIRY_PASSED.\n\n" +
     "With `per`, each period of a time zone (`zone`, or else UTC) has a separate counter: `visits:2026-12-24T1504` for a minute, " +
     "`…:2026-12-24T15`, `…:2026-12-24`, `…:2026-W52` (ISO weeks), `…:2026-12` or `…:2026`. The cluster's time decides, and the response has " +
     "the key. When clocks go back, the repeated hour is `…T02b`. `expires` then counts from the end of the period, and a refusal by `max` " +

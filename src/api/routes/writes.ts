@@ -1,20 +1,13 @@
 /** The routes that change one counter, other than increment. */
 
 import { z } from "zod";
-import type {
-  Add,
-  ExpectedRevision,
-  Expiry,
-  IdempotencyToken,
-  SetExpiry,
-  SetValue,
-} from "../../counter/index.ts";
+import type { Add, ExpectedRevision, Expiry, SetExpiry, SetValue } from "../../counter/index.ts";
 import { checkPeriod, periodOptions, toPeriodChoice } from "../period.ts";
 import { jsonBody, noBody } from "../request/body.ts";
-import { expiry, int64, integer, onceId } from "../request/fields.ts";
+import { expiry, int64, integer } from "../request/fields.ts";
 import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { allocatedText, changedText } from "../response-bodies.ts";
-import { type ParsedRequest, type RouteServices, route } from "../route.ts";
+import { route } from "../route.ts";
 import {
   CHANGE_RESPONDER,
   counterHeaders,
@@ -25,6 +18,7 @@ import {
   writeHeaders,
 } from "../write.ts";
 import { counterDone, jsonContent, POSITION, ROW } from "./content.ts";
+import { confirmHold, releaseHold, resizeHold } from "./hold-changes.ts";
 
 export function revisionCondition(operation: { readonly ifRevision?: ExpectedRevision | undefined }): {
   readonly ifRevision?: ExpectedRevision;
@@ -115,76 +109,6 @@ const expireCounter = route({
     );
     return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
   },
-});
-
-export const holdBody = z.strictObject({ once: onceId });
-
-const HOLD_BODY = jsonBody({
-  name: "MemberBody",
-  schema: holdBody,
-  missing: 'a hold is named by a body such as {"once":"order-17"}',
-  examples: { order: { once: "order-17" } },
-});
-
-type HoldRequest = ParsedRequest<string, undefined, IdempotencyToken | undefined, z.output<typeof holdBody>>;
-
-/**
- * Confirms or releases a hold, which is a temporary increment.
- * @param confirms - true keeps the held amount in the counter, and false takes it back.
- */
-function resolveHold(
-  { call, param: key, headers: idempotency, body }: HoldRequest,
-  node: RouteServices,
-  confirms: boolean,
-): Promise<Response> {
-  const command = toCommand({ kind: "resolveHold", key, id: body.once, confirms }, idempotency);
-  return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
-}
-
-const confirmHold = route({
-  method: "POST",
-  path: "/v1/counters/:key/confirm",
-  permission: "count",
-  id: "confirmHold",
-  tag: "Counting",
-  summary: "Keep what a member holds",
-  description:
-    "What an increment with `hold` has added stays, and its member counts for good. Refused with HOLD_NOT_FOUND once the time " +
-    "of the hold is over.",
-  help:
-    '{"once":"order-17"}: keep what {"by":-2,"min":0,"once":"order-17","hold":"15m"} took;\n' +
-    "POST /v1/counters/{key}/release gives it back before its time",
-  param: KEY,
-  headers: IDEMPOTENT,
-  body: HOLD_BODY,
-  responses: {
-    200: counterDone("The hold is confirmed.", "Changed", { kept: { ...ROW, changed: true, ...POSITION } }),
-  },
-  errors: ["HOLD_NOT_FOUND", "UPGRADE_PENDING"],
-  curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/confirm" },
-  handle: (request, node) => resolveHold(request, node, true),
-});
-
-const releaseHold = route({
-  method: "POST",
-  path: "/v1/counters/:key/release",
-  permission: "count",
-  id: "releaseHold",
-  tag: "Counting",
-  summary: "Give back what a member holds",
-  description:
-    "What an increment with `hold` has added is taken back at once, and its member may count again. `changed` is false if it was " +
-    "given back before.",
-  help: false,
-  param: KEY,
-  headers: IDEMPOTENT,
-  body: HOLD_BODY,
-  responses: {
-    200: counterDone("The hold has ended.", "Changed", { given: { ...ROW, changed: true, ...POSITION } }),
-  },
-  errors: ["HOLD_NOT_FOUND", "UPGRADE_PENDING"],
-  curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/release" },
-  handle: (request, node) => resolveHold(request, node, false),
 });
 
 const deleteCounter = route({
@@ -289,6 +213,7 @@ export const WRITE_ROUTES = [
   expireCounter,
   confirmHold,
   releaseHold,
+  resizeHold,
   deleteCounter,
   allocateNumbers,
 ];

@@ -7,18 +7,19 @@ import {
   command,
   EXIT,
   KEY_RULE,
-  type Parsed,
   type ParsedBy,
   USUAL_EXITS,
   UsageError,
   WRITE_EXITS,
 } from "../command.ts";
-import { CLIENT_OPTIONS, type ClientValues, defaulted, optional, SHARED, toggle } from "../options.ts";
+import { CLIENT_OPTIONS, defaulted, optional, SHARED, toggle } from "../options.ts";
 import { type Column, displayKey, printExplanation, table } from "../output.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
 import { createClient, explainingErrors, omitUndefined } from "../request.ts";
 import type { Terminal } from "../terminal.ts";
-import { choice, describeInvalid, int64, readValue, text, wholeNumber } from "../values.ts";
+import { choice, int64, text, wholeNumber } from "../values.ts";
+import { parseInt64Argument, printChanged } from "./changes.ts";
+import { HOLD_COMMANDS } from "./hold-changes.ts";
 import { DELETE_OPTIONS, TOP_OPTIONS, WATCH_OPTIONS } from "./lazy-options.ts";
 
 const incr = command({
@@ -107,11 +108,16 @@ const incr = command({
       const { applied = by } = result;
       if (!json && result.changed && applied !== by)
         terminal.error(`(only ${applied} of ${by} could be added)`);
-      if (!json && !result.changed) terminal.error("(nothing changed)");
+      if (!json && !result.changed) terminal.error(describeUnchanged(result));
       return EXIT.done;
     });
   },
 });
+
+function describeUnchanged({ hold }: Incremented): string {
+  if (hold === undefined) return "(nothing changed)";
+  return `(nothing changed: ${hold.by} is already held until ${hold.expiresAt}; raftally resize changes the amount)`;
+}
 
 const get = command({
   name: "get",
@@ -305,46 +311,6 @@ const expire = command({
   },
 });
 
-const confirm = command({
-  name: "confirm",
-  summary: "keep what a member holds",
-  about: [
-    "Prints the value. What raftally incr --hold has added for MEMBER stays. Refused once the time of the hold is over.",
-  ],
-  positionals: ["KEY", "MEMBER"],
-  options: { idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
-  examples: [{ description: "the order is paid", line: "raftally confirm stock:apples order-17" }],
-  exits: WRITE_EXITS,
-  run(parsed, terminal) {
-    return resolveHold(parsed, terminal, "confirm");
-  },
-});
-
-const release = command({
-  name: "release",
-  summary: "give back what a member holds",
-  about: ["Prints the value. What raftally incr --hold has added for MEMBER is taken back before its time."],
-  positionals: ["KEY", "MEMBER"],
-  options: { idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
-  examples: [{ description: "the order is cancelled", line: "raftally release stock:apples order-17" }],
-  exits: WRITE_EXITS,
-  run(parsed, terminal) {
-    return resolveHold(parsed, terminal, "release");
-  },
-});
-
-async function resolveHold(
-  parsed: Parsed<ClientValues & { readonly idempotencyKey: string | undefined }>,
-  terminal: Terminal,
-  action: "confirm" | "release",
-): Promise<number> {
-  const [key = "", member = ""] = parsed.positionals;
-  return explainingErrors(parsed, terminal, `${action} what "${member}" holds of "${key}"`, async () => {
-    const options = omitUndefined({ idempotencyKey: parsed.values.idempotencyKey });
-    return printChanged(parsed, terminal, await createClient(parsed.values)[action](key, member, options));
-  });
-}
-
 const deleteCommand = command({
   name: "delete",
   aliases: ["del", "rm"],
@@ -386,17 +352,6 @@ async function deleteOne(parsed: ParsedBy<typeof DELETE_OPTIONS>, terminal: Term
   });
 }
 
-function printChanged({ values }: Parsed<ClientValues>, terminal: Terminal, result: Incremented): number {
-  if (values.json) {
-    terminal.out(printExact({ ...result }));
-    return EXIT.done;
-  }
-  terminal.out(String(result.value));
-  if (result.replayed) terminal.error("(done before: this is the outcome of the first attempt)");
-  if (!result.changed) terminal.error("(nothing changed)");
-  return EXIT.done;
-}
-
 const allocate = command({
   name: "allocate",
   summary: "reserve the next numbers of a counter",
@@ -432,12 +387,6 @@ const allocate = command({
     });
   },
 });
-
-function parseInt64Argument(parsed: Parsed, word: string, text: string): bigint {
-  const read = readValue(int64, text);
-  if (read.ok) return read.value;
-  throw new UsageError(describeInvalid(word, text, read), parsed.command.name);
-}
 
 const COLUMNS: readonly Column[] = [
   { title: "prefix", widthMax: 60 },
@@ -550,8 +499,7 @@ export const COUNTER_COMMANDS: readonly Command[] = [
   list,
   set,
   expire,
-  confirm,
-  release,
+  ...HOLD_COMMANDS,
   deleteCommand,
   allocate,
   sum,

@@ -1,0 +1,178 @@
+/** The routes that confirm, release and resize a hold. An increment with `hold` creates one. */
+
+import { z } from "zod";
+import type { ResizeHold, ResolveHold } from "../../counter/index.ts";
+import { checkPeriod, periodOptions, toPeriodChoice } from "../period.ts";
+import { jsonBody } from "../request/body.ts";
+import { expiry, int64, onceId } from "../request/fields.ts";
+import { IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { route } from "../route.ts";
+import { CHANGE_RESPONDER, performWrite, toCommand } from "../write.ts";
+import { counterDone, POSITION, ROW } from "./content.ts";
+
+export const releaseOptions = z.strictObject({ once: onceId, ...periodOptions });
+
+export const confirmOptions = z.strictObject({ ...releaseOptions.shape, by: int64.optional() });
+
+export const resizeOptions = z.strictObject({
+  ...releaseOptions.shape,
+  by: int64,
+  min: int64.optional(),
+  max: int64.optional(),
+  hold: expiry<never>(undefined, "The new expiry of the hold").optional(),
+});
+
+type Particulars = { readonly position: number };
+
+export function checkResize(body: z.output<typeof resizeOptions>, context: z.RefinementCtx): void {
+  checkPeriod(body, context);
+  if (body.min !== undefined && body.max !== undefined && body.min > body.max)
+    context.addIssue({ code: "custom", path: ["min"], message: `must not be above max; got ${body.min}` });
+}
+
+export function toResolveHold(
+  key: string,
+  action: "confirm" | "release",
+  body: z.output<typeof confirmOptions>,
+  particulars?: Particulars,
+): ResolveHold {
+  return {
+    kind: "resolveHold",
+    key,
+    id: body.once,
+    confirms: action === "confirm",
+    ...(body.by === undefined ? {} : { by: body.by }),
+    ...toPeriodChoice(key, body, particulars),
+  };
+}
+
+export function toResizeHold(
+  key: string,
+  body: z.output<typeof resizeOptions>,
+  particulars?: Particulars,
+): ResizeHold {
+  const { once, by, min, max, hold } = body;
+  return {
+    kind: "resizeHold",
+    key,
+    id: once,
+    by,
+    ...(min === undefined ? {} : { min }),
+    ...(max === undefined ? {} : { max }),
+    ...(hold === undefined ? {} : { expiry: hold }),
+    ...toPeriodChoice(key, body, particulars),
+  };
+}
+
+const MISSING = 'a hold is named by a body such as {"once":"order-17"}';
+const IN_PERIOD =
+  "For a hold that was made with `per`, send the same `per`, `zone` and `anchor`. The current and the previous period are " +
+  "searched. For an older hold, add `at` or use the full key from the hold's response.";
+
+export const confirmHold = route({
+  method: "POST",
+  path: "/v1/counters/:key/confirm",
+  permission: "count",
+  id: "confirmHold",
+  tag: "Counting",
+  summary: "Confirm a hold, or a part of it",
+  description:
+    "Makes an increment with `hold` permanent. With `by`, only that part stays and the rest is released; `by` has the same " +
+    "sign as the hold. Repeating a confirmation changes nothing. An expired hold is refused with HOLD_NOT_FOUND.\n\n" +
+    IN_PERIOD,
+  help:
+    '{"once":"order-17"}: keep what {"by":-2,"min":0,"once":"order-17","hold":"15m"} took;\n' +
+    "POST /v1/counters/{key}/release undoes the hold, and /v1/counters/{key}/resize changes its amount",
+  param: KEY,
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "ConfirmBody",
+    schema: confirmOptions.superRefine(checkPeriod),
+    missing: MISSING,
+    examples: { order: { once: "order-17" }, part: { once: "order-17", by: 1 } },
+  }),
+  responses: {
+    200: counterDone("The hold is confirmed.", "Changed", { kept: { ...ROW, changed: true, ...POSITION } }),
+  },
+  errors: ["HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/confirm" },
+  handle({ call, param: key, headers: idempotency, body }, node) {
+    const command = toCommand(toResolveHold(key, "confirm", body), idempotency);
+    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
+  },
+});
+
+export const releaseHold = route({
+  method: "POST",
+  path: "/v1/counters/:key/release",
+  permission: "count",
+  id: "releaseHold",
+  tag: "Counting",
+  summary: "Release a hold",
+  description:
+    "Undoes an increment with `hold` before the hold expires. Its `once` ID can then count again. `changed` is false if " +
+    `there is no such hold, for example because it was released before.\n\n${IN_PERIOD}`,
+  help: false,
+  param: KEY,
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "MemberBody",
+    schema: releaseOptions.superRefine(checkPeriod),
+    missing: MISSING,
+    examples: { order: { once: "order-17" }, daily: { once: "job-9", per: "day" } },
+  }),
+  responses: {
+    200: counterDone("The hold is released.", "Changed", { given: { ...ROW, changed: true, ...POSITION } }),
+  },
+  errors: ["HOLD_NOT_FOUND", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/release" },
+  handle({ call, param: key, headers: idempotency, body }, node) {
+    const command = toCommand(toResolveHold(key, "release", body), idempotency);
+    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
+  },
+});
+
+export const resizeHold = route({
+  method: "POST",
+  path: "/v1/counters/:key/resize",
+  permission: "count",
+  id: "resizeHold",
+  tag: "Counting",
+  summary: "Change the amount of a hold",
+  description:
+    "Sets the amount of a hold to `by`, and adds the difference to the counter. If the difference would pass `min` or `max`, " +
+    "the request is refused with LIMIT_REACHED and the hold stays as it was. The hold keeps its expiry unless `hold` is given. " +
+    `An expired or confirmed hold is refused with HOLD_NOT_FOUND.\n\n${IN_PERIOD}`,
+  help: false,
+  param: KEY,
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "ResizeBody",
+    schema: resizeOptions.superRefine(checkResize),
+    missing: 'resizing a hold needs a body such as {"once":"order-17","by":-2,"min":0}',
+    examples: { cart: { once: "order-17", by: 2, max: 100, hold: "15m" } },
+  }),
+  responses: {
+    200: counterDone("The hold has the new amount.", "Incremented", {
+      resized: {
+        ...ROW,
+        changed: true,
+        hold: { by: 2, expiresAt: "2030-01-31T12:00:00.000Z" },
+        ...POSITION,
+      },
+    }),
+  },
+  errors: [
+    "HOLD_NOT_FOUND",
+    "LIMIT_REACHED",
+    "COUNTER_OVERFLOW",
+    "EXPIRY_PASSED",
+    "CLOCK_SKEW",
+    "UPGRADE_PENDING",
+  ],
+  curl: { options: `--json '{"once":"order-17","by":2,"max":100}'`, target: "/v1/counters/visits/resize" },
+  handle({ call, param: key, headers: idempotency, body }, node) {
+    const command = toCommand(toResizeHold(key, body), idempotency);
+    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
+  },
+});

@@ -1,0 +1,28 @@
+/** Argument parsing and output that the commands which change a counter share. */
+
+import { type Incremented, printExact } from "../../client/index.ts";
+import { EXIT, type Parsed, UsageError } from "../command.ts";
+import type { ClientValues } from "../options.ts";
+import type { Terminal } from "../terminal.ts";
+import { describeInvalid, int64, readValue } from "../values.ts";
+
+export function parseInt64Argument(parsed: Parsed, word: string, text: string): bigint {
+  const read = readValue(int64, text);
+  if (read.ok) return read.value;
+  throw new UsageError(describeInvalid(word, text, read), parsed.command.name);
+}
+
+export function printChanged(
+  { values }: Parsed<ClientValues>,
+  terminal: Terminal,
+  result: Incremented,
+): number {
+  if (values.json) {
+    terminal.out(printExact({ ...result }));
+    return EXIT.done;
+  }
+  terminal.out(String(result.value));
+  if (result.replayed) terminal.error("(done before: this is the outcome of the first attempt)");
+  if (!result.changed) terminal.error("(nothing changed)");
+  return EXIT.done;
+}
