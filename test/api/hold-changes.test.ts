@@ -72,6 +72,13 @@ describe("resizing a hold", () => {
     expect(await expectRefusal(response, "LIMIT_REACHED")).toMatchObject({ value: -3, remaining: 2 });
   });
 
+  it("reports when the counter expires, like any reached limit", async () => {
+    await succeed("increment", { by: -1, expires: "1m" });
+    const response = await send("resize", { once: "cart", by: -2, min: 0 });
+    expect(response.headers.get("retry-after")).toBe("60");
+    await expectRefusal(response, "LIMIT_REACHED");
+  });
+
   it("moves the expiry on request, but not into the past", async () => {
     const moved = await succeed("resize", { once: "cart", by: -1, hold: "1h" });
     expect(moved).toMatchObject({ changed: true, hold: { expiresAt: "2030-02-01T00:59:00.000Z" } });

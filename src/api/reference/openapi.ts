@@ -245,7 +245,14 @@ function byStatus(
  * The cluster stores these errors as the outcome of a write, so a retry with the same idempotency token gets the same
  * error.
  */
-const REMEMBERED: readonly ErrorCode[] = ["COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH"];
+const REMEMBERED: readonly ErrorCode[] = [
+  "COUNTER_OVERFLOW",
+  "LIMIT_REACHED",
+  "REVISION_MISMATCH",
+  "HOLD_TOO_SMALL",
+  "EXPIRY_PASSED",
+  "EVENT_TOO_LATE",
+];
 
 /** Returns the headers that these errors may have, besides the headers of every response. */
 function refusalHeaders(codes: readonly ErrorCode[], isWrite: boolean): readonly string[] {
