@@ -156,6 +156,8 @@ export function needsOfQuery(query: Query): readonly Need[] {
 function queryPrefixes(query: Query): readonly string[] {
   switch (query.kind) {
     case "get":
+    case "holds":
+    case "scanHolds":
       return [query.key];
     case "getMany":
       return query.keys;
@@ -169,6 +171,7 @@ function queryPrefixes(query: Query): readonly string[] {
     }
     case "list":
     case "sum":
+    case "top":
       return [query.prefix];
     default:
       return [""];

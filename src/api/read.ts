@@ -112,6 +112,11 @@ function hasKind<Kind extends QueryAnswer["kind"]>(
   return answer.kind === kind;
 }
 
+/** Returns the `ageMs` of the response body, which is left out if the age is unknown. */
+export function ageMsOf({ age }: Pick<StateRead<"get">, "age">): number | undefined {
+  return age === "unknown" ? undefined : age;
+}
+
 /** The headers of a read response. `no-cache` makes caches revalidate it. */
 export function readHeaders(call: Call, age: StateRead<"get">["age"]): Record<string, string> {
   const headers: Record<string, string> = { "Cache-Control": "no-cache", "X-Request-Id": call.requestId() };

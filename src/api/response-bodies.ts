@@ -6,9 +6,19 @@
 
 import { type Changed, type CounterRow, eachResult, type Outcome } from "../counter/index.ts";
 import type { ResponseBody } from "../schemas/index.ts";
-import type { MemberStatus, MembershipPlan, MembershipResult, NodeId, NodeStatus } from "../service/index.ts";
+import type {
+  MemberStatus,
+  MembershipPlan,
+  MembershipResult,
+  NodeId,
+  NodeStatus,
+  ReadResult,
+} from "../service/index.ts";
 
 export type DoneOutcome = Extract<Outcome, { readonly kind: "done" }>;
+
+type Answer<Kind> = Extract<Extract<ReadResult, { kind: "answer" }>["answer"], { readonly kind: Kind }>;
+type HoldsPage = Answer<"scanHolds">["page"];
 
 /** The position in the Raft log that a response reflects. */
 export interface Position {
@@ -167,6 +177,71 @@ export function selectionText(
 ): string {
   const list = rows.map((row) => `{${counterFields(row)}}`).join(",");
   return `{"counters":[${list}],${more ? '"more":true,' : ""}${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+interface HoldsFields extends HoldsPage {
+  readonly key: string;
+  /** The cursor of the next page. */
+  readonly next: string | undefined;
+}
+
+/** The response to `GET /v1/counters/:key/holds`. */
+export function holdsText(page: HoldsFields, at: Position, ageMs: number | undefined): string {
+  const counter = counterFields(page.row ?? { key: page.key, value: 0n, revision: 0 });
+  const list = page.holds.map(
+    ({ id, by, expiresAt, isExpired }) =>
+      `{"once":${quoted(id)},"by":${by}${expiryField(expiresAt)}${isExpired ? ',"expired":true' : ""}}`,
+  );
+  const next = page.next === undefined ? "" : `"next":"${page.next}",`;
+  const holds = `"held":${page.held},"count":${page.count},"holds":[${list.join(",")}]`;
+  return `{${counter},${holds},${next}${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+/** At least one period, oldest first. All times are in ms since 1970. */
+export interface PeriodRange {
+  readonly periods: readonly { readonly name: string; readonly from: number }[];
+  /** The start of the first period. */
+  readonly from: number;
+  /** The end of the last period. */
+  readonly to: number;
+}
+
+interface HistoryFields {
+  readonly key: string;
+  readonly range: PeriodRange;
+  /** The value of each period; undefined if it has no counter. */
+  readonly values: readonly (bigint | undefined)[];
+}
+
+/** The response to `GET /v1/counters/:key/history`. */
+export function historyText(
+  { key, range, values }: HistoryFields,
+  at: Position,
+  ageMs: number | undefined,
+): string {
+  const total = values.reduce<bigint>((sum, value = 0n) => sum + value, 0n);
+  const list = range.periods.map(
+    ({ name, from }, index) =>
+      `{"period":"${name}","start":"${formatTimestamp(from)}","value":${values[index] ?? 0}}`,
+  );
+  const periods = `"total":${total},"periods":[${list.join(",")}]`;
+  return `{"key":${quoted(key)},${rangeFields(range)},${periods},${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+interface TopFields extends Answer<"top"> {
+  readonly prefix: string;
+  readonly range: PeriodRange;
+}
+
+/** The response to `GET /v1/top`. */
+export function topText(top: TopFields, at: Position, ageMs: number | undefined): string {
+  const list = top.rows.map(({ key, value }) => `{"key":${quoted(key)},"total":${value}}`);
+  const keys = `"total":${top.total},"count":${top.count},"keys":[${list.join(",")}]`;
+  return `{"prefix":${quoted(top.prefix)},${rangeFields(top.range)},${keys},${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+function rangeFields({ from, to }: PeriodRange): string {
+  return `"from":"${formatTimestamp(from)}","to":"${formatTimestamp(to)}"`;
 }
 
 /** The response to a request that opens a session. */

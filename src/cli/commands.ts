@@ -8,12 +8,14 @@ import { DIAGNOSTIC_COMMANDS } from "./commands/diagnostics.ts";
 import { LOCAL_COMMANDS, LOCAL_GROUP } from "./commands/local.ts";
 import { MEMBER_COMMANDS, MEMBER_GROUP } from "./commands/members.ts";
 import { NODE_COMMANDS } from "./commands/nodes.ts";
+import { REPORT_COMMANDS } from "./commands/reports.ts";
 import { ACCESS_GROUP, TOKEN_COMMANDS, TOKEN_GROUP } from "./commands/tokens.ts";
 import { type Option, SHARED } from "./options.ts";
 
 export const COMMANDS: readonly Command[] = [
   ...NODE_COMMANDS,
   ...COUNTER_COMMANDS,
+  ...REPORT_COMMANDS,
   ...DIAGNOSTIC_COMMANDS,
   ...TOKEN_COMMANDS,
   ...MEMBER_COMMANDS,

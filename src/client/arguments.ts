@@ -2,6 +2,8 @@
 
 import type { CombiningOptions } from "./combine.ts";
 import { Refused } from "./errors.ts";
+import type { HoldsOptions } from "./held.ts";
+import { type HistoryOptions, RANGE, type TopOptions } from "./history.ts";
 import {
   CONFIRMATION,
   type ConfirmOptions,
@@ -127,6 +129,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("client" | "combining" | "call" | "createToken")
+  | ("holds" | "history" | "top")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
@@ -174,6 +177,9 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     cursor: STRING,
   }),
   sum: readOptions<SumOptions>("sum()", { ...READ, prefix: STRING, depth: CHECKED_LATER }),
+  holds: readOptions<HoldsOptions>("holds()", { ...READ, ...PERIOD, limit: CHECKED_LATER, cursor: STRING }),
+  history: readOptions<HistoryOptions>("history()", { ...READ, ...RANGE }),
+  top: readOptions<TopOptions>("top()", { ...READ, ...RANGE, prefix: STRING, limit: CHECKED_LATER }),
   query: readOptions<ReadOptions>("query()", READ),
   watch: readOptions<WatchOptions>(
     "watch()",

@@ -41,6 +41,16 @@ import {
   decodeSum,
 } from "./decode.ts";
 import { Refused } from "./errors.ts";
+import { decodeHolds, type Holds, type HoldsOptions } from "./held.ts";
+import {
+  decodeHistory,
+  decodeTop,
+  type History,
+  type HistoryOptions,
+  rangeParameters,
+  type Top,
+  type TopOptions,
+} from "./history.ts";
 import {
   type ConfirmOptions,
   holdBody,
@@ -345,6 +355,44 @@ export class RaftallyClient {
     const expression = names.map(encodeName).join(",");
     const rest = formatQuery(readParameters(options)).replace("?", "&");
     return this.#read(`/v1/query?expression=${expression}${rest}`, options, decodeSelection);
+  }
+
+  /**
+   * Reads a counter's value, the total of its holds, and one page of the holds, sorted by ID. A counter that does not
+   * exist has the value 0 and the revision 0.
+   * @throws {Refused} | {Unavailable}, or the signal's reason.
+   */
+  async holds(key: string, options: HoldsOptions = {}): Promise<Holds> {
+    OPTIONS.holds.check(options);
+    const { limit, cursor } = options;
+    const parameters = {
+      ...periodFields(options),
+      limit: formatCount("limit", limit),
+      cursor,
+      ...readParameters(options),
+    };
+    return this.#read(`${counterPath(key)}/holds${formatQuery(parameters)}`, options, decodeHolds);
+  }
+
+  /**
+   * Reads a key's counters in a range of periods, with 0 for the gaps, and their total.
+   * @throws {Refused} | {Unavailable}, or the signal's reason.
+   */
+  async history(key: string, options: HistoryOptions): Promise<History> {
+    OPTIONS.history.check(options);
+    const parameters = { ...rangeParameters(options), ...readParameters(options) };
+    return this.#read(`${counterPath(key)}/history${formatQuery(parameters)}`, options, decodeHistory);
+  }
+
+  /**
+   * Ranks the keys with a prefix by their totals over a range of periods.
+   * @throws {Refused} | {Unavailable}, or the signal's reason.
+   */
+  async top(options: TopOptions): Promise<Top> {
+    OPTIONS.top.check(options);
+    const scope = { prefix: options.prefix, limit: formatCount("limit", options.limit) };
+    const parameters = { ...scope, ...rangeParameters(options), ...readParameters(options) };
+    return this.#read(`/v1/top${formatQuery(parameters)}`, options, decodeTop);
   }
 
   /**

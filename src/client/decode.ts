@@ -49,7 +49,7 @@ import type {
 import * as wire from "./wire.ts";
 
 /** The name of a response body in error messages. */
-const BODY = "answer";
+export const BODY = "answer";
 
 const POSITION = pick(wire.Counter, "index", "term");
 
@@ -143,7 +143,7 @@ export function decodeSelection(response: HttpResponse): Selection {
  * Adds `ageMs`, the staleness of a read, from the body or else from the `raftally-age-ms` header. Only the header can
  * say that the age is unknown.
  */
-function withAge<T extends { readonly ageMs?: number }>(
+export function withAge<T extends { readonly ageMs?: number }>(
   body: T,
   { headers }: HttpResponse,
 ): T & { readonly ageMs: number } {

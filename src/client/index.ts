@@ -50,6 +50,16 @@ export {
   Refused,
   Unavailable,
 } from "./errors.ts";
+export type { Holds, HoldsOptions, ListedHold } from "./held.ts";
+export type {
+  History,
+  HistoryOptions,
+  KeyTotal,
+  PeriodRange,
+  PeriodValue,
+  Top,
+  TopOptions,
+} from "./history.ts";
 export type {
   ConfirmOptions,
   ReleaseOptions,

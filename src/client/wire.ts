@@ -242,6 +242,143 @@ export const Selection: Readers<Selection> = {
   hint: optional(string),
 };
 
+export interface ListedHold {
+  /** The hold's ID */
+  readonly once: string;
+  /** The amount that the hold has added */
+  readonly by: bigint;
+  /** When the hold expires */
+  readonly expiresAt: string;
+  /** True if the hold has expired and is about to be undone; otherwise absent */
+  readonly expired?: boolean;
+}
+export const ListedHold: Readers<ListedHold> = {
+  once: string,
+  by: int64,
+  expiresAt: string,
+  expired: optional(boolean),
+};
+
+export interface Holds {
+  /** The counter's key */
+  readonly key: string;
+  /** The counter's value, which includes the holds; 0 if the counter does not exist */
+  readonly value: bigint;
+  /** The counter's revision; 0 if the counter does not exist */
+  readonly revision: number;
+  /** When the counter ends; absent if it does not */
+  readonly expiresAt?: string;
+  /** The sum of `by` over the holds of all pages; exact, of any size */
+  readonly held: bigint;
+  /** The number of holds on all pages */
+  readonly count: number;
+  readonly holds: readonly ListedHold[];
+  /** The `cursor` of the next page; absent on the last */
+  readonly next?: string;
+  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  readonly index: number;
+  /** The term of that entry */
+  readonly term: number;
+  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  readonly ageMs?: number;
+}
+export const Holds: Readers<Holds> = {
+  key: string,
+  value: int64,
+  revision: number,
+  expiresAt: optional(string),
+  held: int64,
+  count: number,
+  holds: list(object(ListedHold)),
+  next: optional(string),
+  index: number,
+  term: number,
+  ageMs: optional(number),
+};
+
+export interface PeriodValue {
+  /** The period's name. Its counter has the key KEY:NAME */
+  readonly period: string;
+  /** The start of the period */
+  readonly start: string;
+  /** 0 if the period has no counter */
+  readonly value: bigint;
+}
+export const PeriodValue: Readers<PeriodValue> = {
+  period: string,
+  start: string,
+  value: int64,
+};
+
+export interface History {
+  /** The counter's key */
+  readonly key: string;
+  /** The start of the first period */
+  readonly from: string;
+  /** The end of the last period */
+  readonly to: string;
+  /** The sum of all periods; exact, of any size */
+  readonly total: bigint;
+  readonly periods: readonly PeriodValue[];
+  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  readonly index: number;
+  /** The term of that entry */
+  readonly term: number;
+  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  readonly ageMs?: number;
+}
+export const History: Readers<History> = {
+  key: string,
+  from: string,
+  to: string,
+  total: int64,
+  periods: list(object(PeriodValue)),
+  index: number,
+  term: number,
+  ageMs: optional(number),
+};
+
+export interface KeyTotal {
+  /** The key, without a period's name */
+  readonly key: string;
+  /** The sum of the key's periods; exact, of any size */
+  readonly total: bigint;
+}
+export const KeyTotal: Readers<KeyTotal> = {
+  key: string,
+  total: int64,
+};
+
+export interface Top {
+  readonly prefix: string;
+  /** The start of the first period */
+  readonly from: string;
+  /** The end of the last period */
+  readonly to: string;
+  /** The sum over all keys, including those beyond `limit`; exact, of any size */
+  readonly total: bigint;
+  /** The number of keys that have a counter in the range */
+  readonly count: number;
+  readonly keys: readonly KeyTotal[];
+  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  readonly index: number;
+  /** The term of that entry */
+  readonly term: number;
+  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  readonly ageMs?: number;
+}
+export const Top: Readers<Top> = {
+  prefix: string,
+  from: string,
+  to: string,
+  total: int64,
+  count: number,
+  keys: list(object(KeyTotal)),
+  index: number,
+  term: number,
+  ageMs: optional(number),
+};
+
 export interface Leader {
   readonly id: string;
   readonly url: string;

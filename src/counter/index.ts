@@ -80,7 +80,7 @@ export {
   settingRowHash,
 } from "./digest.ts";
 export { entryPeriods } from "./entry-periods.ts";
-export { NOTHING_LEFT } from "./id-sets.ts";
+export { idSetName, NOTHING_LEFT } from "./id-sets.ts";
 export { compareKeys } from "./key-order.ts";
 export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
 export {

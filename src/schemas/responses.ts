@@ -93,6 +93,60 @@ const selection = z.object({
   ...age,
   ...hint,
 });
+const holds = z.object({
+  key,
+  value: int64.describe("The counter's value, which includes the holds; 0 if the counter does not exist"),
+  revision: whole.describe("The counter's revision; 0 if the counter does not exist"),
+  expiresAt,
+  held: bigInteger.describe("The sum of `by` over the holds of all pages; exact, of any size"),
+  count: whole.describe("The number of holds on all pages"),
+  holds: z.array(
+    z.object({
+      once: z.string().describe("The hold's ID"),
+      by: int64.describe("The amount that the hold has added"),
+      expiresAt: z.iso.datetime().describe("When the hold expires"),
+      expired: z
+        .boolean()
+        .describe("True if the hold has expired and is about to be undone; otherwise absent")
+        .optional(),
+    }),
+  ),
+  next: page.shape.next,
+  ...position,
+  ...age,
+});
+const range = {
+  from: z.iso.datetime().describe("The start of the first period"),
+  to: z.iso.datetime().describe("The end of the last period"),
+};
+const history = z.object({
+  key,
+  ...range,
+  total: bigInteger.describe("The sum of all periods; exact, of any size"),
+  periods: z.array(
+    z.object({
+      period: z.string().describe("The period's name. Its counter has the key KEY:NAME"),
+      start: z.iso.datetime().describe("The start of the period"),
+      value: int64.describe("0 if the period has no counter"),
+    }),
+  ),
+  ...position,
+  ...age,
+});
+const top = z.object({
+  prefix: z.string(),
+  ...range,
+  total: bigInteger.describe("The sum over all keys, including those beyond `limit`; exact, of any size"),
+  count: whole.describe("The number of keys that have a counter in the range"),
+  keys: z.array(
+    z.object({
+      key: z.string().describe("The key, without a period's name"),
+      total: bigInteger.describe("The sum of the key's periods; exact, of any size"),
+    }),
+  ),
+  ...position,
+  ...age,
+});
 
 const member = z.object({
   id: nodeId,
@@ -357,6 +411,9 @@ export const RESPONSE_SCHEMAS = {
   Page: page,
   Sum: sum,
   Selection: selection,
+  Holds: holds,
+  History: history,
+  Top: top,
   Leader: leader,
   Member: member,
   Configuration: configuration,

@@ -107,6 +107,8 @@ export type Query =
       readonly after: string | undefined;
       readonly limit: number;
     }
+  /** Reads a counter's holds, unless it has so many that `scanHolds` is needed. */
+  | ({ readonly kind: "holds" } & HoldsRequest)
   | ScanQuery
   /**
    * Returns the latest change of each counter that was changed or deleted after revision `after`. The result is in
@@ -160,7 +162,52 @@ export type ScanQuery =
       readonly keys: readonly string[];
       readonly globs: readonly string[];
       readonly limit: number;
+    }
+  | ({ readonly kind: "scanHolds" } & HoldsRequest)
+  /**
+   * Adds up the counters `KEY:PERIOD` for each KEY that starts with `prefix`, and selects the keys with the highest
+   * totals.
+   */
+  | {
+      readonly kind: "top";
+      readonly prefix: string;
+      /** The names of the periods, such as "2026-12-24". */
+      readonly periods: readonly string[];
+      readonly limit: number;
     };
+
+/** The sum of a key's counters in several periods. It is exact and may exceed the 64-bit range. */
+export interface KeyTotal {
+  readonly key: string;
+  readonly value: bigint;
+}
+
+/** Selects at most `limit` holds of a counter, whose IDs sort after `after` in UTF-8 byte order. */
+export interface HoldsRequest {
+  readonly key: string;
+  readonly after: string | undefined;
+  readonly limit: number;
+}
+
+/** A counter, the total of all its holds, and one page of them. */
+export interface HoldsPage {
+  readonly row: CounterRow | undefined;
+  /** The sum of the amounts of all holds. It is exact and may exceed the 64-bit range. */
+  readonly held: bigint;
+  /** The number of holds on all pages. */
+  readonly count: number;
+  readonly holds: readonly ListedHold[];
+  readonly more: boolean;
+}
+
+export interface ListedHold {
+  readonly id: string;
+  readonly by: bigint;
+  /** In ms since 1970. */
+  readonly expiresAt: number;
+  /** Whether the hold has expired and is waiting to be undone. */
+  readonly isExpired: boolean;
+}
 
 /** Sort by key (UTF-8 bytes), by ascending value or by descending value. Ties are sorted by key. */
 type ScanOrder = "key" | "value" | "-value";
@@ -206,6 +253,17 @@ export type QueryAnswer =
       readonly more: boolean;
     }
   | { readonly kind: "select"; readonly rows: readonly CounterRow[]; readonly more: boolean }
+  | {
+      readonly kind: "top";
+      /** The highest totals first. Ties are sorted by key. */
+      readonly rows: readonly KeyTotal[];
+      /** The sum and the number of all keys that have a counter in one of the periods, including those beyond `limit`. */
+      readonly total: bigint;
+      readonly count: number;
+    }
+  /** `page` is undefined if the counter has too many holds for this query. */
+  | { readonly kind: "holds"; readonly page: HoldsPage | undefined }
+  | { readonly kind: "scanHolds"; readonly page: HoldsPage }
   | {
       readonly kind: "changes";
       readonly changes: readonly CounterChange[];

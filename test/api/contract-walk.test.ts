@@ -317,6 +317,8 @@ async function codeOf(response: Response, expected: ErrorCode): Promise<unknown>
 const ELSEWHERE: Readonly<Record<string, string>> = {
   "GET /v1/counters/{key} 304": "reads.test.ts",
   "GET /v1/counters 422": "reading-many.test.ts",
+  "GET /v1/counters/{key}/holds 422": "list-holds.test.ts",
+  "GET /v1/top 422": "history.test.ts",
   "GET /v1/sum 422": "reading-many.test.ts",
   "GET /v1/query 422": "reading-many.test.ts",
   "GET /v1/cluster/events 503": "events.test.ts",

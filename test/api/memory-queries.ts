@@ -1,13 +1,29 @@
 /** Answers queries about many counters in the simplest way, by looking at all of them. */
 
 import { compileGlob } from "../../src/base/index.ts";
-import type { CounterRow } from "../../src/counter/index.ts";
+import { type CounterRow, idSetName, type WorkingSet } from "../../src/counter/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
+import { pageOfHolds, readFewHolds } from "../../src/store/state/holds.ts";
 import type { GroupSum, ScanQuery } from "../../src/store/types.ts";
 
 type ListQuery = Extract<Query, { kind: "list" }>;
 
-export function answerMany(counters: Iterable<CounterRow>, query: ListQuery | ScanQuery): QueryAnswer {
+type HoldsQuery = Extract<Query, { kind: "holds" | "scanHolds" }>;
+
+export function answerHolds(table: WorkingSet, query: HoldsQuery): QueryAnswer {
+  if (query.kind === "holds") return { kind: "holds", page: readFewHolds(table, query) };
+  const { key } = query;
+  const holds = table.expiryRows.holds(idSetName(key, table.expiryRows.generation(key)), 1e9) ?? [];
+  return {
+    kind: "scanHolds",
+    page: pageOfHolds(query, { row: table.read(key), holds, time: table.totals().time }),
+  };
+}
+
+export function answerMany(
+  counters: Iterable<CounterRow>,
+  query: ListQuery | Exclude<ScanQuery, HoldsQuery>,
+): QueryAnswer {
   const rows = [...counters].sort((a, b) => compareBytes(a.key, b.key));
   switch (query.kind) {
     case "list": {
@@ -31,6 +47,18 @@ export function answerMany(counters: Iterable<CounterRow>, query: ListQuery | Sc
         rows.filter(({ key }) => key.startsWith(query.prefix)),
         query,
       );
+    case "top": {
+      const totals = new Map<string, bigint>();
+      for (const { key, value } of rows) {
+        const name = query.periods.find((period) => key.endsWith(`:${period}`));
+        const base = name === undefined ? "" : key.slice(0, -name.length - 1);
+        if (base !== "" && base.startsWith(query.prefix)) totals.set(base, (totals.get(base) ?? 0n) + value);
+      }
+      const all = [...totals].map(([key, value]) => ({ key, value }));
+      all.sort((a, b) => Number(b.value - a.value) || compareBytes(a.key, b.key));
+      const total = all.reduce((sum, { value }) => sum + value, 0n);
+      return { kind: "top", rows: all.slice(0, query.limit), total, count: all.length };
+    }
     case "select": {
       const globs = query.globs.map(compileGlob);
       const fits = ({ key }: CounterRow): boolean =>

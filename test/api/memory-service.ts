@@ -49,7 +49,7 @@ import type {
 import { ClusterWatch, periodAt, withUpgradeGate } from "../../src/service/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
-import { answerMany } from "./memory-queries.ts";
+import { answerHolds, answerMany } from "./memory-queries.ts";
 import { runInMemory } from "./memory-scripts.ts";
 
 const TERM = 3;
@@ -219,6 +219,8 @@ export class MemoryService implements NodeService {
       const [values, ends] = [rows.map((row) => row?.value), rows.map((row) => row?.expiresAt)];
       return { kind: "getMany", values, revisions: rows.map((row) => row?.revision ?? 0), ends };
     }
+    if (query.kind === "scanHolds" && this.insteadOfAnswers !== undefined) return this.insteadOfAnswers;
+    if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settings() };
     return this.insteadOfAnswers ?? answerMany(this.#table.shown(), query);
   }

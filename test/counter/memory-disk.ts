@@ -133,6 +133,13 @@ export class MemoryDisk implements StoredRows {
     return page(this.#expiries.read.values(), after, compareExpiries);
   }
 
+  holds(set: string, limit: number): readonly ExpiryRow[] {
+    return [...this.#expiries.read.values()]
+      .filter(({ key, hold }) => key === set && hold !== undefined)
+      .sort((a, b) => compareKeys(expiryMember(a), expiryMember(b)))
+      .slice(0, limit);
+  }
+
   hasGenerations(): boolean {
     return [...this.#expiries.read.values()].some(({ generation }) => generation !== undefined);
   }

@@ -38,6 +38,7 @@ describe("the queries of the working set", () => {
     counters: (stored) => [...stored.counters("k", undefined), ...stored.counters("", "a")],
     expiry: (stored) => stored.expiry("k", ""),
     expiries: (stored) => stored.expiries(undefined),
+    holds: (stored) => stored.holds("k", 1),
     hasGenerations: (stored) => stored.hasGenerations(),
     hasIds: (stored) => stored.hasIds(),
     hasId: (stored) => stored.hasId("k", "id"),

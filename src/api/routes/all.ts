@@ -11,7 +11,9 @@ import { enableDatabases } from "./databases.ts";
 import { DOCS_ROUTES } from "./docs.ts";
 import { watchCluster } from "./events.ts";
 import { HEALTH_ROUTES } from "./health.ts";
+import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
+import { listHolds } from "./list-holds.ts";
 import { carryOutOperation } from "./operations.ts";
 import { READ_ROUTES } from "./reads.ts";
 import { openSession } from "./sessions.ts";
@@ -27,6 +29,8 @@ export const ROUTES: readonly RouteDeclaration[] = [
   openSession,
   carryOutOperation,
   ...READ_ROUTES,
+  listHolds,
+  ...HISTORY_ROUTES,
   watchCounters,
   ...CLUSTER_ROUTES,
   watchCluster,

@@ -7,6 +7,7 @@ import { noneMatch, prefersText } from "../headers.ts";
 import { periodParameters, periodQuery } from "../period.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
 import {
+  ageMsOf,
   FRESHNESS,
   PAGE_MAX,
   PREFIX,
@@ -14,7 +15,6 @@ import {
   readAsCaller,
   readHeaders,
   readResponse,
-  type StateRead,
 } from "../read.ts";
 import { decodeCursor, encodeCursor } from "../request/cursor.ts";
 import { EXPRESSION_MISSING, parseExpression } from "../request/expression.ts";
@@ -246,11 +246,6 @@ function withHint(call: Call, body: string): string {
   if (!queryOf(call.target).includes("+")) return body;
   const hint = "a + in a query is a space; a plus sign is written %2B";
   return `${body.slice(0, -1)},"hint":${JSON.stringify(hint)}}`;
-}
-
-/** Returns the `ageMs` of the response body, which is left out if the age is unknown. */
-function ageMsOf({ age }: Pick<StateRead<"get">, "age">): number | undefined {
-  return age === "unknown" ? undefined : age;
 }
 
 export const READ_ROUTES = [readCounter, listCounters, sumCounters, queryCounters];

@@ -21,6 +21,7 @@ import { choice, int64, text, wholeNumber } from "../values.ts";
 import { parseInt64Argument, printChanged } from "./changes.ts";
 import { HOLD_COMMANDS } from "./hold-changes.ts";
 import { DELETE_OPTIONS, TOP_OPTIONS, WATCH_OPTIONS } from "./lazy-options.ts";
+import { hasRange, RANGE_OPTIONS, topOfRange } from "./reports.ts";
 
 const incr = command({
   name: "incr",
@@ -477,10 +478,11 @@ const topCommand = command({
   about: [
     "Shows the greatest counters, and how much each and the sum of all grew per second since the " +
       "previous reading. Ends with Ctrl-C, or after --timeout.",
+    "With --per, prints the keys with the highest totals over a range of periods, and exits.",
   ],
   positionals: [],
   unflagged: ["limit"],
-  options: TOP_OPTIONS,
+  options: { ...RANGE_OPTIONS, ...TOP_OPTIONS },
   defaults: { limit: "20" },
   examples: [
     { description: "all counters", line: "raftally top" },
@@ -488,9 +490,16 @@ const topCommand = command({
       description: "the five most visited, for a program",
       line: "raftally top --prefix visits: --limit 5 --once --json",
     },
+    {
+      description: "the most visited in the last seven days",
+      line: "raftally top --prefix visits: --per day --last 7",
+    },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal) => (await import("../top.ts")).top(parsed, terminal),
+  async run(parsed, terminal) {
+    if (hasRange(parsed.values)) return topOfRange(parsed, terminal);
+    return (await import("../top.ts")).top(parsed, terminal);
+  },
 });
 
 export const COUNTER_COMMANDS: readonly Command[] = [

@@ -8,12 +8,16 @@ import { TimedRows } from "./timed-rows.ts";
 
 /** The memory for an unflushed row, apart from the text of its key and member. */
 const ROW_BYTES = 240;
+const NO_IDS: ReadonlySet<string> = new Set();
 
 export class ExpiryRows {
   readonly #stored: StoredRows;
   readonly #rows: TimedRows<string, ExpiryRow>;
   /** False in most clusters, which saves a read from the disk for each deleted counter. */
   #mayHaveGenerations: boolean;
+  /** For each set of IDs, the IDs whose holds have changed since the last flush began, and those of the running flush. */
+  #dirtyHolds = new Map<string, Set<string>>();
+  #flushingHolds = new Map<string, Set<string>>();
 
   constructor(stored: StoredRows) {
     this.#stored = stored;
@@ -41,6 +45,19 @@ export class ExpiryRows {
     return this.#get(set, id);
   }
 
+  /** All holds in a set of IDs, sorted by ID. Undefined if more than `limit` are stored, or have unflushed changes. */
+  holds(set: string, limit: number): readonly ExpiryRow[] | undefined {
+    const [dirty = NO_IDS, flushing = NO_IDS] = [this.#dirtyHolds.get(set), this.#flushingHolds.get(set)];
+    if (dirty.size + flushing.size > limit) return undefined;
+    const stored = this.#stored.holds(set, limit + 1);
+    if (stored.length > limit) return undefined;
+    const changed = new Set([...dirty, ...flushing]);
+    return stored
+      .filter((row) => !changed.has(expiryMember(row)))
+      .concat([...changed].flatMap((id) => this.hold(set, id) ?? []))
+      .sort((a, b) => compareKeys(expiryMember(a), expiryMember(b)));
+  }
+
   /**
    * The row that names the current set of a counter's `once` IDs. Undefined unless the counter was deleted with more
    * IDs than one log entry may remove.
@@ -53,10 +70,17 @@ export class ExpiryRows {
   put(row: ExpiryRow): void {
     if (row.generation !== undefined) this.#mayHaveGenerations = true;
     this.#rows.put(row);
+    this.#markHold(row);
   }
 
   delete(row: ExpiryRow): void {
     this.#rows.delete(row);
+    this.#markHold(row);
+  }
+
+  #markHold({ key, hold }: ExpiryRow): void {
+    if (hold !== undefined)
+      this.#dirtyHolds.set(key, (this.#dirtyHolds.get(key) ?? new Set<string>()).add(hold.id));
   }
 
   /** At most `limit` rows that are due by `time`, sorted by their time and then by `expiryRowHash`. */
@@ -71,6 +95,8 @@ export class ExpiryRows {
 
   beginFlush(): ExpiryChanges {
     const changes = this.#rows.beginFlush();
+    this.#flushingHolds = this.#dirtyHolds;
+    this.#dirtyHolds = new Map();
     const amounts = new BigInt64Array(changes.length);
     const times = new Float64Array(changes.length);
     const hashes = new Float64Array(changes.length);
@@ -85,6 +111,7 @@ export class ExpiryRows {
 
   endFlush(): void {
     this.#rows.endFlush();
+    this.#flushingHolds = new Map();
   }
 
   #get(key: string, member: string): ExpiryRow | undefined {

@@ -21,6 +21,8 @@ export interface StoredRows {
   expiry(key: string, member: string): ExpiryRow | undefined;
   /** Sorted by time, `expiryRowHash`, key and member. */
   expiries(after: ExpiryRow | undefined): readonly ExpiryRow[];
+  /** The first `limit` holds in a set of IDs, sorted by ID. */
+  holds(set: string, limit: number): readonly ExpiryRow[];
   /** Whether any expiry row has a `generation`. */
   hasGenerations(): boolean;
   /** Whether any counter has a `once` ID. */

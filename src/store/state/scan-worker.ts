@@ -63,6 +63,7 @@ function scan(query: ScanQuery, limitMs: number, given: ScanRows | undefined): Q
       const source: RowSource = {
         row: (key) => counters.row(key, totals),
         rows: (prefix, after) => counters.rows(prefix, after, totals),
+        holds: (key) => ({ holds: counters.holds(key, totals), time: totals.time }),
       };
       const { index, term } = position;
       if (query.kind === "sum" && query.countsOnly === true && query.prefix !== "") {

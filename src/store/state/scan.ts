@@ -4,9 +4,12 @@
  * number of counters.
  */
 
-import { assert, assertNever, compileGlob, type Glob } from "../../base/index.ts";
+import { assert, assertNever, compileGlob, defined, type Glob } from "../../base/index.ts";
 import { type CounterRow, compareKeys, type WorkingSet } from "../../counter/index.ts";
 import type { GroupSum, Query, QueryAnswer, ScanQuery } from "../types.ts";
+import { type HoldSource, pageOfHolds } from "./holds.ts";
+import { topKeys } from "./top-keys.ts";
+import { TopRows } from "./top-rows.ts";
 
 /** Where a scan finds its rows. */
 export interface RowSource {
@@ -16,6 +19,8 @@ export interface RowSource {
    * byte order.
    */
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
+  /** Missing if the source has only counters. */
+  holds?(key: string): Omit<HoldSource, "row">;
 }
 
 /**
@@ -24,10 +29,12 @@ export interface RowSource {
  */
 const ROWS_PER_CHECK = 32;
 
+const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "top"];
+
 class ScanTimeout extends Error {}
 
 export function isScanQuery(query: Query): query is ScanQuery {
-  return query.kind === "scan" || query.kind === "sum" || query.kind === "select";
+  return SCANS.includes(query.kind);
 }
 
 /**
@@ -55,28 +62,36 @@ export function boundedSource(rows: readonly CounterRow[]): RowSource {
  */
 export function runScan(query: ScanQuery, source: RowSource, isTimedOut: () => boolean): QueryAnswer {
   const { limit } = query;
-  assert(Number.isSafeInteger(limit) && limit > 0, "scan: the limit is at least 1");
-  const limited = { row: source.row.bind(source), rows: withTimeout(source, isTimedOut) };
+  const least = query.kind === "scanHolds" ? 0 : 1;
+  assert(Number.isSafeInteger(limit) && limit >= least, "scan: the limit is at least 1, except for holds");
   try {
-    return evaluate(query, limited);
+    return evaluate(query, withTimeout(source, isTimedOut));
   } catch (error) {
     if (!(error instanceof ScanTimeout)) throw error;
-    const detail = "It would have had to look at more counters than there was time for.";
-    return { kind: "tooMuch", detail };
+    const rows = query.kind === "scanHolds" ? "holds" : "counters";
+    return { kind: "tooMuch", detail: `It would have had to look at more ${rows} than there was time for.` };
   }
 }
 
-function withTimeout(source: RowSource, isTimedOut: () => boolean): RowSource["rows"] {
+function withTimeout(source: RowSource, isTimedOut: () => boolean): Required<RowSource> {
   let read = 0;
-  return function* rows(prefix, after) {
-    for (const row of source.rows(prefix, after)) {
+  function* limited<Row>(rows: Iterable<Row>): Iterable<Row> {
+    for (const row of rows) {
       if (++read % ROWS_PER_CHECK === 0 && isTimedOut()) throw new ScanTimeout();
       yield row;
     }
+  }
+  return {
+    row: (key) => source.row(key),
+    rows: (prefix, after) => limited(source.rows(prefix, after)),
+    holds(key) {
+      const { holds, time } = defined(source.holds?.(key), "scan: holds are read from state.db");
+      return { holds: limited(holds), time };
+    },
   };
 }
 
-function evaluate(query: ScanQuery, source: RowSource): QueryAnswer {
+function evaluate(query: ScanQuery, source: Required<RowSource>): QueryAnswer {
   switch (query.kind) {
     case "scan":
       if (query.limitsExamined === true) return scanPage(query, source);
@@ -85,6 +100,13 @@ function evaluate(query: ScanQuery, source: RowSource): QueryAnswer {
       return sum(query, source);
     case "select":
       return select(query, source);
+    case "scanHolds":
+      return {
+        kind: "scanHolds",
+        page: pageOfHolds(query, { row: source.row(query.key), ...source.holds(query.key) }),
+      };
+    case "top":
+      return topKeys(query, source.rows(query.prefix, undefined));
     default:
       return assertNever(query);
   }
@@ -114,7 +136,7 @@ function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, sou
 }
 
 function scanByValue({ prefix, match, order, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
-  const best = new TopRows(limit + 1, order === "value" ? "lowest" : "highest");
+  const best = new TopRows<CounterRow>(limit + 1, order === "value" ? "lowest" : "highest");
   for (const row of matching(source, { prefix, match, after: undefined })) {
     if (after === undefined || isLater(row, after, order)) best.add(row);
   }
@@ -226,86 +248,6 @@ function select(
   }
   const rows = [...found.values()].sort((a, b) => compareKeys(a.key, b.key));
   return { kind: "select", rows: rows.slice(0, limit), more: rows.length > limit };
-}
-
-/**
- * Keeps the rows with the lowest or highest values. Among equal values the earlier row wins, so that keys stay in
- * order. The rows are stored in a binary heap with the worst row at the root, so rejecting a row costs one comparison.
- */
-class TopRows {
-  readonly #limit: number;
-  /** 1 keeps the lowest values, and -1 the highest. */
-  readonly #sign: 1 | -1;
-  readonly #heap: { readonly row: CounterRow; readonly at: number }[] = [];
-  #added = 0;
-
-  /** @param limit - rows to keep, at least 1. */
-  constructor(limit: number, best: "lowest" | "highest") {
-    this.#limit = limit;
-    this.#sign = best === "lowest" ? 1 : -1;
-  }
-
-  add(row: CounterRow): void {
-    const one = { row, at: this.#added++ };
-    const heap = this.#heap;
-    if (heap.length < this.#limit) {
-      heap.push(one);
-      this.#siftUp(heap.length - 1);
-      return;
-    }
-    const [worst] = heap;
-    if (worst === undefined || this.#compare(one, worst) > 0) return;
-    heap[0] = one;
-    this.#siftDown();
-  }
-
-  /** The rows kept, best first. */
-  sorted(): CounterRow[] {
-    return this.#heap.toSorted((a, b) => this.#compare(a, b)).map(({ row }) => row);
-  }
-
-  #compare(
-    a: { readonly row: CounterRow; readonly at: number },
-    b: { readonly row: CounterRow; readonly at: number },
-  ): number {
-    if (a.row.value === b.row.value) return a.at - b.at;
-    return a.row.value < b.row.value ? -this.#sign : this.#sign;
-  }
-
-  #isWorse(a: number, b: number): boolean {
-    const [one, other] = [this.#heap[a], this.#heap[b]];
-    return one !== undefined && other !== undefined && this.#compare(one, other) > 0;
-  }
-
-  #swap(a: number, b: number): void {
-    const [one, other] = [this.#heap[a], this.#heap[b]];
-    if (one === undefined || other === undefined) return;
-    this.#heap[a] = other;
-    this.#heap[b] = one;
-  }
-
-  #siftUp(from: number): void {
-    let at = from;
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (!this.#isWorse(at, parent)) return;
-      this.#swap(at, parent);
-      at = parent;
-    }
-  }
-
-  #siftDown(): void {
-    let at = 0;
-    for (;;) {
-      const left = 2 * at + 1;
-      let worst = at;
-      if (this.#isWorse(left, worst)) worst = left;
-      if (this.#isWorse(left + 1, worst)) worst = left + 1;
-      if (worst === at) return;
-      this.#swap(at, worst);
-      at = worst;
-    }
-  }
 }
 
 /** Returns the lower bound of the keys that start with `prefix` and sort after `after`. */

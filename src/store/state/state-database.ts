@@ -33,6 +33,7 @@ import type {
 } from "../types.ts";
 import type { CommitThread } from "./commit-thread.ts";
 import { type Commit, Committer } from "./committer.ts";
+import { readFewHolds } from "./holds.ts";
 import { boundedRows } from "./scan.ts";
 import {
   createState,
@@ -236,6 +237,7 @@ export class StateDatabase {
       const hasExpiry = ends.some((end) => end !== undefined);
       return { kind: "getMany", values, revisions, ...(hasExpiry ? { ends } : {}) };
     }
+    if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#opened.table, query) };
     if (query.kind === "changes") {
       const { after, limit } = query;
       return { kind: "changes", ...this.#opened.table.history.after(after, limit, this.totals().revision) };

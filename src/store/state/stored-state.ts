@@ -32,6 +32,7 @@ const COUNTER_WITH_EXPIRY =
   "LEFT JOIN ends e ON e.key = c.key AND e.member = '' WHERE c.key = ?";
 const EXPIRIES = "SELECT key, member, amount, at, hash FROM ends";
 const EXPIRY = `${EXPIRIES} WHERE key = ? AND member = ?`;
+const HOLDS = `${EXPIRIES} WHERE key = ? AND member > ? ORDER BY member LIMIT ?`;
 const NEXT_EXPIRIES = `${EXPIRIES} WHERE (at, hash, key, member) > (?, ?, ?, ?) ORDER BY at, hash, key, member LIMIT ${PAGE_ROWS}`;
 const ANY_GENERATION = "SELECT 1 FROM ends WHERE at BETWEEN ? AND ? AND member = ? LIMIT 1";
 const ANY_ID = "SELECT 1 FROM members LIMIT 1";
@@ -46,7 +47,7 @@ const SESSION = `${SESSIONS} WHERE id = ?`;
 const NEXT_SESSIONS = `${SESSIONS} WHERE (used_at, id) > (?, ?) ORDER BY used_at, id LIMIT 4`;
 
 /** The queries that read counter values or amounts, which need all 64 bits. */
-const WITH_BIGINTS: readonly string[] = [COUNTER, COUNTER_WITH_EXPIRY, EXPIRY, NEXT_EXPIRIES];
+const WITH_BIGINTS: readonly string[] = [COUNTER, COUNTER_WITH_EXPIRY, EXPIRY, HOLDS, NEXT_EXPIRIES];
 
 export class StoredState implements StoredRows {
   readonly #database: Database;
@@ -106,6 +107,14 @@ export class StoredState implements StoredRows {
         : [after.at, expiryRowHash(after), after.key, expiryMember(after)];
     return this.#query(NEXT_EXPIRIES)
       .all(...from)
+      .map((columns) => this.#rows.expiry(columns));
+  }
+
+  holds(set: string, limit: number): readonly ExpiryRow[] {
+    if (this.#totals.ends === 0) return [];
+    // IDs have no control characters, so they sort after the members of a key's other expiry rows.
+    return this.#query(HOLDS)
+      .all(set, GENERATION, limit)
       .map((columns) => this.#rows.expiry(columns));
   }
 

@@ -4,7 +4,7 @@
  */
 
 import type { Database, Statement } from "better-sqlite3";
-import type { CounterRow, Totals } from "../../counter/index.ts";
+import { type CounterRow, type ExpiryRow, GENERATION, idSetName, type Totals } from "../../counter/index.ts";
 import { lowerBound, upperBound } from "./scan.ts";
 import type { Columns, RowReader } from "./sqlite-rows.ts";
 
@@ -21,6 +21,7 @@ const PLAIN = "SELECT c.key, c.value, c.revision, c.hash FROM counters c WHERE";
 const WITH_EXPIRY =
   "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = '' " +
   "WHERE (e.at IS NULL OR e.at > ?) AND";
+const EXPIRIES = "SELECT key, member, amount, at, hash FROM ends WHERE key = ? AND";
 
 export class VisibleCounters {
   readonly #database: Database;
@@ -52,6 +53,17 @@ export class VisibleCounters {
         ? statements.all.iterate(...time, from)
         : statements.range.iterate(...time, from, before);
     for (const columns of found) yield this.#reader.counter(columns);
+  }
+
+  /** Lazily yields the holds in a counter's current set of IDs, sorted by ID. */
+  *holds(key: string, { ends }: Totals): Generator<ExpiryRow> {
+    if (ends === 0) return;
+    const read = (where: string): RowQuery =>
+      this.#database.prepare<unknown[], Columns>(`${EXPIRIES} ${where}`).raw().safeIntegers();
+    const generation = read("member = ?").get(key, GENERATION);
+    const set = idSetName(key, generation && this.#reader.expiry(generation));
+    for (const columns of read("member > ? ORDER BY member").iterate(set, GENERATION))
+      yield this.#reader.expiry(columns);
   }
 
   /** The number of rows that `rows` yields for a prefix, which must not be empty. */

@@ -1,0 +1,109 @@
+/** The routes that read a range of periods. */
+
+import { keyInPeriod } from "../../counter/index.ts";
+import { findRange, PERIODS_MAX, RANGE } from "../period-range.ts";
+import { ageMsOf, FRESHNESS, PAGE_MAX, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../read.ts";
+import { KEY } from "../request/parameters.ts";
+import { query, wholeNumber } from "../request/query.ts";
+import { historyText, topText } from "../response-bodies.ts";
+import { route } from "../route.ts";
+import { jsonContent, POSITION } from "./content.ts";
+
+const TOP_DEFAULT = 10;
+
+const RANGE_RULE = `A range has at most ${PERIODS_MAX.toLocaleString("en")} periods.`;
+const TWO_DAYS = { from: "2026-12-23T00:00:00.000Z", to: "2026-12-25T00:00:00.000Z" };
+
+const readHistory = route({
+  method: "GET",
+  path: "/v1/counters/:key/history",
+  permission: "read",
+  id: "readHistory",
+  tag: "Reading",
+  summary: "Read a counter over a range of periods",
+  description:
+    "Returns the value of each period that overlaps the range, oldest first, and their total, all from the same instant. " +
+    `A period without a counter has the value 0. ${RANGE_RULE}`,
+  help: "?per=day&from=&to=&last=",
+  param: KEY,
+  query: query({ ...RANGE, ...FRESHNESS }),
+  responses: {
+    200: {
+      description: "The periods.",
+      headers: ["Raftally-Age-Ms"],
+      content: jsonContent("History", {
+        days: {
+          key: "visits",
+          ...TWO_DAYS,
+          total: 5,
+          periods: [
+            { period: "2026-12-23", start: "2026-12-23T00:00:00.000Z", value: 0 },
+            { period: "2026-12-24", start: "2026-12-24T00:00:00.000Z", value: 5 },
+          ],
+          ...POSITION,
+        },
+      }),
+    },
+  },
+  errors: READ_ERRORS,
+  curl: { target: "/v1/counters/visits/history?per=day&last=7" },
+  async handle({ call, param: key, query: given }, { service }) {
+    const range = await findRange(service, key, given);
+    const keys = range.periods.map((period) => keyInPeriod(key, period));
+    const read = await readAsCaller(call, service, { kind: "getMany", keys }, given);
+    const { values } = read.answer;
+    return readResponse(call, read.age, historyText({ key, range, values }, read, ageMsOf(read)));
+  },
+});
+
+const rankKeys = route({
+  method: "GET",
+  path: "/v1/top",
+  permission: "read",
+  id: "rankKeys",
+  tag: "Reading",
+  summary: "Rank keys over a range of periods",
+  description:
+    "Adds up the periods of each key below a prefix, at one instant, and returns the keys with the highest totals. Ties " +
+    `are sorted by key. Only the counters of the unit \`per\` are added. ${RANGE_RULE}\n\n` +
+    "The request scans all counters below the prefix. A scan that takes too long is refused with QUERY_TOO_LARGE.",
+  help: "?prefix=&per=day&from=&to=&last=&limit=",
+  query: query({
+    prefix: PREFIX,
+    ...RANGE,
+    limit: wholeNumber(1, PAGE_MAX)
+      .default(TOP_DEFAULT)
+      .meta({ example: 10, description: "Maximum number of keys." }),
+    ...FRESHNESS,
+  }),
+  responses: {
+    200: {
+      description: "The keys with the highest totals.",
+      headers: ["Raftally-Age-Ms"],
+      content: jsonContent("Top", {
+        items: {
+          prefix: "items:",
+          ...TWO_DAYS,
+          total: 12,
+          count: 2,
+          keys: [
+            { key: "items:acme", total: 7 },
+            { key: "items:globex", total: 5 },
+          ],
+          ...POSITION,
+        },
+      }),
+    },
+  },
+  errors: [...READ_ERRORS, "QUERY_TOO_LARGE"],
+  curl: { target: "/v1/top?prefix=items:&per=day&last=7" },
+  async handle({ call, query: given }, { service }) {
+    const { prefix = "", limit } = given;
+    const range = await findRange(service, "", given);
+    const periods = range.periods.map(({ name }) => name);
+    const read = await readAsCaller(call, service, { kind: "top", prefix, periods, limit }, given);
+    return readResponse(call, read.age, topText({ ...read.answer, prefix, range }, read, ageMsOf(read)));
+  },
+});
+
+export const HISTORY_ROUTES = [readHistory, rankKeys];

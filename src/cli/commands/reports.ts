@@ -1,0 +1,176 @@
+/** The commands that list a counter's holds and its history. `raftally top --per` is here too. */
+
+import { type HistoryOptions, type Holds, printExact } from "../../client/index.ts";
+import { type Command, command, EXIT, type ParsedBy, USUAL_EXITS, UsageError } from "../command.ts";
+import { CLIENT_OPTIONS, optional, SHARED, type Values } from "../options.ts";
+import { type Column, displayKey, table } from "../output.ts";
+import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
+import { createClient, explainingErrors, omitUndefined } from "../request.ts";
+import type { Terminal } from "../terminal.ts";
+import { text, wholeNumber } from "../values.ts";
+import type { TOP_OPTIONS } from "./lazy-options.ts";
+
+/** The maximum page size of the API. */
+const PAGE_MAX = 1_000;
+
+const HOLD_COLUMNS: readonly Column[] = [
+  { title: "id", widthMax: 60 },
+  { title: "by", align: "right" },
+  { title: "expires" },
+];
+
+const holds = command({
+  name: "holds",
+  summary: "list the holds of a counter",
+  about: [
+    "Prints the counter's value and how much of it is held, and then each hold with its amount and expiry.",
+    "With --json, each line is a page of up to 1,000 holds, with the value, revision and held total at that instant.",
+  ],
+  positionals: ["KEY"],
+  options: {
+    ...PERIOD_OPTIONS,
+    limit: SHARED.limit,
+    consistency: SHARED.consistency,
+    minIndex: SHARED.minIndex,
+    ...CLIENT_OPTIONS,
+  },
+  examples: [{ description: "the open reservations", line: "raftally holds stock:apples" }],
+  exits: USUAL_EXITS,
+  async run(parsed, terminal) {
+    const [key = ""] = parsed.positionals;
+    const period = periodOptions(parsed.values, "holds");
+    const { limit = Number.POSITIVE_INFINITY, consistency, minIndex, json } = parsed.values;
+    return explainingErrors(parsed, terminal, `list the holds of "${key}"`, async () => {
+      const client = createClient(parsed.values);
+      const options = { consistency, ...period, ...omitUndefined({ minIndex }) };
+      let page = await client.holds(key, { ...options, limit: Math.min(limit, PAGE_MAX) });
+      const pages: [Holds, ...Holds[]] = [page];
+      for (let left = limit - PAGE_MAX; left > 0 && page.cursor !== undefined; left -= PAGE_MAX) {
+        page = await client.holds(key, { ...options, limit: Math.min(left, PAGE_MAX), cursor: page.cursor });
+        pages.push(page);
+      }
+      if (!json) printHolds(terminal, pages);
+      else
+        for (const one of pages)
+          terminal.out(printExact({ ...one, holds: one.holds.map((hold) => ({ ...hold })) }));
+      return EXIT.done;
+    });
+  },
+});
+
+function printHolds(terminal: Terminal, pages: readonly [Holds, ...Holds[]]): void {
+  const [{ value, held, count }] = pages;
+  terminal.out(`value ${value}, held ${held} in ${count.toLocaleString("en")} hold${count === 1 ? "" : "s"}`);
+  const rows = pages
+    .flatMap((page) => page.holds)
+    .map(({ once, by, expiresAt, expired }) => [
+      displayKey(terminal, once),
+      String(by),
+      expired === true ? `${expiresAt} (expired)` : expiresAt,
+    ]);
+  if (rows.length > 0) for (const line of ["", ...table(HOLD_COLUMNS, rows)]) terminal.out(line);
+}
+
+export const RANGE_OPTIONS = {
+  per: PERIOD_OPTIONS.per,
+  zone: PERIOD_OPTIONS.zone,
+  anchor: PERIOD_OPTIONS.anchor,
+  from: optional("from", {
+    placeholder: "WHEN",
+    help: "With --per: the start of the range. A date such as 2026-12-01, 2026-12 or 2026, or a timestamp.",
+    read: text,
+  }),
+  to: optional("to", {
+    placeholder: "WHEN",
+    help: "With --per: the end of the range. A date is inclusive, and a timestamp is exclusive. Now if not given.",
+    read: text,
+  }),
+  last: optional("last", {
+    placeholder: "N",
+    help: "With --per, instead of --from: the last N periods of the range; 30 by default.",
+    read: wholeNumber(1, 1_500),
+  }),
+};
+
+const HISTORY_COLUMNS: readonly Column[] = [{ title: "period" }, { title: "value", align: "right" }];
+
+const history = command({
+  name: "history",
+  summary: "read a counter over a range of periods",
+  about: [
+    "Prints the value of each period, with 0 for the gaps, and the total. --per is required. " +
+      "Use the same --per, --zone and --anchor as the increments.",
+  ],
+  positionals: ["KEY"],
+  options: {
+    ...RANGE_OPTIONS,
+    consistency: SHARED.consistency,
+    minIndex: SHARED.minIndex,
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    {
+      description: "the last seven days, including today",
+      line: "raftally history visits --per day --last 7",
+    },
+    {
+      description: "each month of a year",
+      line: "raftally history visits --per month --from 2026 --to 2026",
+    },
+  ],
+  exits: USUAL_EXITS,
+  async run(parsed, terminal) {
+    const [key = ""] = parsed.positionals;
+    const { consistency, minIndex, json } = parsed.values;
+    const options = { ...parseRange(parsed.values, "history"), consistency, ...omitUndefined({ minIndex }) };
+    return explainingErrors(parsed, terminal, `read the history of "${key}"`, async () => {
+      const found = await createClient(parsed.values).history(key, options);
+      const rows = found.periods.map(({ period, value }) => [period, String(value)]);
+      if (json)
+        terminal.out(printExact({ ...found, periods: found.periods.map((period) => ({ ...period })) }));
+      else
+        for (const line of table(HISTORY_COLUMNS, [...rows, ["(all)", String(found.total)]]))
+          terminal.out(line);
+      return EXIT.done;
+    });
+  },
+});
+
+/** Whether any option selects a range of periods. */
+export function hasRange(values: Values<typeof RANGE_OPTIONS>): boolean {
+  return Object.keys(RANGE_OPTIONS).some((name) => values[name as keyof typeof RANGE_OPTIONS] !== undefined);
+}
+
+function parseRange(
+  { per, zone, anchor, from, to, last }: Values<typeof RANGE_OPTIONS>,
+  name: string,
+): HistoryOptions {
+  if (per === undefined) throw new UsageError("a range of periods needs --per, such as --per day", name);
+  if (from !== undefined && last !== undefined)
+    throw new UsageError("give either --from or --last, not both", name);
+  return { ...periodOptions({ per, zone, anchor }, name), per, ...omitUndefined({ from, to, last }) };
+}
+
+const TOP_COLUMNS: readonly Column[] = [
+  { title: "key", widthMax: 60 },
+  { title: "total", align: "right" },
+];
+
+/** Prints the keys with the highest totals over a range of periods. */
+export async function topOfRange(
+  parsed: ParsedBy<typeof TOP_OPTIONS & typeof RANGE_OPTIONS>,
+  terminal: Terminal,
+): Promise<number> {
+  const { prefix, match, limit, consistency, json } = parsed.values;
+  const options = { ...parseRange(parsed.values, "top"), prefix, consistency, ...omitUndefined({ limit }) };
+  if (match !== undefined) throw new UsageError("--match does not work with --per; use --prefix", "top");
+  return explainingErrors(parsed, terminal, "rank the keys", async () => {
+    const found = await createClient(parsed.values).top(options);
+    const rows = found.keys.map(({ key, total }) => [displayKey(terminal, key), String(total)]);
+    if (json) terminal.out(printExact({ ...found, keys: found.keys.map((row) => ({ ...row })) }));
+    else for (const line of table(TOP_COLUMNS, [...rows, ["(all)", String(found.total)]])) terminal.out(line);
+    return EXIT.done;
+  });
+}
+
+export const REPORT_COMMANDS: readonly Command[] = [holds, history];
