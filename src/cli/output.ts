@@ -207,6 +207,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   COUNTER_OVERFLOW: "a smaller step, or another counter: values are signed 64-bit integers",
   REVISION_MISMATCH: "raftally get KEY --json shows the value and the revision that it has now",
   LIMIT_REACHED: "raftally get shows the value that meets the bound",
+  EVENT_TOO_LATE: "a longer --expires, which counts from the end of the period",
   INVALID_KEY: `another key: ${KEY_RULE}`,
   IDEMPOTENCY_KEY_REUSED: "another --idempotency-key, or none: one is made up for each call",
   UNREACHABLE: "raftally cluster starts a cluster here; --url or RAFTALLY_URL names one elsewhere",

@@ -120,6 +120,12 @@ describe("the period options", () => {
     expect(sent).toMatchObject(SENT);
   });
 
+  it("are mentioned if the counter does not exist", async () => {
+    const node = await fakeNode(problem("COUNTER_NOT_FOUND"));
+    const ran = await raftally(["get", "k", "--per", "week", "--url", node.url]);
+    expect(ran.error).toContain('There is no counter "k" for that week.');
+  });
+
   it.each([
     ["incr k --at 2026-03-01T00:00:00Z", "--at needs --per"],
     ["allocate k 1 --zone UTC", "--zone needs --per"],

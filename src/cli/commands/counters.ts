@@ -152,8 +152,9 @@ const get = command({
         else {
           const why = "it has never been written, was deleted, or has ended";
           const advice = "raftally list shows the counters that exist";
+          const when = period.per === undefined ? "" : ` for that ${period.per}`;
           printExplanation(terminal, {
-            what: `There is no counter "${visible(key)}".`,
+            what: `There is no counter "${visible(key)}"${when}.`,
             why,
             try: advice,
             exitCode: 1,
