@@ -75,7 +75,7 @@ describe("raftally token create", () => {
     [["--may", "count", "--prefix", ""], "--prefix must be what keys begin with"],
     [["--may", "count", "--prefix", "a b, c"], "--prefix must be what keys begin with"],
     [["--may", "count="], "--may must be read, increment, count, write or operate"],
-    [["--may", "operate=a:"], "--may must be read, count, write or operate"],
+    [["--may", "operate=a:"], "--may must be read, increment, count, write or operate"],
     [["--may", "operate", "--prefix", "a:"], "--prefix cannot limit operate"],
     [["--may", "operate,count", "--prefix", "a:"], "--prefix cannot limit operate"],
     [["--may", "counts"], "did you mean count?"],
