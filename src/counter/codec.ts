@@ -260,13 +260,13 @@ function checkOperation(operation: Operation): void {
 
 function checkAdd(add: Add): void {
   const { by, min, max, expiry } = add;
+  if (isResolved(add)) decodeResolvedPeriod(encodePeriodChoice(add));
   wire.decodeInt64(by);
   if (min !== undefined) wire.decodeInt64(min);
   if (max !== undefined) wire.decodeInt64(max);
   checkSaturation(add);
   if (expiry !== undefined) decodeMs("at" in expiry ? expiry.at : expiry.afterMs);
   checkHold(add);
-  if (isResolved(add)) decodeResolvedPeriod(encodePeriodChoice(add));
 }
 
 function isResolved({ at, resolved }: Add): boolean {
@@ -391,10 +391,11 @@ function writeGroup(out: WireWriter, tag: number, operations: readonly Operation
 
 function writeAdd(out: WireWriter, add: Add): void {
   const { min, max, once, expiry, per } = add;
-  const isExtended = expiry !== undefined || per !== undefined || add.strict !== undefined;
+  const period = isResolved(add) ? encodePeriodChoice(add) : undefined;
+  const isExtended =
+    expiry !== undefined || per !== undefined || period !== undefined || add.strict !== undefined;
   // Absent fields at the end are left out.
   const basicLength = once !== undefined ? 6 : max !== undefined ? 5 : min !== undefined ? 4 : 3;
-  const period = isResolved(add) ? encodePeriodChoice(add) : undefined;
   const length =
     period !== undefined ? 8 + period.length : per !== undefined ? 9 : isExtended ? 8 : basicLength;
   out.array(length);
@@ -617,7 +618,7 @@ function decodeChange(value: unknown): Change {
     case RESOLVE_HOLD:
       return decodeResolveHold(fields);
     case RESOLVED_ADD:
-      return Object.assign(decodeExtendedAdd(fields), decodeResolvedPeriod(fields.slice(8)));
+      return Object.assign(decodeResolvedPeriod(fields.slice(8)), decodeExtendedAdd(fields));
     case EXTENDED_RESOLVE_HOLD:
       return decodeExtendedResolveHold(fields);
     case RESIZE_HOLD:
