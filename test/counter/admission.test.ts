@@ -17,7 +17,7 @@ import {
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
-import { extremeCommand } from "./extreme-commands.ts";
+import { extremeBillingCommand, extremeCommand } from "./extreme-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const UNDECODABLE: readonly (readonly [string, Command])[] = [
@@ -40,10 +40,14 @@ describe("a command that the decoder would reject", () => {
     expect(combiner.take()).toEqual({ items: [], commands: 0, bytes: 0 });
   });
 
-  it("is recognised without encoding it, for the reason that the decoder gives", () => {
-    const periods = new Map(["day utc", "hour asia/tokyo"].map((per) => [per, { name: "1", until: 1 }]));
+  it.each([
+    ["released commands", extremeCommand],
+    ["commands of format 3", extremeBillingCommand],
+  ])("is recognised without encoding it, for the reason that the decoder gives: %s", (_, anyCommand) => {
+    const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
+    const periods = new Map(names.map((name) => [name, { name: "1", until: 1 }]));
     fc.assert(
-      fc.property(extremeCommand, (one) => {
+      fc.property(anyCommand, (one) => {
         const entry = encodePayload({
           format: 3,
           elapsed: 0,

@@ -12,19 +12,8 @@ import {
 } from "../../src/counter/index.ts";
 import { anyText } from "../support/any-text.ts";
 import { cases, IS_QUICK } from "../support/cases.ts";
-import {
-  add,
-  anyHistory,
-  batch,
-  decodeValid,
-  item,
-  keyed,
-  OPEN,
-  place,
-  remove,
-  saidOnce,
-  set,
-} from "./commands.ts";
+import { anyHistoryOfAnyFormat } from "./billing-commands.ts";
+import { add, batch, decodeValid, item, keyed, OPEN, place, remove, saidOnce, set } from "./commands.ts";
 
 const packr = new Packr({ useRecords: false });
 
@@ -52,7 +41,7 @@ const text = anyText({ minLength: 1, maxLength: 200, size: "max" });
 describe("the payload codec", () => {
   it("gives back every payload", () => {
     fc.assert(
-      fc.property(anyHistory, (history) => {
+      fc.property(anyHistoryOfAnyFormat, (history) => {
         for (const payload of history) expect(roundTrip(payload)).toEqual(payload);
       }),
       { numRuns: cases(300) },

@@ -20,6 +20,7 @@ import {
   unpackOutcomes,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
+import { anyBillingCommand, leaderPeriods } from "./billing-commands.ts";
 import {
   add,
   anyCommand,
@@ -28,7 +29,6 @@ import {
   command,
   keyed,
   OPEN,
-  periodsAt,
   remove,
   SMALL,
   saidOnce,
@@ -46,7 +46,7 @@ function combine(commands: readonly Command[]): { tickets: Ticket[]; payload: Pa
 }
 
 /** Commands for a period need an entry that names it. */
-const IN_TIME = { format: 2, time: 1, periods: periodsAt(1) } as const;
+const IN_TIME = { format: 3, time: 150, periods: leaderPeriods(150) } as const;
 
 /** Each command as an item of its own, in this order, in one entry. */
 function applyApart(table: MemoryTable, commands: readonly Command[]): Outcome[] {
@@ -77,6 +77,7 @@ const mixed = fc.array(
   fc.oneof(
     anyPlainAdd.map((one) => command(one)),
     anyCommand,
+    anyBillingCommand,
   ),
   {
     minLength: 1,

@@ -13,7 +13,7 @@ import {
 } from "../../src/counter/index.ts";
 
 /** A record that always has the fields of `required`, and has each field of `optional` half of the time. */
-function record<T>(required: object, optional: object = {}): fc.Arbitrary<T> {
+export function record<T = object>(required: object, optional: object = {}): fc.Arbitrary<T> {
   const halves = Object.entries(optional).map(([name, one]) => [
     name,
     fc.option(one, { nil: undefined, freq: 2 }),
@@ -90,6 +90,23 @@ const change = fc.oneof(
   record<Change>({ kind: kind("resolveHold"), key, id: extremeText, confirms: fc.boolean() }),
 );
 
+const period = record({ name: extremeText, until: extremeCount });
+const periodOptions = { per, at: extremeCount, resolved: fc.array(period, { maxLength: 5 }) };
+const holdFields = { key, id: extremeText };
+
+/** A change with the fields of payload format 3, which no release can encode. */
+const billingChange = fc.oneof(
+  record<Change>({ kind: kind("add"), key, by: extremeInt64 }, { expiry: expiry(), ...periodOptions }),
+  record<Change>(
+    { kind: kind("resolveHold"), ...holdFields, confirms: fc.boolean() },
+    { by: extremeInt64, ...periodOptions },
+  ),
+  record<Change>(
+    { kind: kind("resizeHold"), ...holdFields, by: extremeInt64 },
+    { min: extremeInt64, max: extremeInt64, expiry: expiry(), ...periodOptions },
+  ),
+);
+
 const order = fc
   .constantFrom([0], [0, 0], [0, 1, 0], [1, 0, 0], [0, 256])
   .map((one) => Uint16Array.from(one));
@@ -119,6 +136,16 @@ const idempotency = fc.oneof(
 );
 
 export const extremeCommand: fc.Arbitrary<Command> = record({ operation: extremeOperation }, { idempotency });
+
+export const extremeBillingCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      billingChange,
+      record({ kind: kind("batch"), changes: fc.array(billingChange, { maxLength: 2 }) }),
+    ),
+  },
+  { idempotency, tenant: extremeText },
+);
 
 const item = fc.oneof(
   { weight: 3, arbitrary: record({ kind: kind("command"), command: extremeCommand }) },

@@ -59,14 +59,14 @@ function withoutRevisions(outcome: Outcome): unknown {
 it("change no answer and no value, and no change is older than the state", () => {
   const late: Limits = { ...WIDE, expiredRemoved: 0 };
   fc.assert(
-    fc.property(anyEntries, (entries) => {
+    fc.property(anyEntries, fc.constantFrom(2 as const, 3 as const), (entries, format) => {
       const [prompt, slow] = [new MemoryTable(), new MemoryTable()];
       for (const table of [prompt, slow])
         applyPayload(table, { format: 2, elapsed: 1, time: 1, items: CROWD }, WIDE);
       let time = 1;
       for (const [passed, items] of entries) {
         time += passed;
-        const payload = { format: 2 as const, elapsed: passed, time, periods: periodsAt(time), items };
+        const payload = { format, elapsed: passed, time, periods: periodsAt(time), items };
         const told = ([table, limits]: readonly [MemoryTable, Limits]): unknown => {
           const outcomes = applyPayload(table, payload, limits);
           expect(table.digestOfRows()).toBe(table.totals().digest);

@@ -53,6 +53,10 @@ export class MemoryTable extends WorkingSet {
     return this.#disk.expiry(key, "")?.at;
   }
 
+  hold(set: string, id: string): ExpiryRow | undefined {
+    return this.#disk.expiry(set, id);
+  }
+
   generation(key: string): ExpiryRow | undefined {
     return this.#disk.expiry(key, GENERATION);
   }

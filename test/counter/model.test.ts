@@ -8,14 +8,16 @@ import {
   type Limits,
   type Payload,
 } from "../../src/counter/index.ts";
+import { storedKey } from "../../src/counter/tenants.ts";
 import { cases } from "../support/cases.ts";
+import { anyBillingHistory } from "./billing-commands.ts";
 import { anyHistory, SMALL, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
-import { bareOutcomes, NaiveModel } from "./naive-model.ts";
+import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./naive-model.ts";
 
-function agrees(limits: Limits, history: readonly Payload[]): void {
+function agrees(limits: Limits, history: readonly Payload[], reached?: (name: BillingCase) => void): void {
   const table = new MemoryTable();
-  const model = new NaiveModel(limits);
+  const model = new NaiveModel(limits, reached);
   for (const payload of history) {
     const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
     const expected = model.applyPayload(payload);
@@ -28,9 +30,14 @@ function compareStates(table: MemoryTable, model: NaiveModel): void {
   const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
   const counters = [...model.counters].map(([key, { value, revision }]) => ({ key, value, revision }));
   expect([...table.counters()].sort(byKey)).toEqual(counters.sort(byKey));
-  for (const [key, { ids }] of model.counters) {
+  for (const [key, { ids, expiry, holds = [] }] of model.counters) {
+    expect(table.expiry(key)).toBe(expiry);
     const set = idSetName(key, table.generation(key));
-    for (const id of ["m", "n", "o"]) expect(table.hasId(set, id)).toBe(ids.includes(id));
+    for (const id of ["m", "n", "o"]) {
+      expect(table.hasId(set, id)).toBe(ids.includes(id));
+      const [found, expected] = [table.hold(set, id), holds.find(({ hold }) => hold?.id === id)];
+      expect([found?.at, found?.hold]).toEqual([expected?.at, expected?.hold]);
+    }
   }
   expect(table.totals()).toMatchObject({
     revision: model.revision,
@@ -44,10 +51,11 @@ function compareStates(table: MemoryTable, model: NaiveModel): void {
     digest: table.digestOfRows(),
   });
   expect(table.settings()).toEqual(model.settings);
-  for (const { key, at } of model.keys) expect(table.outcome(key)?.at).toBe(at);
-  for (const { id, usedAt, first, seqs } of model.sessions) {
+  for (const { key, tenant, at } of model.keys) expect(table.outcome(storedKey(key, tenant))?.at).toBe(at);
+  for (const { id, tenant, usedAt, first, seqs } of model.sessions) {
     const row = table.session(id);
     expect(row).toMatchObject({ usedAt, firstUnanswered: first });
+    expect(row?.tenant).toBe(tenant);
     expect(new Set(row?.outcomes.keys())).toEqual(new Set(seqs.keys()));
   }
 }
@@ -72,6 +80,25 @@ describe("applying payloads", () => {
       fc.property(anyHistory, (history) => agrees(WIDE, history)),
       { numRuns: cases(250) },
     );
+  });
+
+  it("does what the naive model does with quotas, reservations and tenants", () => {
+    // The model does not know the size of a remembered outcome.
+    const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
+    fc.assert(
+      fc.property(limits, anyBillingHistory, (some, history) => agrees(some, history)),
+      { numRuns: cases(1_000) },
+    );
+  });
+
+  it("agrees with the naive model on each rule of quotas, reservations and tenants", () => {
+    const reached = new Set<BillingCase>();
+    for (const history of fc.sample(anyBillingHistory, { numRuns: 400, seed: 1 }))
+      agrees(WIDE, history, (name) => reached.add(name));
+    expect(
+      BILLING_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
   });
 
   it("is shown histories in which everything happens", () => {

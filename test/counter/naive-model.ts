@@ -18,13 +18,14 @@ import {
   type ItemOutcome,
   type Limits,
   type List,
-  type MetLimit,
   type Operation,
   type Outcome,
   outcomeOf,
   type Payload,
   type Period,
   type RefusalCode,
+  type ResizeHold,
+  type ResolveHold,
   type SetSetting,
   type Ticket,
 } from "../../src/counter/index.ts";
@@ -39,6 +40,49 @@ interface Counter {
   /** Members that end. */
   readonly holds?: readonly ExpiryRow[];
 }
+
+/** The rules for quotas, reservations and tenants, which the model reports when they decide an outcome. */
+export const BILLING_CASES = [
+  "adds refused for a past expiry",
+  "renewals refused for a past expiry",
+  "past expiries that had no effect",
+  "past expiries on an ID that had counted",
+  "batches that reported a later limit than their first",
+  "events counted in an earlier period",
+  "events refused as too late",
+  "late events that had already counted",
+  "events refused by a limit",
+  "adds in an anchored period",
+  "anchored periods refused for clock skew",
+  "holds confirmed in the previous period",
+  "holds released in the previous period",
+  "holds resized in the previous period",
+  "confirmations repeated in the previous period",
+  "holds confirmed in part",
+  "confirmations of more than was held",
+  "holds resized",
+  "resizes refused by a limit",
+  "resizes refused for a past expiry",
+  "repeated holds that reported another amount",
+  "idempotency keys that another tenant had used",
+  "idempotency keys replayed within a tenant",
+  "sessions used by their tenant",
+  "sessions refused to another tenant",
+] as const;
+
+export type BillingCase = (typeof BILLING_CASES)[number];
+
+/** A change whose period has been chosen. */
+interface Placed {
+  /** The change without its period options, with the key of the period's counter. */
+  readonly change: Change;
+  /** The end of the period, if a refused client may try again then. A hold stays in its period. */
+  readonly resetsAt?: number | undefined;
+  readonly isTooLate?: boolean;
+}
+
+type Tenant = string | undefined;
+type Refusal = Extract<Outcome, { kind: "refused" }>;
 
 interface Memory {
   readonly operation: string;
@@ -73,19 +117,29 @@ export class NaiveModel {
   now = 0;
   /** The cluster's time. */
   time = 0;
-  readonly keys: { key: string; at: number; memory: Memory }[] = [];
-  readonly sessions: { id: number; usedAt: number; first: number; seqs: Map<number, Memory> }[] = [];
+  readonly keys: { key: string; tenant: Tenant; at: number; memory: Memory }[] = [];
+  readonly sessions: {
+    id: number;
+    tenant: Tenant;
+    usedAt: number;
+    first: number;
+    seqs: Map<number, Memory>;
+  }[] = [];
   opened = 0;
   readonly settings: Map<string, string> = new Map();
   settingsChanged = 0;
   /** The revision of each counter that the current command has changed. */
   readonly #changedNow: Map<string, number> = new Map();
   readonly #limits: Limits;
+  readonly #reached: (name: BillingCase) => void;
   #format: Payload["format"];
   #periods: Payload["periods"];
+  /** The tenant of the current command. */
+  #tenant: Tenant;
 
-  constructor(limits: Limits) {
+  constructor(limits: Limits, reached: (name: BillingCase) => void = () => undefined) {
     this.#limits = limits;
+    this.#reached = reached;
   }
 
   applyPayload({ format, elapsed, time = 0, periods, items }: Payload): Bare[] {
@@ -103,12 +157,17 @@ export class NaiveModel {
     });
   }
 
-  #command({ operation, idempotency: once }: Command): Outcome {
+  #command({ operation, idempotency: once, tenant }: Command): Outcome {
+    this.#tenant = tenant;
     if (once === undefined) return this.#perform(operation);
     const text = asText(operation);
     if (once.kind === "key") return this.#keyed(once.key, text, operation);
     const session = this.sessions.find((one) => one.id === once.session);
     if (session === undefined) return refusal("SESSION_EXPIRED");
+    const isOwner = session.tenant === tenant;
+    this.#note("sessions refused to another tenant", !isOwner);
+    if (!isOwner) return refusal("SESSION_EXPIRED");
+    this.#note("sessions used by their tenant", tenant !== undefined);
     const first = Math.max(session.first, once.firstUnanswered);
     if (once.seq < first) return refusal("SESSION_EXPIRED");
     if (once.seq >= first + this.#limits.sessionPendingMax) return refusal("IDEMPOTENCY_CAPACITY");
@@ -119,12 +178,19 @@ export class NaiveModel {
     for (const seq of [...session.seqs.keys()]) if (seq < first) session.seqs.delete(seq);
     if (memory !== undefined && !this.#isOver(memory)) return this.#again(memory);
     const outcome = this.#perform(operation);
-    if (!isFull(outcome)) session.seqs.set(once.seq, { operation: text, outcome });
+    if (isRemembered(outcome)) session.seqs.set(once.seq, { operation: text, outcome });
     return outcome;
   }
 
   #keyed(key: string, text: string, operation: Operation): Outcome {
-    const known = this.keys.find((one) => one.key === key);
+    const tenant = this.#tenant;
+    const uses = this.keys.filter((one) => one.key === key);
+    const known = uses.find((one) => one.tenant === tenant);
+    this.#note("idempotency keys that another tenant had used", known === undefined && uses.length > 0);
+    this.#note(
+      "idempotency keys replayed within a tenant",
+      tenant !== undefined && known?.memory.operation === text,
+    );
     if (known !== undefined && known.memory.operation !== text) return refusal("IDEMPOTENCY_KEY_REUSED");
     if (known !== undefined && !this.#isOver(known.memory)) return this.#again(known.memory);
     drop(this.keys, (one) => one === known);
@@ -133,7 +199,8 @@ export class NaiveModel {
       this.keys.shift();
     }
     const outcome = this.#perform(operation);
-    if (!isFull(outcome)) this.keys.push({ key, at: this.now, memory: { operation: text, outcome } });
+    if (isRemembered(outcome))
+      this.keys.push({ key, tenant, at: this.now, memory: { operation: text, outcome } });
     return outcome;
   }
 
@@ -158,53 +225,98 @@ export class NaiveModel {
     if (operation.kind === "openSession") return this.#open();
     if (operation.kind === "setting") return this.#set(operation);
     if (operation.kind === "list") return this.#list(operation);
-    if (operation.kind === "read") {
-      const { value = 0n, revision = 0, expiry } = this.counters.get(operation.key) ?? {};
-      const ends = expiry === undefined ? {} : { expiresAt: expiry };
-      const result = { key: operation.key, value, revision, changed: false, ...ends };
-      return { kind: "done", results: [result], replayed: false };
-    }
+    if (operation.kind === "read")
+      return { kind: "done", results: [this.#unchanged(operation.key)], replayed: false };
     const before = { counters: structuredClone(this.counters), revision: this.revision };
     this.#changedNow.clear();
     const results: Changed[] = [];
-    for (const said of oneByOne(operation)) {
-      const change = this.#inPeriod(said);
-      const result = this.#change(change);
-      if (typeof result === "string") {
-        const limit =
-          result === "LIMIT_REACHED" && this.#format !== undefined
-            ? { limit: this.#metBy(change, said) }
-            : {};
-        Object.assign(this, before);
-        return { ...refusal(result), position: results.length, ...limit };
-      }
-      results.push(result);
+    const refusals: Refusal[] = [];
+    for (const [position, change] of oneByOne(operation).entries()) {
+      const result = this.#attempt(change);
+      if ("code" in result) refusals.push({ ...result, position });
+      else results.push(result);
     }
-    return { kind: "done", results, replayed: false };
+    const [first] = refusals;
+    if (first === undefined) return { kind: "done", results, replayed: false };
+    Object.assign(this, before);
+    if (this.#format !== 3 || first.limit?.expiry === undefined) return first;
+    const resetTime = ({ limit }: Refusal): number => limit?.expiry?.at ?? Number.NEGATIVE_INFINITY;
+    const longest = refusals.reduce((best, one) => (resetTime(one) > resetTime(best) ? one : best));
+    this.#note("batches that reported a later limit than their first", longest !== first);
+    return longest;
   }
 
-  /** The change as one would say it of the counter of the period. */
-  #inPeriod(change: Change): Change {
-    const period = this.#periodOf(change);
-    if (period === undefined || change.kind !== "add") return change;
-    const { per: _, expiry, ...rest } = change;
+  #attempt(requested: Change): Changed | Refusal {
+    const placed = this.#place(requested);
+    if (placed === undefined) {
+      this.#note("anchored periods refused for clock skew");
+      return refusal("CLOCK_SKEW");
+    }
+    const { change, resetsAt, isTooLate } = placed;
+    if (isTooLate === true && change.kind === "add") {
+      const hasCounted = change.strict !== true && this.#hasId(change.key, change.once);
+      this.#note(hasCounted ? "late events that had already counted" : "events refused as too late");
+      if (!hasCounted) return refusal("EVENT_TOO_LATE");
+    }
+    const result = this.#change(change);
+    if (typeof result !== "string") return { ...result, ...this.#heldAfter(change) };
+    if (result !== "LIMIT_REACHED" || this.#format === undefined) return refusal(result);
+    const isEvent = "at" in requested;
+    this.#note("events refused by a limit", isEvent);
+    const { value = 0n, expiry } = this.counters.get(change.key) ?? {};
+    const at = Math.min(expiry ?? Infinity, resetsAt ?? Infinity);
+    const limit = isEvent || at === Infinity ? { value } : { value, expiry: { at, inMs: at - this.time } };
+    return { ...refusal(result), limit };
+  }
+
+  #heldAfter(change: Change): Pick<Changed, "hold"> {
+    if (this.#format !== 3 || (change.kind !== "add" && change.kind !== "resizeHold")) return {};
+    const id = change.kind === "resizeHold" ? change.id : change.expiry?.holds && change.once;
+    const held = id === undefined ? undefined : this.#hold(change.key, id);
+    if (held?.hold === undefined) return {};
+    const isOtherAmount = change.kind === "add" && change.saturate !== true && held.hold.by !== change.by;
+    this.#note("repeated holds that reported another amount", isOtherAmount);
+    return { hold: { by: held.hold.by, expiresAt: held.at } };
+  }
+
+  /** Chooses the counter of a change with `per`. Undefined if the resolved periods do not fit the cluster's time. */
+  #place(change: Change): Placed | undefined {
+    if (!("per" in change) || change.per === undefined) return { change };
+    const { per, at, resolved, ...plain } = change;
+    const place = at === undefined ? resolved?.findIndex(({ until }) => until > this.time) : 0;
+    if (at === undefined && place !== undefined && place < 1) return undefined;
+    const period = place === undefined ? this.#periods?.get(per) : resolved?.[place];
+    if (period === undefined) throw new Error(`the entry has no period for ${per}`);
     const key = `${change.key}:${period.name}`;
-    if (expiry === undefined) return { ...rest, key };
-    const isLater = "afterMs" in expiry && expiry.holds !== true;
-    const renews = expiry.renews === true ? { renews: true as const } : {};
-    return { ...rest, key, expiry: isLater ? { at: period.until + expiry.afterMs, ...renews } : expiry };
+    if (plain.kind === "add") {
+      this.#note("events counted in an earlier period", at !== undefined && period.until <= this.time);
+      this.#note("adds in an anchored period", at === undefined && resolved !== undefined);
+      return this.#placeAdd({ ...plain, key }, period, at !== undefined);
+    }
+    const previous =
+      place === undefined ? this.#periods?.get(`previous ${per}`)?.name : resolved?.[place - 1]?.name;
+    const keys = previous === undefined ? [key] : [key, `${change.key}:${previous}`];
+    const holder = keys.find((one) => this.#hold(one, plain.id) !== undefined);
+    const chosen = holder ?? keys.find((one) => this.#hasId(one, plain.id)) ?? key;
+    if (chosen === key) return { change: { ...plain, key } };
+    if (holder === undefined)
+      this.#note(
+        "confirmations repeated in the previous period",
+        plain.kind === "resolveHold" && plain.confirms,
+      );
+    else if (plain.kind === "resizeHold") this.#note("holds resized in the previous period");
+    else this.#note(`holds ${plain.confirms ? "confirmed" : "released"} in the previous period`);
+    return { change: { ...plain, key: chosen } };
   }
 
-  #periodOf(change: Change): Period | undefined {
-    return change.kind === "add" && change.per !== undefined ? this.#periods?.get(change.per) : undefined;
-  }
-
-  #metBy({ key }: Change, said: Change): MetLimit {
-    const { value = 0n, expiry } = this.counters.get(key) ?? {};
-    const moments = [expiry, this.#periodOf(said)?.until].filter((at) => at !== undefined);
-    if (moments.length === 0) return { value };
-    const at = Math.min(...moments);
-    return { value, expiry: { at, inMs: at - this.time } };
+  /** A counter's TTL starts at the end of its period. A hold's TTL starts now. */
+  #placeAdd(add: Add, { until }: Period, isEvent: boolean): Placed {
+    const { expiry } = add;
+    if (expiry === undefined || !("afterMs" in expiry) || expiry.holds === true)
+      return { change: add, resetsAt: until };
+    const at = until + expiry.afterMs;
+    const change = { ...add, expiry: { ...expiry, afterMs: at - this.time } };
+    return { change, resetsAt: until, isTooLate: isEvent && at <= this.time };
   }
 
   #list({ operations, watched = [] }: List): Outcome {
@@ -233,7 +345,13 @@ export class NaiveModel {
       drop(this.sessions, (one) => one === oldest);
     }
     this.opened++;
-    this.sessions.push({ id: this.opened, usedAt: this.now, first: 0, seqs: new Map() });
+    this.sessions.push({
+      id: this.opened,
+      tenant: this.#tenant,
+      usedAt: this.now,
+      first: 0,
+      seqs: new Map(),
+    });
     return { kind: "done", results: [], session: this.opened, replayed: false };
   }
 
@@ -241,8 +359,9 @@ export class NaiveModel {
     const { key } = change;
     const counter = this.counters.get(key);
     const value = counter?.value ?? 0n;
-    const ends = counter?.expiry === undefined ? {} : { expiresAt: counter.expiry };
-    const same = { key, value, revision: counter?.revision ?? 0, changed: false, ...ends };
+    const same = this.#unchanged(key);
+    if (change.kind === "resolveHold") return this.#resolveHold(change);
+    if (change.kind === "resizeHold") return this.#resizeHold(change);
     if (change.kind === "add" && change.strict === true) {
       const [min, max] = [change.min ?? INT64_MIN, change.max ?? INT64_MAX];
       const sum = value + change.by;
@@ -263,34 +382,29 @@ export class NaiveModel {
     if (change.kind === "add" && change.saturate === true) {
       const { saturate: _, ...plain } = change;
       if (plain.once !== undefined && counter?.ids.includes(plain.once)) {
-        this.#change(plain);
-        return { ...same, applied: 0n };
+        const repeated = this.#change(plain);
+        return typeof repeated === "string" ? repeated : { ...same, applied: 0n };
       }
       const by = amountThatFits(value, { ...plain, ...this.#boundsOf(plain) });
       if (by === "COUNTER_OVERFLOW") return by;
       if (by === undefined || (by === 0n && change.by !== 0n)) return { ...same, applied: 0n };
       const result = this.#change({ ...plain, by });
+      if (result === "EXPIRY_PASSED") return result;
       if (typeof result === "string") throw new Error("what fits is not refused");
       return { ...result, applied: result.changed ? by : 0n };
     }
     const holds = counter?.holds ?? [];
-    if (change.kind === "resolveHold") {
-      const held = holds.find(({ hold }) => hold?.id === change.id);
-      if (held === undefined)
-        return counter?.ids.includes(change.id) === change.confirms ||
-          (counter === undefined && !change.confirms)
-          ? same
-          : "HOLD_NOT_FOUND";
-      if (change.confirms && held.at <= this.time) return "HOLD_NOT_FOUND";
-      const revision = this.#next(key);
-      const left = { revision, holds: holds.filter((one) => one !== held) };
-      const kept = counter ?? { value, revision, ids: [] };
-      return this.#write(key, change.confirms ? { ...kept, ...left } : { ...without(kept, held), ...left });
-    }
     if (change.kind === "add") {
       const isNew = change.once !== undefined && counter?.ids.includes(change.once) !== true;
       if (change.once !== undefined && !isNew) {
         const { expiry } = change;
+        if (this.#hasPassed(expiry)) {
+          const movesHold = expiry?.holds && expiry.renews && this.#hold(key, change.once) !== undefined;
+          this.#note(
+            movesHold ? "renewals refused for a past expiry" : "past expiries on an ID that had counted",
+          );
+          if (movesHold) return "EXPIRY_PASSED";
+        }
         if (counter !== undefined && expiry?.holds !== true) {
           const others = holds.filter(({ hold }) => hold?.id !== change.once);
           this.counters.set(key, { ...counter, holds: others });
@@ -310,6 +424,11 @@ export class NaiveModel {
       if (change.by === 0n && !isNew) return same;
       const ids = [...(counter?.ids ?? []), ...(change.once === undefined ? [] : [change.once])];
       const isHold = change.expiry?.holds === true;
+      if (this.#hasPassed(change.expiry)) {
+        const takesEffect = isHold || counter?.expiry === undefined || change.expiry?.renews === true;
+        this.#note(takesEffect ? "adds refused for a past expiry" : "past expiries that had no effect");
+        if (takesEffect) return "EXPIRY_PASSED";
+      }
       if (isHold && change.expiry !== undefined && change.once !== undefined) {
         const hold = { id: change.once, by: change.by };
         const more = [...holds, { key, at: this.#momentOf(change.expiry), hold }];
@@ -321,7 +440,6 @@ export class NaiveModel {
       const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
       return this.#write(key, { value: sum, revision: this.#next(key), ids, expiry, holds });
     }
-    if (change.kind === "resizeHold") throw new Error("the model cannot resize a hold");
     if (change.ifRevision === "any" && counter === undefined) return "REVISION_MISMATCH";
     const expected = change.ifRevision ?? "any";
     if (expected !== "any" && expected !== same.revision) return "REVISION_MISMATCH";
@@ -352,6 +470,66 @@ export class NaiveModel {
     const revision = this.#next(key);
     this.counters.delete(key);
     return { key, value: 0n, revision, changed: true };
+  }
+
+  #resolveHold({ key, id, confirms, by }: ResolveHold): Changed | RefusalCode {
+    const counter = this.counters.get(key);
+    const held = this.#hold(key, id);
+    if (counter === undefined || held?.hold === undefined)
+      return this.#hasId(key, id) === confirms ? this.#unchanged(key) : "HOLD_NOT_FOUND";
+    if (!confirms) return this.#write(key, { ...without(counter, held), revision: this.#next(key) });
+    if (held.at <= this.time) return "HOLD_NOT_FOUND";
+    const all = held.hold.by;
+    const kept = by ?? all;
+    if (!((0n <= kept && kept <= all) || (all <= kept && kept <= 0n))) {
+      this.#note("confirmations of more than was held");
+      return "HOLD_TOO_SMALL";
+    }
+    this.#note("holds confirmed in part", kept !== all);
+    const value = clamped(counter.value - all + kept);
+    const holds = (counter.holds ?? []).filter((one) => one !== held);
+    return this.#write(key, { ...counter, value, holds, revision: this.#next(key) });
+  }
+
+  #resizeHold({ key, id, by, min, max, expiry }: ResizeHold): Changed | RefusalCode {
+    const counter = this.counters.get(key);
+    const held = this.#hold(key, id);
+    if (counter === undefined || held?.hold === undefined || held.at <= this.time) return "HOLD_NOT_FOUND";
+    this.#note("resizes refused for a past expiry", this.#hasPassed(expiry));
+    if (this.#hasPassed(expiry)) return "EXPIRY_PASSED";
+    const value = counter.value - held.hold.by + by;
+    const isAbove = value > counter.value && max !== undefined && value > max;
+    const isBelow = value < counter.value && min !== undefined && value < min;
+    this.#note("resizes refused by a limit", isAbove || isBelow);
+    if (isAbove || isBelow) return "LIMIT_REACHED";
+    if (value !== clamped(value)) return "COUNTER_OVERFLOW";
+    const at = expiry === undefined ? held.at : this.#momentOf(expiry);
+    if (by === held.hold.by && at === held.at) return this.#unchanged(key);
+    this.#note("holds resized");
+    const holds = (counter.holds ?? []).map((one) => (one === held ? { key, at, hold: { id, by } } : one));
+    return this.#write(key, { ...counter, value, holds, revision: this.#next(key) });
+  }
+
+  #hold(key: string, id: string): ExpiryRow | undefined {
+    return this.counters.get(key)?.holds?.find(({ hold }) => hold?.id === id);
+  }
+
+  #hasId(key: string, id: string | undefined): boolean {
+    return id !== undefined && this.counters.get(key)?.ids.includes(id) === true;
+  }
+
+  /** Before format 3, an expiry in the past is accepted, and deletes the counter. */
+  #hasPassed(expiry: Expiry | undefined): boolean {
+    return this.#format === 3 && expiry !== undefined && "at" in expiry && expiry.at <= this.time;
+  }
+
+  #unchanged(key: string): Changed {
+    const { value = 0n, revision = 0, expiry } = this.counters.get(key) ?? {};
+    return { key, value, revision, changed: false, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
+  }
+
+  #note(name: BillingCase, isReached: boolean = true): void {
+    if (isReached) this.#reached(name);
   }
 
   /** The first to end goes first. Each removal has a revision. */
@@ -401,13 +579,16 @@ export class NaiveModel {
 /** A counter whose member has gone, with what that had added. */
 function without(counter: Counter, held: ExpiryRow): Counter {
   const { id, by = 0n } = held.hold ?? {};
-  const value = counter.value - by;
   return {
     ...counter,
-    value: value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value,
+    value: clamped(counter.value - by),
     ids: counter.ids.filter((one) => one !== id),
     holds: (counter.holds ?? []).filter((one) => one !== held),
   };
+}
+
+function clamped(value: bigint): bigint {
+  return value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value;
 }
 
 /**
@@ -453,14 +634,18 @@ function asText(operation: Operation): string {
       : operation.kind === "list"
         ? [operation.watched, ...operation.operations.map(asText)]
         : operation;
-  return JSON.stringify(said, (_, value: unknown) => (typeof value === "bigint" ? `${value}n` : value));
+  return JSON.stringify(said, (name, value: unknown) => {
+    // Each attempt of a request has its periods resolved again.
+    if (name === "resolved") return undefined;
+    return typeof value === "bigint" ? `${value}n` : value;
+  });
 }
 
-function isFull(outcome: Outcome): boolean {
-  return outcome.kind === "refused" && outcome.code === "IDEMPOTENCY_CAPACITY";
+function isRemembered(outcome: Outcome): boolean {
+  return outcome.kind === "done" || !["IDEMPOTENCY_CAPACITY", "CLOCK_SKEW"].includes(outcome.code);
 }
 
-function refusal(code: RefusalCode): Extract<Outcome, { kind: "refused" }> {
+function refusal(code: RefusalCode): Refusal {
   return { kind: "refused", code, detail: "", position: 0, replayed: false };
 }
 

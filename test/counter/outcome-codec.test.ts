@@ -10,7 +10,8 @@ import {
   type Outcome,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
-import { add, anyHistory, batch, SMALL } from "./commands.ts";
+import { anyHistoryOfAnyFormat } from "./billing-commands.ts";
+import { add, batch, SMALL } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const packr = new Packr({ useRecords: false });
@@ -29,7 +30,7 @@ function asReplay(outcome: Outcome): Outcome {
 describe("the outcome codec", () => {
   it("gives back every outcome of every operation, marked as a replay", () => {
     fc.assert(
-      fc.property(anyHistory, (history) => {
+      fc.property(anyHistoryOfAnyFormat, (history) => {
         const table = new MemoryTable();
         for (const payload of history) {
           const outcomes = applyPayload(table, payload, SMALL);

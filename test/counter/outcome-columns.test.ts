@@ -11,7 +11,7 @@ import {
   unpackOutcomes,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
-import { anyHistory } from "./commands.ts";
+import { anyHistoryOfAnyFormat } from "./billing-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 type Outcomes = readonly (readonly ItemOutcome[])[];
@@ -104,7 +104,7 @@ const LIST: ItemOutcome = {
 describe("outcomes on their way between threads", () => {
   it("are what they were, whatever a history does", () => {
     fc.assert(
-      fc.property(anyHistory, (history) => {
+      fc.property(anyHistoryOfAnyFormat, (history) => {
         const table = new MemoryTable();
         const outcomes = history.map((payload) => applyPayload(table, payload, LIMITS));
         expect(crossed(outcomes)).toStrictEqual(outcomes);

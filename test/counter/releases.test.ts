@@ -7,7 +7,8 @@ import * as current from "../../src/counter/index.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { checkOutRelease, RELEASES } from "../support/released.ts";
-import { anyHistory, anyItem, periodsAt, SMALL } from "./commands.ts";
+import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "./billing-commands.ts";
+import { anyItem, periodsAt, SMALL } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 /** With the name that the releases use for `idsRemoved`. */
@@ -36,14 +37,14 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
   }
 
   function passesGate(item: current.Item): boolean {
-    return item.kind === "run" || current.requiredVersion(item.command.operation) <= clusterVersion;
+    return item.kind === "run" || current.commandVersion(item.command) <= clusterVersion;
   }
 
   /** The entry that a leader of this program proposes in a cluster of the release's version. */
   function entryWith(items: readonly current.Item[], elapsed: number, time: number): current.Payload {
     return format === undefined
       ? { elapsed, items }
-      : { format, elapsed, time, periods: periodsAt(time), items };
+      : { format, elapsed, time, periods: new Map([...leaderPeriods(time), ...periodsAt(time)]), items };
   }
 
   it("decodes exactly the commands that the version gate lets through", async (context) => {
@@ -59,7 +60,10 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
       }
     };
     fc.assert(
-      fc.property(anyItem, (item) => reads(entryWith([item], 1, 1)) === passesGate(item)),
+      fc.property(
+        fc.oneof(anyItem, anyBillingItem),
+        (item) => reads(entryWith([item], 1, 1)) === passesGate(item),
+      ),
       { seed: SEED, numRuns: cases(5_000) },
     );
   });
@@ -67,7 +71,7 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
   it("gives the same results and digests as this program for the same entries", async (context) => {
     const released = await load(context);
     fc.assert(
-      fc.property(anyHistory, (history) => {
+      fc.property(anyHistoryOfAnyFormat, (history) => {
         const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
         for (const { items, elapsed, time = 1 } of history) {
           const entry = current.encodePayload(entryWith(items.filter(passesGate), elapsed, time));

@@ -65,7 +65,7 @@ export interface Watched {
   readonly standing: Standing;
 }
 
-/** One of this many seeds also runs the naive model, which is slow. */
+/** One of this many seeds also runs the naive model, which is slow. Seeds with `billing` always do. */
 const MODEL_EVERY = 3;
 
 export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
@@ -108,7 +108,9 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     refusalsAreHonest(reference),
     // If outcomes are forgotten within seconds, a late retry is applied again.
     ...(profile.limits.windowMs === LIMITS.windowMs ? [historyIsLinearizable()] : []),
-    ...(seed % MODEL_EVERY === 0 ? [countsLikeTheModel(log, reference, profile.limits)] : []),
+    ...(seed % MODEL_EVERY === 0 || profile.billing > 0
+      ? [countsLikeTheModel(log, reference, profile.limits, (name) => coverage.count(name))]
+      : []),
     counting(coverage, standing),
     countingChanges(log, coverage),
     countingForwards((event) => coverage.count(event)),

@@ -5,7 +5,13 @@
  */
 
 import type { Prng } from "../../src/base/index.ts";
-import type { Command, IdempotencyToken, Operation, Outcome } from "../../src/counter/index.ts";
+import {
+  type Command,
+  type IdempotencyToken,
+  type Operation,
+  type Outcome,
+  withTenant,
+} from "../../src/counter/index.ts";
 import type { Effects } from "../../src/node/index.ts";
 import type { ReadResult, WriteResult } from "../../src/service/index.ts";
 import type { Coverage } from "./coverage.ts";
@@ -25,6 +31,7 @@ interface Session {
 }
 
 interface Client {
+  readonly tenant: string | undefined;
   session: Session | undefined;
   /** The node that last served it, or to which it was redirected. */
   node: SimNode | undefined;
@@ -34,6 +41,8 @@ type Ask = (id: number) => Request & { readonly kind: "write" | "read" };
 
 /** How long a client retries one operation, ms. */
 const PERSISTENCE_MS = 8_000;
+
+const TENANTS = ["acme", "globex", undefined] as const;
 
 export class Clients {
   readonly #queue: EventQueue;
@@ -70,7 +79,10 @@ export class Clients {
   }
 
   start(): void {
-    for (let at = 0; at < this.#profile.clients; at++) this.#next({ session: undefined, node: undefined });
+    for (let at = 0; at < this.#profile.clients; at++) {
+      const tenant = this.#profile.tenants ? TENANTS[at % TENANTS.length] : undefined;
+      this.#next({ tenant, session: undefined, node: undefined });
+    }
   }
 
   /** Starts only `operations` more. Open ones continue. */
@@ -145,7 +157,10 @@ export class Clients {
   #keyed(client: Client, done: () => void): void {
     this.#write(
       client,
-      { operation: this.#workload.operation(), idempotency: this.#workload.freshKey() },
+      {
+        operation: this.#workload.operation(),
+        idempotency: this.#workload.freshKey(this.#prng, client.tenant),
+      },
       done,
     );
   }
@@ -153,6 +168,7 @@ export class Clients {
   #inSession(client: Client, done: () => void): void {
     const { session } = client;
     if (session === undefined) return this.#open(client, done);
+    if (this.#profile.tenants && this.#prng.chance(0.05)) this.#intrude(client, session);
     const seq = session.next++;
     // Sometimes the client has not received all answers yet.
     const firstUnanswered = Math.max(0, seq - (this.#prng.chance(0.3) ? 2 : 0));
@@ -161,6 +177,17 @@ export class Clients {
       if (outcome?.kind === "refused" && outcome.code.startsWith("SESSION")) client.session = undefined;
       done();
     });
+  }
+
+  /** Another tenant sends the session's next request, and claims that all earlier responses have arrived. */
+  #intrude(owner: Client, { id, next }: Session): void {
+    const tenant = this.#prng.pick(TENANTS.filter((one) => one !== owner.tenant));
+    const idempotency = { kind: "session", session: id, seq: next, firstUnanswered: next } as const;
+    this.#write(
+      { ...owner, tenant },
+      { operation: this.#workload.operation(), idempotency },
+      () => undefined,
+    );
   }
 
   #open(client: Client, done: () => void): void {
@@ -207,7 +234,8 @@ export class Clients {
     });
   }
 
-  #write(client: Client, command: Command, done: (outcome: Outcome | undefined) => void): void {
+  #write(client: Client, request: Command, done: (outcome: Outcome | undefined) => void): void {
+    const command = withTenant(request, client.tenant);
     const until = this.#queue.now + PERSISTENCE_MS;
     let ended = false;
     const attempt = (node: SimNode): void => {

@@ -3,6 +3,7 @@
 import { decodePayload, type Outcome } from "../../src/counter/index.ts";
 import type { NodeTrace } from "../../src/node/index.ts";
 import { isVoter, type NodeId } from "../../src/raft/index.ts";
+import { BILLING_CASES } from "../counter/naive-model.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";
 import type { Watcher } from "./checkers/reference.ts";
@@ -140,10 +141,20 @@ const CLUSTER_EVENTS = [
   "wiped disks refused",
 ] as const;
 
-export type Counted = (typeof CLUSTER_EVENTS | typeof STATE_EVENTS | typeof FORWARDING_EVENTS)[number];
+export type Counted = (
+  | typeof CLUSTER_EVENTS
+  | typeof STATE_EVENTS
+  | typeof FORWARDING_EVENTS
+  | typeof BILLING_CASES
+)[number];
 
 /** Each of these must happen in a large number of seeds. */
-const COUNTED: readonly Counted[] = [...CLUSTER_EVENTS, ...STATE_EVENTS, ...FORWARDING_EVENTS];
+const COUNTED: readonly Counted[] = [
+  ...CLUSTER_EVENTS,
+  ...STATE_EVENTS,
+  ...FORWARDING_EVENTS,
+  ...BILLING_CASES,
+];
 
 export class Coverage {
   readonly counts: Record<Counted, number>;

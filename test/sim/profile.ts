@@ -102,6 +102,10 @@ export interface Profile {
   readonly pipelines: number;
   /** Mean ms between two request connections that break while their Raft link stays up. */
   readonly disconnectEveryMs: number;
+  /** Chance that a write is one of billing.ts: a quota, an event or a reservation. */
+  readonly billing: number;
+  /** Whether two thirds of the clients belong to tenants. */
+  readonly tenants: boolean;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -134,6 +138,7 @@ const CACHES_BYTES = [200, 400, 800, 2_000, 10_000, INSTANT_WRITE_BACK.cacheByte
 const NO_FORWARDING = { forward: 0, pipelines: 0, disconnectEveryMs: 0 } as const;
 
 const CHANCE_OF_FORWARDING = 0.4;
+const CHANCE_OF_BILLING = 0.3;
 const CHANCE_OF_SQLITE = 0.03;
 const CHANCE_OF_SLOW_DISKS = 0.1;
 const SYNCS_MS = [10, 50, 100, 200, 400, 1_000] as const;
@@ -164,6 +169,8 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     sqlite: length === "short" && nodes <= 5 && prng.chance(CHANCE_OF_SQLITE),
     ...INSTANT_WRITE_BACK,
     ...NO_FORWARDING,
+    billing: 0,
+    tenants: false,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -236,6 +243,12 @@ export function withDrawnForwarding(prng: Prng, profile: Profile): Profile {
       forwardedBytesMax: prng.pick([1, 400, 2_000, NODE_SETTINGS.forwardedBytesMax]),
     },
   };
+}
+
+/** On some seeds, clients use quotas, events and reservations, and may belong to tenants. */
+export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
+  if (!prng.chance(CHANCE_OF_BILLING)) return profile;
+  return { ...profile, billing: prng.pick([0.2, 0.6]), tenants: prng.chance(0.6) };
 }
 
 function drawLength(prng: Prng): RunLength {

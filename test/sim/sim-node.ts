@@ -8,10 +8,10 @@ import {
   type Bundle,
   Combiner,
   type Command,
+  commandVersion,
   encodeBundle,
   type Item,
   type Limits,
-  requiredVersion,
   type Ticket,
 } from "../../src/counter/index.ts";
 import {
@@ -23,19 +23,14 @@ import {
   type Response,
 } from "../../src/node/index.ts";
 import type { EntriesToLoad, Message, NodeId, RaftSettings, SnapshotMeta } from "../../src/raft/index.ts";
-import {
-  type BundleResult,
-  type PeriodAt,
-  periodAt,
-  resultOf,
-  unpackResult,
-} from "../../src/service/index.ts";
+import { type BundleResult, resultOf, unpackResult } from "../../src/service/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import type { StateDigest } from "../../src/store/index.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
 import type { Answer, Attempt, Forwarding, Hooks } from "./hooks.ts";
 import { LogBytes } from "./log-bytes.ts";
+import { simulatedPeriodAt, withOtherData } from "./periods.ts";
 import { SimClock } from "./sim-clock.ts";
 import { type Crash, type Recovered, SimDisk } from "./sim-disk.ts";
 import { SimMachine } from "./sim-machine.ts";
@@ -45,13 +40,6 @@ import { CLUSTER_ID, type StateFile } from "./state-file.ts";
 import { actBy, START_MS } from "./wall-clock.ts";
 
 const TICK: NodeEvent = { kind: "tick" };
-const HALF_AN_HOUR_MS = 1_800_000;
-
-/** By other time zone data: nodes must agree on the counter of an increment nevertheless. */
-const withOtherData: PeriodAt = (per, time) => {
-  const { name, from, until } = periodAt(per, time - HALF_AN_HOUR_MS);
-  return { name, from: from + HALF_AN_HOUR_MS, until: until + HALF_AN_HOUR_MS };
-};
 
 /** How often a node tells its clock, ms. */
 const CLOCK_MS = 1_000;
@@ -241,7 +229,7 @@ export class SimNode {
         applied,
         settings: this.#options.raft,
       },
-      periodAt: this.id.endsWith("2") ? withOtherData : periodAt,
+      periodAt: this.id.endsWith("2") ? withOtherData : simulatedPeriodAt,
       senderId: seed,
       settings: this.#options.node,
     });
@@ -311,7 +299,7 @@ export class SimNode {
     this.#when(this.boot, () => {
       const event = ask(id);
       // As the API does: older nodes would stop at such an entry.
-      if (event.kind === "write" && requiredVersion(event.command.operation) > this.#clusterVersion)
+      if (event.kind === "write" && commandVersion(event.command) > this.#clusterVersion)
         return respond({ kind: "failed", code: "UPGRADE_PENDING", detail: "", retryAfterMs: 0 });
       const attempt: Attempt = { event, askedMs: this.clock.ms, pausedMs: this.#pausedMs };
       this.#waiting.set(id, { attempt, respond });

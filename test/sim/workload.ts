@@ -11,6 +11,7 @@ import {
 } from "../../src/counter/index.ts";
 import type { Query } from "../../src/store/index.ts";
 import { saidOnce } from "../counter/commands.ts";
+import type { Billing } from "./billing.ts";
 import type { Profile } from "./profile.ts";
 import { START_MS } from "./wall-clock.ts";
 
@@ -53,12 +54,15 @@ function setting(count: number): Operation {
 export class Workload {
   readonly #prng: Prng;
   readonly #profile: Profile;
-  #keys = 0;
+  readonly #billing: Billing;
+  /** The number of idempotency keys that each tenant has used. */
+  readonly #keys = new Map<string | undefined, number>();
   #gets = 0;
   #lists = 0;
   #writes = 0;
 
-  constructor(prng: Prng, profile: Profile) {
+  constructor(prng: Prng, profile: Profile, billing: Billing) {
+    this.#billing = billing;
     this.#prng = prng;
     this.#profile = profile;
   }
@@ -70,7 +74,8 @@ export class Workload {
   /** What is rare is counted and not drawn, so that earlier seeds still draw the same. */
   operation(prng: Prng = this.#prng): Operation {
     const operation = this.#counting(prng);
-    return ++this.#writes % SETTING_EVERY === 0 ? setting(this.#writes / SETTING_EVERY) : operation;
+    if (++this.#writes % SETTING_EVERY === 0) return setting(this.#writes / SETTING_EVERY);
+    return this.#billing.sometimes(this.#profile.billing) ?? operation;
   }
 
   #counting(prng: Prng): Operation {
@@ -148,10 +153,12 @@ export class Workload {
     return turn === 0 ? { kind: "settings" } : list;
   }
 
-  /** Mostly an unused key. Sometimes one that was used for another operation. */
-  freshKey(prng: Prng = this.#prng): IdempotencyToken {
-    const used = this.#keys > 0 && prng.chance(0.01);
-    return { kind: "key", key: used ? `op-${prng.between(1, this.#keys)}` : `op-${++this.#keys}` };
+  /** Mostly an unused key. Sometimes one that was used for another operation. All tenants use the same keys. */
+  freshKey(prng: Prng = this.#prng, tenant?: string): IdempotencyToken {
+    const used = this.#keys.get(tenant) ?? 0;
+    if (used > 0 && prng.chance(0.01)) return { kind: "key", key: `op-${prng.between(1, used)}` };
+    this.#keys.set(tenant, used + 1);
+    return { kind: "key", key: `op-${used + 1}` };
   }
 
   #key(prng: Prng): string {

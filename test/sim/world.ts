@@ -3,12 +3,13 @@
 import { hash52, Prng } from "../../src/base/index.ts";
 import type { Member, SnapshotMeta } from "../../src/raft/index.ts";
 import { Announcer } from "./announcer.ts";
+import { Billing } from "./billing.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
 import { converged, isOne } from "./checkers/converges.ts";
 import { exactlyOnce } from "./checkers/exactly-once.ts";
 import { type ForwardingTrial, tryForwarding } from "./checkers/forwarded-writes-survive.ts";
 import { type Trial, tryDeafNode, tryLostLeader, tryRemovedNodes } from "./checkers/leaders-come-and-stay.ts";
-import { Reference } from "./checkers/reference.ts";
+import { Reference, type Watcher } from "./checkers/reference.ts";
 import { checkersOf } from "./checkers.ts";
 import { Clients } from "./clients.ts";
 import { Courier } from "./courier.ts";
@@ -26,6 +27,7 @@ import {
   onDrawnDisks,
   type Profile,
   type RunLength,
+  withDrawnBilling,
   withDrawnCache,
   withDrawnForwarding,
 } from "./profile.ts";
@@ -35,7 +37,7 @@ import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
 import { Views } from "./views.ts";
 import { Violation } from "./violation.ts";
-import { underVirtualClocks } from "./wall-clock.ts";
+import { START_MS, underVirtualClocks } from "./wall-clock.ts";
 import { Workload } from "./workload.ts";
 
 /** Once all faults are gone, the cluster must elect, serve and converge within this virtual time, ms. */
@@ -99,6 +101,8 @@ export class World {
   readonly #operator: Operator;
   readonly #announcer: Announcer;
   readonly #clients: Clients;
+  /** The latest time in an applied entry, ms since 1970. */
+  #clusterTime = START_MS;
   readonly #log: CommittedLog;
   readonly #views = new Views();
   readonly #coverage = new Coverage();
@@ -165,14 +169,16 @@ export class World {
     });
     this.#observer = this.#watch(options.observers ?? []);
     this.#roster.form(initial);
-    const workload = new Workload(stream("clients"), profile);
+    const billing = new Billing(stream("billing clients"), () => this.#clusterTime);
+    const workload = new Workload(stream("clients"), profile, billing);
     this.#clients = new Clients({ ...known, workload, forwardingPrng: stream("forwarding clients") });
   }
 
   #drawProfile({ length, profile }: WorldOptions): Profile {
     const drawn = withDrawnCache(this.#stream("cache"), drawProfile(this.#stream("profile"), length));
     const onDisks = onDrawnDisks(this.#stream("disks"), drawn);
-    const whole = { ...withDrawnForwarding(this.#stream("forwarding"), onDisks), ...profile };
+    const forwarding = withDrawnForwarding(this.#stream("forwarding"), onDisks);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), forwarding), ...profile };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, node: { ...drawn.node, ...whole.node } };
   }
@@ -189,7 +195,10 @@ export class World {
 
   #watch(extra: readonly Partial<Observer>[]): Observer {
     const { limits } = this.profile;
-    const watchers = [exactlyOnce(limits), countingRuns(this.#coverage)];
+    const noteTime: Watcher = ({ time = 0 }) => {
+      this.#clusterTime = Math.max(this.#clusterTime, time);
+    };
+    const watchers = [exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
     return all([
       ...extra,
       this.#standing.observer,

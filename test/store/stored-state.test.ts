@@ -5,7 +5,8 @@ import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import { applyPayload, compareKeys, type Item } from "../../src/counter/index.ts";
 import { verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { add, anyHistory, item, keyed, SMALL } from "../counter/commands.ts";
+import { anyHistoryOfAnyFormat } from "../counter/billing-commands.ts";
+import { add, item, keyed, SMALL } from "../counter/commands.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { cases } from "../support/cases.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
@@ -14,7 +15,7 @@ describe("the working set over SQLite", () => {
   it("gives the outcomes, totals and counters of the one in memory, whenever its rows are written", () => {
     const steps = fc.array(fc.constantFrom("flush", "begin", "write", "end", "wait"), { minLength: 1 });
     fc.assert(
-      fc.property(anyHistory, steps, fc.constantFrom(100, 10_000), (history, steps, bytesMax) => {
+      fc.property(anyHistoryOfAnyFormat, steps, fc.constantFrom(100, 10_000), (history, steps, bytesMax) => {
         const late = new SteppedFlush(bytesMax);
         const { table, database } = late;
         const model = new MemoryTable();

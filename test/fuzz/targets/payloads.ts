@@ -13,7 +13,8 @@ import {
   MalformedBytes,
   type Operation,
 } from "../../../src/counter/index.ts";
-import { add, anyHistory, batch, decodeValid, OPEN, remove, set, setting } from "../../counter/commands.ts";
+import { anyHistoryOfAnyFormat } from "../../counter/billing-commands.ts";
+import { add, batch, decodeValid, OPEN, remove, set, setting } from "../../counter/commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
 import { msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
@@ -36,7 +37,7 @@ export const payloads: Target = {
   sample: 1_500,
   msMax: 250,
   open: async (seed): Promise<Subject> => {
-    const histories = fc.sample(anyHistory, { numRuns: 60, seed });
+    const histories = fc.sample(anyHistoryOfAnyFormat, { numRuns: 60, seed });
     const real = histories.flat().map((payload) => encodePayload(payload));
     const commands = new Pool(real, msgpack);
     const outcomes = new Pool(outcomesOf(histories), msgpack);

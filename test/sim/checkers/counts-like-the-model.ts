@@ -5,7 +5,7 @@
 
 import type { Limits } from "../../../src/counter/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
-import { bare, NaiveModel } from "../../counter/naive-model.ts";
+import { type BillingCase, bare, NaiveModel } from "../../counter/naive-model.ts";
 import type { Observer } from "../observer.ts";
 import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -15,10 +15,11 @@ export function countsLikeTheModel(
   log: CommittedLog,
   reference: Reference,
   limits: Limits,
+  reached?: (name: BillingCase) => void,
 ): Partial<Observer> {
   return {
     ended() {
-      const model = new NaiveModel(limits);
+      const model = new NaiveModel(limits, reached);
       for (let index = 1; index <= log.last; index++) {
         const entry = log.at(index)?.entry;
         if (entry?.kind !== "command") continue;

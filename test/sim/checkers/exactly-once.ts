@@ -24,8 +24,8 @@ export function exactlyOnce(limits: Limits): Watcher {
   return (payload, executions) => {
     time = Math.max(time, payload.time ?? 0);
     for (const { command, outcome, logTime } of executions) {
-      if (command.idempotency === undefined || isAboutRemembering(outcome)) continue;
-      const name = nameOf(command.idempotency);
+      if (command.idempotency === undefined || isNeverRemembered(outcome)) continue;
+      const name = nameOf(command.idempotency, command.tenant);
       const operation = words(command.operation);
       const said = words({ ...outcome, replayed: false });
       const until = outcome.kind === "refused" ? (outcome.limit?.expiry?.at ?? FOREVER) : FOREVER;
@@ -45,9 +45,9 @@ export function exactlyOnce(limits: Limits): Watcher {
   };
 }
 
-/** Refusals that concern the idempotency key or the session and not the operation. */
-function isAboutRemembering(outcome: Outcome): boolean {
-  return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION)_/.test(outcome.code);
+/** Refusals that concern the idempotency key, the session or the front end's clock, and not the operation. */
+function isNeverRemembered(outcome: Outcome): boolean {
+  return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION|CLOCK)_/.test(outcome.code);
 }
 
 /**
@@ -59,8 +59,9 @@ function isPastWindow(once: NonNullable<Command["idempotency"]>, age: number, li
   return age > (limits.capacity < 1_000 ? limits.floorMs : limits.windowMs);
 }
 
-function nameOf(once: NonNullable<Command["idempotency"]>): string {
-  return once.kind === "key" ? `key ${once.key}` : `number ${once.seq} of session ${once.session}`;
+function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | undefined): string {
+  if (once.kind === "session") return `number ${once.seq} of session ${once.session}`;
+  return tenant === undefined ? `key ${once.key}` : `key ${once.key} of ${tenant}`;
 }
 
 /** Without how long a refusal holds, which every replay says anew. */

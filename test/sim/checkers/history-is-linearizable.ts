@@ -15,7 +15,7 @@ import { checkReplays } from "../../../chaos/checkers/replays.ts";
 import type { Verdict } from "../../../chaos/checkers/verdict.ts";
 import { checkWitness } from "../../../chaos/checkers/witness.ts";
 import type { Call, HistoryOperation } from "../../../chaos/index.ts";
-import type { Command, IdempotencyToken } from "../../../src/counter/index.ts";
+import type { Command } from "../../../src/counter/index.ts";
 import type { ReadResult, WriteResult } from "../../../src/service/index.ts";
 import type { Attempt } from "../hooks.ts";
 import type { Observer } from "../observer.ts";
@@ -41,7 +41,7 @@ export function historyIsLinearizable(): Partial<Observer> {
     asked(_node, attempt) {
       const op = operationOf(attempt);
       if (op === undefined) return;
-      const id = attempt.event.kind === "write" ? idOf(attempt.event.command.idempotency) : undefined;
+      const id = attempt.event.kind === "write" ? idOf(attempt.event.command) : undefined;
       const call: Open = {
         op,
         process: calls.length,
@@ -110,9 +110,10 @@ function writeOf({ operation }: Command): HistoryOperation | undefined {
   };
 }
 
-function idOf(once: IdempotencyToken | undefined): string | undefined {
+function idOf({ idempotency: once, tenant }: Command): string | undefined {
   if (once === undefined) return undefined;
-  return once.kind === "key" ? `key ${once.key}` : `number ${once.seq} of session ${once.session}`;
+  const name = once.kind === "key" ? `key ${once.key}` : `number ${once.seq} of session ${once.session}`;
+  return tenant === undefined ? name : `${name} of ${tenant}`;
 }
 
 function outcomeOf(op: HistoryOperation, result: WriteResult | ReadResult): Outcome {

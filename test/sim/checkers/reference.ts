@@ -153,21 +153,21 @@ function keysOf({ operation }: Command, outcome: Outcome): string[] {
 }
 
 /** A command as text, independent of the order of its fields. */
-export function textOf({ operation, idempotency: once }: Command): string {
+export function textOf({ operation, idempotency: once, tenant }: Command): string {
   const isOther = operation.kind === "openSession" || operation.kind === "setting";
   const changes = isOther ? [operation] : changesOf(operation);
   const words = changes.map((change) => {
     switch (change.kind) {
       case "add":
-        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${change.per}`;
+        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${periodText(change)}`;
       case "set":
         return `set ${change.key} ${change.value} ${change.ifRevision} ${endText(change.expiry)} ${change.keepExpiry}`;
       case "expire":
         return `end ${change.key} ${endText(change.expiry)} ${change.ifRevision}`;
       case "resolveHold":
-        return `settle ${change.key} ${change.id} ${change.confirms}`;
+        return `settle ${change.key} ${change.id} ${change.confirms} ${change.by} ${periodText(change)}`;
       case "resizeHold":
-        return `resize ${change.key} ${change.id} ${change.by}`;
+        return `resize ${change.key} ${change.id} ${change.by} ${change.min} ${change.max} ${endText(change.expiry)} ${periodText(change)}`;
       case "delete":
         return `delete ${change.key} ${change.ifRevision}`;
       case "openSession":
@@ -178,12 +178,16 @@ export function textOf({ operation, idempotency: once }: Command): string {
         return assertNever(change);
     }
   });
-  return `${words.join("; ")} | ${onceText(once)}`;
+  return `${words.join("; ")} | ${onceText(once)}${tenant === undefined ? "" : ` of ${tenant}`}`;
 }
 
 function endText(expiry: Add["expiry"]): string {
   if (expiry === undefined) return "";
   return `${"at" in expiry ? `at ${expiry.at}` : `after ${expiry.afterMs}`} ${expiry.renews} ${expiry.holds}`;
+}
+
+function periodText({ per, at, resolved = [] }: Pick<Add, "per" | "at" | "resolved">): string {
+  return `${per} ${at} ${resolved.map(({ name, until }) => `${name} ${until}`)}`;
 }
 
 function onceText(once: Command["idempotency"]): string {
@@ -196,20 +200,23 @@ function onceText(once: Command["idempotency"]): string {
 export function sameOutcome(one: Outcome, other: Outcome): boolean {
   if (one.replayed !== other.replayed) return false;
   if (one.kind === "refused") {
-    return other.kind === "refused" && one.code === other.code && one.position === other.position;
+    if (other.kind !== "refused" || one.limit?.expiry?.at !== other.limit?.expiry?.at) return false;
+    return one.code === other.code && one.position === other.position;
   }
   if (other.kind !== "done" || one.session !== other.session) return false;
   return (
     one.results.length === other.results.length &&
     one.results.every((result, at) => {
-      const { key, value, revision, changed, applied, expiresAt: ends } = other.results[at] ?? {};
+      const { key, value, revision, changed, applied, expiresAt: ends, hold } = other.results[at] ?? {};
       return (
         key === result.key &&
         value === result.value &&
         revision === result.revision &&
         changed === result.changed &&
         applied === result.applied &&
-        ends === result.expiresAt
+        ends === result.expiresAt &&
+        hold?.by === result.hold?.by &&
+        hold?.expiresAt === result.hold?.expiresAt
       );
     })
   );

@@ -62,6 +62,8 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   forward: { forward: 0 },
   pipelines: { pipelines: 0 },
   disconnectEveryMs: { disconnectEveryMs: 0 },
+  billing: { billing: 0 },
+  tenants: { tenants: false },
   limits: { limits: LIMITS },
   raft: { raft: RAFT_SETTINGS },
   node: { node: NODE_SETTINGS },
