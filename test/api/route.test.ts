@@ -70,7 +70,7 @@ describe("a route declaration", () => {
 });
 
 describe("invalid permissions", () => {
-  const known = "known: read, count, write, operate";
+  const known = "known: read, increment, count, write, operate";
   it.each([
     ["POST", "/v1/tokens", '{"name":"shop","may":{"raed":[""]}}', `unknown field "raed" in may; ${known}`],
     ["PUT", "/v1/access", '{"anyone":{"raed":[""]}}', `unknown field "raed" in anyone; ${known}`],
