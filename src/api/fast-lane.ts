@@ -33,7 +33,7 @@ export interface LaneOptions {
 /** A request with more bytes than this is left to Node's HTTP server. */
 const REQUEST_BYTES_MAX = 8_192;
 
-/** Matches the request line of a request below /v1/counters/. Those routes have short responses and never stream. */
+/** Matches the request line of a request below /v1/counters/. Those routes have bounded responses and never stream. */
 const REQUEST_LINE = /^(GET|POST|PUT|DELETE) (\/v1\/counters\/[\w.~:@%+,;=!*()/?&-]+) HTTP\/1\.1\r\n/;
 /**
  * Matches one header line, in the strictest syntax. The value must start with a visible character. Otherwise two parts

@@ -46,3 +46,23 @@ it("answers questions about all counters on every node, and never from before a 
     }
   }
 });
+
+it("serves many holds, a history and a ranking on every node", { timeout: PATIENT_MS }, async () => {
+  const expiry = { afterMs: 3_600_000, holds: true } as const;
+  for (const batch of ["a", "b"]) {
+    const hold = (at: number): Change => ({ kind: "add", key: "seats", by: -1n, once: batch + at, expiry });
+    await cluster.write({ kind: "batch", changes: Array.from({ length: 600 }, (_, at) => hold(at)) });
+  }
+  await cluster.write({ kind: "add", key: "calls:acme", by: 4n, per: "minute utc" });
+  for (const { url } of cluster.machines) {
+    expect(await ask(url, "/v1/counters/seats/holds?limit=1")).toMatchObject({
+      value: -1_200,
+      held: -1_200,
+      holds: [{ once: "a0", by: -1 }],
+    });
+    expect(await ask(url, "/v1/counters/calls:acme/history?per=minute&last=1500")).toMatchObject({
+      total: 4,
+    });
+    expect(await ask(url, "/v1/top?per=minute")).toMatchObject({ keys: [{ key: "calls:acme", total: 4 }] });
+  }
+});

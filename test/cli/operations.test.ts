@@ -35,7 +35,9 @@ function wordsOf(line: string): readonly string[] {
 
 /** Commands for whoever counts. (Those that begin with `local` break a local cluster, for a show.) */
 const COUNTING: ReadonlySet<string> = new Set(
-  "cluster incr get list set expire confirm release resize delete allocate sum watch top".split(" "),
+  "cluster incr get list set expire confirm release resize delete allocate sum watch top holds history".split(
+    " ",
+  ),
 );
 
 describe("the documents for operators", () => {
