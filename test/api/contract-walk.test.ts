@@ -19,7 +19,7 @@ import { OPERATIONS } from "./operations-list.ts";
 import { requestOf, type Sent, send } from "./requests.ts";
 
 /** The page has to be built and a backup to be there; both have tests of their own. */
-const APART = ["GET /assets/:name", "GET /v1/backup"];
+const APART = ["GET /assets/:name", "GET /counters", "GET /operations", "GET /v1/backup"];
 /** 404 until somebody counts. */
 const EMPTY = [
   "GET /v1/counters/:key",
@@ -278,7 +278,10 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
   ),
 };
 
-const EVERY_PAIR = OPERATIONS.filter(({ path }) => path !== "/assets/:name").flatMap((operation) =>
+/** These routes exist only if the dashboard is built. */
+const DASHBOARD = ["/assets/:name", "/counters", "/operations"];
+
+const EVERY_PAIR = OPERATIONS.filter(({ path }) => !DASHBOARD.includes(path)).flatMap((operation) =>
   operation.errors.map((code) => [`${operation.method} ${operation.path}`, code, operation] as const),
 );
 
@@ -334,6 +337,12 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "POST /v1/counters/{key}/resize 409 with retry-after": "hold-changes.test.ts",
   "POST /v1/batch 409 with retry-after": "expiry.test.ts",
   "GET / 304": "page.test.ts",
+  "GET /counters 200": "page.test.ts",
+  "GET /counters 304": "page.test.ts",
+  "GET /counters 429": "the limit holds for every route alike",
+  "GET /operations 200": "page.test.ts",
+  "GET /operations 304": "page.test.ts",
+  "GET /operations 429": "the limit holds for every route alike",
   "GET /assets/{name} 200": "page.test.ts",
   "GET /assets/{name} 304": "page.test.ts",
   "GET /assets/{name} 404": "page.test.ts",

@@ -58,6 +58,20 @@ async function fetchPage(
   };
 }
 
+describe.each(["/counters", "/counters?key=a%2Fb", "/operations"])("the view %s", (path) => {
+  it("is the same page as the root, with the same policy", async () => {
+    const bench = pageBench();
+    const [view, root] = [await ask(bench, path), await ask(bench, "/", { accept: BROWSER })];
+    expect(await view.text()).toBe(await root.text());
+    expect(view.headers.get("content-security-policy")).toBe(root.headers.get("content-security-policy"));
+    expect((await ask(bench, path, { "if-none-match": view.headers.get("etag") ?? "" })).status).toBe(304);
+  });
+
+  it("does not exist if the page was not built", async () => {
+    expect((await ask(makeBench(), path)).status).toBe(404);
+  });
+});
+
 describe("the root", () => {
   it("is the page for a browser", async () => {
     const response = await ask(pageBench(), "/", { accept: BROWSER });

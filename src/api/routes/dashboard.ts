@@ -1,11 +1,12 @@
 /** The routes of the dashboard. `GET /` serves the dashboard to browsers, and plain-text help to other clients. */
 
+import { defined } from "../../base/index.ts";
 import { isLocalRequest } from "../control.ts";
 import { helpText } from "../help.ts";
 import { acceptsHtml, assetResponse, contentSecurityPolicy, loadDashboard } from "../page.ts";
 import { ProblemError } from "../problem.ts";
 import { ANY_QUERY } from "../request/query.ts";
-import { perNode, route } from "../route.ts";
+import { type ParsedRequest, perNode, type RouteDeclaration, type RouteServices, route } from "../route.ts";
 import { pathOf, refuseParameters } from "../target.ts";
 import { HTML, jsonContent, TEXT, textContent } from "./content.ts";
 import { requestBaseUrl, uncached } from "./respond.ts";
@@ -36,26 +37,57 @@ const home = route({
   },
   errors: ["INVALID_QUERY"],
   curl: { target: "/" },
-  async handle({ context, call }, node) {
-    const index = dashboard(node)?.index;
-    if (index === undefined || !acceptsHtml(call.header("accept"))) {
-      refuseParameters(call.target);
-      return uncached(
-        call,
-        helpText(node.routes, requestBaseUrl(call, "localhost")),
-        "text/plain; charset=utf-8",
-      );
-    }
-    const control = isLocalRequest(context, call) ? node.page?.control : undefined;
-    return assetResponse(call, index, {
-      "Cache-Control": "no-cache",
-      "Content-Security-Policy": contentSecurityPolicy(await node.service.status(), control),
-      "Referrer-Policy": "no-referrer",
-      "Cross-Origin-Opener-Policy": "same-origin",
-      Vary: "Accept, Accept-Encoding",
-    });
+  async handle(request, node) {
+    const { call } = request;
+    const page = acceptsHtml(call.header("accept")) ? await pageResponse(request, node) : undefined;
+    if (page !== undefined) return page;
+    refuseParameters(call.target);
+    return uncached(
+      call,
+      helpText(node.routes, requestBaseUrl(call, "localhost")),
+      "text/plain; charset=utf-8",
+    );
   },
 });
+
+/** Returns the page, which is the same for all views, or undefined if the dashboard was not built. */
+async function pageResponse(
+  { context, call }: Pick<ParsedRequest<unknown, unknown, unknown, unknown>, "context" | "call">,
+  node: RouteServices,
+): Promise<Response | undefined> {
+  const index = dashboard(node)?.index;
+  if (index === undefined) return undefined;
+  const control = isLocalRequest(context, call) ? node.page?.control : undefined;
+  return assetResponse(call, index, {
+    "Cache-Control": "no-cache",
+    "Content-Security-Policy": contentSecurityPolicy(await node.service.status(), control),
+    "Referrer-Policy": "no-referrer",
+    "Cross-Origin-Opener-Policy": "same-origin",
+    Vary: "Accept, Accept-Encoding",
+  });
+}
+
+function viewRoute(path: string, id: string, summary: string): RouteDeclaration {
+  return route({
+    method: "GET",
+    path,
+    permission: "nothing",
+    id,
+    tag: "Pages",
+    summary,
+    description: "The same page as at `/`. The page reads its data from the API, with the user's token.",
+    help: false,
+    query: ANY_QUERY,
+    responses: {
+      200: { description: "The dashboard.", headers: ["ETag"], content: { "text/html": { schema: HTML } } },
+      304: { description: "The dashboard has not changed.", headers: ["ETag"] },
+    },
+    curl: { target: path },
+    enabled: (node) => dashboard(node) !== undefined,
+    handle: async (request, node) =>
+      defined(await pageResponse(request, node), "dashboard: the page is built"),
+  });
+}
 
 const readAsset = route({
   method: "GET",
@@ -132,4 +164,10 @@ const readControl = route({
   },
 });
 
-export const DASHBOARD_ROUTES = [home, readAsset, readControl];
+export const DASHBOARD_ROUTES = [
+  home,
+  viewRoute("/counters", "countersView", "The dashboard's view of the counters"),
+  viewRoute("/operations", "operationsView", "The dashboard's view for operators"),
+  readAsset,
+  readControl,
+];

@@ -65,6 +65,10 @@ export class Access {
     this.#send = send;
   }
 
+  get view(): AccessView {
+    return this.#view;
+  }
+
   /** Calls the listener immediately and after every change. */
   subscribe(listener: (view: AccessView) => void): () => void {
     this.#listeners.add(listener);

@@ -1,0 +1,20 @@
+/** The URLs of the views. */
+
+export type Route =
+  | { readonly view: "cluster" }
+  | { readonly view: "counters"; readonly query: URLSearchParams }
+  | { readonly view: "counter"; readonly key: string; readonly query: URLSearchParams }
+  | { readonly view: "operations" };
+
+export function parseRoute(address: string): Route {
+  const { pathname, searchParams: query } = new URL(address, "http://localhost");
+  if (pathname === "/operations") return { view: "operations" };
+  if (pathname !== "/counters") return { view: "cluster" };
+  const key = query.get("key");
+  return key === null ? { view: "counters", query } : { view: "counter", key, query };
+}
+
+/** The key is a query parameter, because browsers and proxies rewrite slashes and dots in a path. */
+export function counterAddress(key: string, parameters: Readonly<Record<string, string>> = {}): string {
+  return `/counters?${new URLSearchParams({ key, ...parameters })}`;
+}

@@ -1,0 +1,33 @@
+/**
+ * The dashboard, which every node serves at `/`, `/counters` and `/operations`. It is a Preact application.
+ *
+ * This file is the entry point. It subscribes to the nodes' event streams (live/), which update the model (model/).
+ * The model uses neither the DOM nor a clock, so its tests need no browser. Its main input is the status snapshot
+ * (`NodePicture`) that every node sends four times a second.
+ *
+ * - app/ has the frame of the page, the router, and the hooks through which components read the model.
+ * - views/ has one component for each URL. The cluster view is made of panels/.
+ * - Each component has its own style sheet, imported by `style.css`. Colours and sizes are CSS variables in `tokens.css`.
+ * - A component checks `isMotionAllowed` before it animates anything.
+ */
+
+import { render } from "preact";
+import { App } from "./app/app.tsx";
+import { ServicesContext } from "./app/services.ts";
+import { Access } from "./live/access.ts";
+import { listen } from "./live/connection.ts";
+import { rankUrls, Writer } from "./live/writer.ts";
+import type { ClusterStore } from "./store.ts";
+import { startTheme } from "./theme.ts";
+
+startTheme();
+const access = new Access(() => rankUrls(store.get(), "leader"));
+const store: ClusterStore = listen(location.origin, access);
+const writer = new Writer(store, access);
+render(
+  <ServicesContext.Provider value={{ store, access, writer }}>
+    <App />
+  </ServicesContext.Provider>,
+  document.body,
+);
+void access.start();
