@@ -202,7 +202,7 @@ interface OpenStream {
   readonly caller: Exclude<Identified, "unknown">;
 }
 
-function toProblemError({ code, detail, retryAfterMs }: NodeRefusal): ProblemError {
+export function toProblemError({ code, detail, retryAfterMs }: NodeRefusal): ProblemError {
   return new ProblemError(code, detail, { retryAfterMs });
 }
 

@@ -393,6 +393,11 @@ const access = {
     rateLimit: rateLimit.optional(),
     expiresAt: timestamp.optional(),
   }),
+  CallerPermissions: z.object({
+    token: z.string().describe("The name of the caller's token").optional(),
+    may: permissions,
+    operator: z.boolean().describe("Whether the token can manage tokens"),
+  }),
   RevokedToken: z.object({ revoked: z.string() }),
   Access: z.object({ anyone }),
   Databases: z.object({ enabled: z.boolean() }),

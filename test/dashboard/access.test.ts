@@ -38,7 +38,7 @@ it("asks for a token, says that one is wrong, and forgets it with the page", LON
   await signIn(page, " operator-1 ");
   await verdict(page, /3 of 3 nodes/);
   expect(await field.isVisible()).toBe(false);
-  expect(await page.evaluate(() => document.activeElement?.id)).toBe("verdict");
+  expect(await page.evaluate(() => document.activeElement?.id)).toBe("main");
   const kept = await page.evaluate(() =>
     JSON.stringify([location.href, document.cookie, { ...localStorage }, { ...sessionStorage }]),
   );
@@ -111,7 +111,7 @@ it(
     await cluster.require(GRANTS);
     const { page } = await stage.open(cluster.url);
     const breaks = page.locator("#chaos-card");
-    const note = page.getByText("Anybody who can reach this node can change every counter.");
+    const note = page.getByText("Anyone who can reach this node can change every counter.");
     // As a node of a local cluster answers that other machines can reach.
     await page.route("**/v1/control", async (route) => {
       const response = await route.fetch();

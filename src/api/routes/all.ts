@@ -15,6 +15,7 @@ import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
 import { listHolds } from "./list-holds.ts";
 import { carryOutOperation } from "./operations.ts";
+import { readPermissions } from "./permissions.ts";
 import { READ_ROUTES } from "./reads.ts";
 import { openSession } from "./sessions.ts";
 import { TOKEN_ROUTES } from "./tokens.ts";
@@ -37,6 +38,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   enableDatabases,
   ...BACKUP_ROUTES,
   ...TOKEN_ROUTES,
+  readPermissions,
   hitBadge,
   ...COMPAT_ROUTES,
   ...HEALTH_ROUTES,

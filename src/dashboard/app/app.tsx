@@ -1,57 +1,85 @@
 /** The frame of the page, and the view that the URL selects. */
 
 import type { VNode } from "preact";
-import { useLayoutEffect } from "preact/hooks";
-import { mountAccess } from "../panels/access.ts";
-import { mountApiLink, mountFooter, mountTheme } from "../shell.ts";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { ClusterPage } from "../views/cluster.tsx";
-import { useRoute } from "./router.tsx";
-import { useServices } from "./services.ts";
+import { CounterPage } from "../views/counter.tsx";
+import { CountersPage } from "../views/counters.tsx";
+import { OperationsPage } from "../views/operations.tsx";
+import { Footer } from "./footer.tsx";
+import { Header } from "./header.tsx";
+import { usePermissions } from "./permissions.ts";
+import type { Route } from "./route.ts";
+import { navigate, useRoute } from "./router.tsx";
+import { useAccess, useCluster } from "./services.ts";
+import { SignIn } from "./sign-in.tsx";
 
 export function App(): VNode {
   const route = useRoute();
-  const { store, access } = useServices();
+  const { state, refused, statusDenied, beyondLoopback } = useAccess();
+  const [isFormRequested, setFormRequested] = useState(false);
+  const isSignedIn = state === "signedIn";
+  const readsCounters = (usePermissions()?.prefixes("read").length ?? 0) > 0;
+  const seesNodes = useCluster(({ nodes }) => !statusDenied || nodes.some(({ fresh }) => fresh));
+  const showsNothing = !seesNodes && !readsCounters;
+  const showsForm = !isSignedIn && (refused || isFormRequested);
+  // While no token is required, only the management of tokens needs one.
+  const offersSignIn = state === "required" || (state === "open" && route.view === "operations");
+  const hasNoClusterView = !seesNodes && route.view === "cluster";
   useLayoutEffect(() => {
-    const find = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
-    mountTheme(find("theme"));
-    mountAccess(find("access"), { button: find("sign"), store, access });
-    mountApiLink(find("api"), store);
-    mountFooter(find("foot"), store);
-  }, [store, access]);
+    if (hasNoClusterView && readsCounters) navigate("/counters", { replace: true });
+  }, [hasNoClusterView, readsCounters]);
+  useLayoutEffect(() => {
+    document.title = pageTitle(route);
+  }, [route]);
   return (
     <>
-      <a class="skip" href="#verdict">
-        Skip to the state of the cluster
+      <a class="skip" href="#main">
+        Skip to the content
       </a>
-      <header class="bar">
-        <h1 class="brand">
-          <svg
-            viewBox="0 0 28 24"
-            aria-hidden="true"
-            fill="none"
-            stroke="currentColor"
-            stroke-width="2.6"
-            stroke-linecap="round"
-          >
-            <path d="M5 4v16M11 4v16M17 4v16M23 4v16" />
-            <path class="slash" stroke="currentColor" d="M1.5 18.5 26.5 5.5" />
-          </svg>
-          Raftally <small>counters that do not lose a count</small>
-        </h1>
-        <a class="button quiet small" id="api" href="/docs">
-          API
-        </a>
-        <button class="button quiet small" type="button" id="sign" hidden />
-        <button class="button quiet small" type="button" id="theme" />
-        <button class="button quiet small" type="button" id="keys-button" aria-haspopup="dialog">
-          Keys <kbd>?</kbd>
-        </button>
-      </header>
-      <main class="page" id="main">
-        <section id="access" aria-label="Access" />
-        {route.view === "cluster" && <ClusterPage />}
+      <Header route={route}>
+        {/* Signing out reloads the page, so that no data that was read with the token stays. */}
+        {isSignedIn && <SignButton label="Sign out" onClick={() => location.reload()} />}
+        {offersSignIn && !showsForm && <SignButton label="Sign in" onClick={() => setFormRequested(true)} />}
+      </Header>
+      <main class="page" id="main" tabIndex={-1}>
+        <section id="access" aria-label="Access">
+          {showsForm && <SignIn takesFocus={showsNothing || isFormRequested} />}
+          {state === "open" && beyondLoopback && (
+            <p class="access-note" role="note">
+              Anyone who can reach this node can change every counter.{" "}
+              <a href="/docs/security">Require a token</a>
+            </p>
+          )}
+          {!seesNodes && readsCounters && (
+            <p class="access-note">Without a token, this page shows only counters.</p>
+          )}
+        </section>
+        {/* The key discards the state of a view when the page gets or loses its token. */}
+        {!showsNothing && !hasNoClusterView && <View key={isSignedIn} route={route} />}
       </main>
-      <footer class="foot" id="foot" />
+      <Footer />
     </>
   );
+}
+
+function SignButton({ label, onClick }: { readonly label: string; readonly onClick: () => void }): VNode {
+  return (
+    <button class="button quiet small" type="button" id="sign" onClick={onClick}>
+      {label}
+    </button>
+  );
+}
+
+function View({ route }: { readonly route: Route }): VNode {
+  if (route.view === "counter")
+    return <CounterPage key={route.key} counterKey={route.key} query={route.query} />;
+  if (route.view === "counters") return <CountersPage query={route.query} />;
+  return route.view === "operations" ? <OperationsPage /> : <ClusterPage />;
+}
+
+function pageTitle(route: Route): string {
+  if (route.view === "cluster") return "Raftally";
+  if (route.view === "counter") return `${route.key} · Raftally`;
+  return `${route.view === "counters" ? "Counters" : "Operations"} · Raftally`;
 }

@@ -3,7 +3,7 @@
  * has to enter it again after a reload.
  */
 
-import { Refused } from "../../client/index.ts";
+import { Refused, type Rights } from "../../client/index.ts";
 import type { ControlAddress } from "../chaos/control.ts";
 
 export interface AccessView {
@@ -15,8 +15,8 @@ export interface AccessView {
   readonly tokenExpired: boolean;
   /** Whether the page lacks the permission to read the nodes' status. */
   readonly statusDenied: boolean;
-  /** Whether some counters may be read without a token. */
-  readonly canReadCounters: boolean;
+  /** The page's permissions. Undefined until a node has responded. */
+  readonly caller: Caller | undefined;
   /** Whether the node is reachable from other machines. If tokens are required, nodes report this only to operators. */
   readonly beyondLoopback: boolean;
   /**
@@ -26,11 +26,23 @@ export interface AccessView {
   readonly control: ControlAddress | undefined;
 }
 
-/** The response to `GET /v1/control`, which shows what the page is allowed to do. */
+/** The response to `GET /v1/permissions`. */
+interface Caller {
+  /** The name of the token. Absent if the node treats the page as anonymous. */
+  readonly token?: string;
+  readonly may: Rights;
+  readonly operator: boolean;
+}
+
+/** A node of an older release cannot report permissions. The page then offers everything, and shows the refusals. */
+const UNRESTRICTED: Caller = { token: "", may: { read: [""], write: [""], operate: [""] }, operator: true };
+
+/** The responses to `GET /v1/control` and `GET /v1/permissions`, which show what the page is allowed to do. */
 interface ControlResponse {
   readonly status: number;
   readonly beyondLoopback: boolean;
   readonly control: ControlAddress | undefined;
+  readonly caller: Caller;
 }
 
 const REQUEST_TIMEOUT_MS = 3_000;
@@ -51,7 +63,7 @@ export class Access {
     refused: false,
     tokenExpired: false,
     statusDenied: false,
-    canReadCounters: false,
+    caller: undefined,
     beyondLoopback: false,
     control: undefined,
   };
@@ -94,11 +106,11 @@ export class Access {
 
   /** Finds out whether the page needs a token. */
   async start(): Promise<void> {
-    while (this.#view.state === undefined) {
+    while (this.#view.caller === undefined) {
       const reply = await this.#fetchControl(undefined);
-      if (this.#view.state !== undefined) return;
+      if (this.#token !== undefined) return;
       if (reply === undefined) await sleep(RETRY_MS);
-      else this.#applyControl(reply, reply.status === 401 ? "required" : "open");
+      else this.#applyControl(reply, reply.status === 401 || this.#view.refused ? "required" : "open");
     }
   }
 
@@ -113,7 +125,8 @@ export class Access {
       return "This is not a token: it has other characters than letters, digits and - . _ ~ + / =";
     const reply = await this.#fetchControl(token);
     if (reply === undefined) return "No node answers. Try again.";
-    if (reply.status === 401)
+    // While no token is required, a node treats an unknown token as anonymous.
+    if (reply.status === 401 || reply.caller.token === undefined)
       return "The cluster does not know this token. It may have expired, or it was revoked.";
     this.#token = token;
     this.#update({ refused: false, tokenExpired: false, statusDenied: false });
@@ -142,8 +155,7 @@ export class Access {
   async #onUnauthorized(token: string | undefined): Promise<void> {
     if (token === undefined) {
       if (this.#view.refused) return;
-      this.#update({ state: "required", refused: true, control: undefined });
-      return this.#update({ canReadCounters: await this.#canReadAnonymously() });
+      return this.#becomeAnonymous({});
     }
     if (this.#checking) return;
     this.#checking = true;
@@ -151,11 +163,16 @@ export class Access {
     this.#checking = false;
     if (reply?.status !== 401 || token !== this.#token) return;
     this.#token = undefined;
-    this.#update({ state: "required", refused: true, tokenExpired: true, control: undefined });
+    return this.#becomeAnonymous({ tokenExpired: true });
   }
 
-  #applyControl({ beyondLoopback, control }: ControlResponse, state: AccessView["state"]): void {
-    this.#update({ state, beyondLoopback, control });
+  #becomeAnonymous(change: Partial<AccessView>): Promise<void> {
+    this.#update({ ...change, state: "required", refused: true, control: undefined, caller: undefined });
+    return this.start();
+  }
+
+  #applyControl({ beyondLoopback, control, caller }: ControlResponse, state: AccessView["state"]): void {
+    this.#update({ state, beyondLoopback, control, caller });
   }
 
   #update(change: Partial<AccessView>): void {
@@ -164,19 +181,20 @@ export class Access {
   }
 
   async #fetchControl(token: string | undefined): Promise<ControlResponse | undefined> {
-    const reply = await this.#fetchFromAnyNode("/v1/control", token);
-    if (reply === undefined) return undefined;
+    const [reply, permissions] = await Promise.all([
+      this.#fetchFromAnyNode("/v1/control", token),
+      this.#fetchFromAnyNode("/v1/permissions", token),
+    ]);
+    if (reply === undefined || permissions === undefined) return undefined;
+    const caller =
+      permissions.status === 404
+        ? UNRESTRICTED
+        : { may: {}, operator: false, ...(permissions.json as Partial<Caller>) };
     const { beyondLoopback, local } = reply.json as {
       readonly beyondLoopback?: boolean;
       readonly local?: ControlAddress;
     };
-    return { status: reply.status, beyondLoopback: beyondLoopback === true, control: local };
-  }
-
-  async #canReadAnonymously(): Promise<boolean> {
-    const reply = await this.#fetchFromAnyNode("/v1/counters?limit=1&consistency=stale", undefined);
-    const { prefixes = [] } = (reply?.json ?? {}) as { readonly prefixes?: readonly string[] };
-    return reply?.status === 200 || prefixes.length > 0;
+    return { status: reply.status, beyondLoopback: beyondLoopback === true, control: local, caller };
   }
 
   /** Tries the nodes in turn, and returns the first response that is neither a 5xx nor a 429. */

@@ -5,6 +5,7 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { Card } from "../app/card.tsx";
 import { Mounted } from "../app/mounted.tsx";
 import { useServices } from "../app/services.ts";
+import { useShortcuts } from "../app/shortcuts.tsx";
 import { mountChaos } from "../panels/chaos.ts";
 import { mountCharts } from "../panels/charts.ts";
 import { type CounterPanel, mountCounter } from "../panels/counter.ts";
@@ -15,15 +16,18 @@ import { mountNodes } from "../panels/nodes.ts";
 import { mountPromises } from "../panels/promises.ts";
 import { mountTopology } from "../panels/topology.ts";
 import { mountVerdict } from "../panels/verdict.ts";
-import { mountShortcuts } from "../shell.ts";
 
 export function ClusterPage(): VNode {
   const { store, access, writer } = useServices();
   const counter = useRef<CounterPanel>(undefined);
   const showCounter = (root: HTMLElement): void => {
     counter.current = mountCounter(root, store, writer);
-    mountShortcuts(document.getElementById("keys-button") as HTMLElement, counter.current);
   };
+  useShortcuts([
+    { key: "i", description: "add 1", run: () => counter.current?.click(1n) },
+    { key: "I", description: "add 10", run: () => counter.current?.click(10n) },
+    { key: "h", description: "hammer, or stop it", run: () => counter.current?.toggleHammer() },
+  ]);
   const choose = (key: string): void => counter.current?.show(key);
   useLayoutEffect(() => mountVerdict(document.getElementById("verdict") as HTMLElement, store), [store]);
   return (

@@ -1,0 +1,39 @@
+/** The route that tells a client its own permissions. */
+
+import { tokenOf, toProblemError, unknownTokenError } from "../access.ts";
+import { route } from "../route.ts";
+import { jsonContent } from "./content.ts";
+import { uncached } from "./respond.ts";
+
+export const readPermissions = route({
+  method: "GET",
+  path: "/v1/permissions",
+  permission: "nothing",
+  id: "readPermissions",
+  tag: "Access",
+  summary: "Read the permissions of this client",
+  description:
+    "Returns the key prefixes for which the caller has each permission, including the permissions of anonymous clients. " +
+    "`write` includes `count`, and `count` includes `increment`. `token` is absent for an anonymous caller.",
+  help: "the permissions of your token",
+  responses: {
+    200: {
+      description: "The caller's permissions.",
+      content: jsonContent("CallerPermissions", {
+        shop: { token: "shop", may: { read: ["stock:"], count: ["stock:"] }, operator: false },
+      }),
+    },
+  },
+  errors: ["TOKEN_REQUIRED", "READ_TIMEOUT"],
+  curl: { target: "/v1/permissions" },
+  async handle({ context, call }, { authenticator }) {
+    const given = tokenOf(context);
+    const caller = await (given === undefined
+      ? authenticator.identify(given, "latest")
+      : authenticator.find(given));
+    if (caller === "unknown") throw unknownTokenError();
+    if ("kind" in caller) throw toProblemError(caller);
+    const { token, permissions, isOperator } = caller;
+    return uncached(call, JSON.stringify({ token, may: permissions, operator: isOperator }));
+  },
+});

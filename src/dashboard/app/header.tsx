@@ -1,0 +1,102 @@
+/** The bar at the top of the page: the name, the links to the views, and the page's settings. */
+
+import type { ComponentChildren, VNode } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { hasWorkingUrl } from "../model/view.ts";
+import { currentTheme, onThemeChange, toggleTheme } from "../theme.ts";
+import { usePermissions } from "./permissions.ts";
+import type { Route } from "./route.ts";
+import { Link, navigate } from "./router.tsx";
+import { useCluster } from "./services.ts";
+import { ShortcutsButton, useShortcuts } from "./shortcuts.tsx";
+
+/** @param children - the button that signs in or out, if there is one. */
+export function Header({
+  route,
+  children,
+}: {
+  readonly route: Route;
+  readonly children: ComponentChildren;
+}): VNode {
+  return (
+    <header class="bar">
+      <h1 class="brand">
+        <svg
+          viewBox="0 0 28 24"
+          aria-hidden="true"
+          fill="none"
+          stroke="currentColor"
+          stroke-width="2.6"
+          stroke-linecap="round"
+        >
+          <path d="M5 4v16M11 4v16M17 4v16M23 4v16" />
+          <path class="slash" stroke="currentColor" d="M1.5 18.5 26.5 5.5" />
+        </svg>
+        Raftally
+      </h1>
+      <Navigation route={route} />
+      <DocsLink />
+      {children}
+      <ThemeButton />
+      <ShortcutsButton />
+    </header>
+  );
+}
+
+const VIEWS = [
+  { view: "cluster", address: "/", label: "Cluster", key: "1" },
+  { view: "counters", address: "/counters", label: "Counters", key: "2" },
+  { view: "operations", address: "/operations", label: "Operations", key: "3" },
+] as const;
+
+function Navigation({ route }: { readonly route: Route }): VNode {
+  const isOperator = usePermissions()?.isOperator === true;
+  const current = route.view === "counter" ? "counters" : route.view;
+  const views = VIEWS.filter(({ view }) => view !== "operations" || isOperator || view === current);
+  useShortcuts(
+    views.map(({ key, label, address }) => ({
+      key,
+      description: `go to ${label}`,
+      run: () => navigate(address),
+    })),
+  );
+  return (
+    <nav class="views" aria-label="Views">
+      {views.map(({ view, address, label }) => (
+        <Link key={view} href={address} aria-current={view === current ? "page" : undefined}>
+          {label}
+        </Link>
+      ))}
+    </nav>
+  );
+}
+
+/** Links to a node that responds, because the node that served the page may be down. */
+function DocsLink(): VNode {
+  const base = useCluster(({ home, nodes }) =>
+    home.responds ? "" : (nodes.find((node) => node.fresh && hasWorkingUrl(node))?.url ?? ""),
+  );
+  return (
+    <a class="button quiet small" id="api" href={`${base}/docs`}>
+      Docs
+    </a>
+  );
+}
+
+function ThemeButton(): VNode {
+  const [theme, setTheme] = useState(currentTheme);
+  useLayoutEffect(() => onThemeChange(() => setTheme(currentTheme())), []);
+  useShortcuts([{ key: "t", description: "switch between light and dark", run: toggleTheme }]);
+  const next = theme === "dark" ? "Light" : "Dark";
+  return (
+    <button
+      class="button quiet small"
+      type="button"
+      id="theme"
+      aria-label={`Switch to ${next.toLowerCase()} colours`}
+      onClick={toggleTheme}
+    >
+      {next}
+    </button>
+  );
+}

@@ -1,0 +1,43 @@
+/** What the page may do with its current token, so that it offers only those actions. The nodes still check each request. */
+
+import { useMemo } from "preact/hooks";
+import type { Rights } from "../../client/index.ts";
+import { useAccess } from "./services.ts";
+
+type Permission = keyof Rights;
+
+export interface Permissions {
+  may(permission: Permission, key: string): boolean;
+  /** The key prefixes for which the page has the permission. "" stands for all keys. */
+  prefixes(permission: Permission): readonly string[];
+  /** Whether the page may operate the cluster. While no token is required, everyone may. */
+  readonly isOperator: boolean;
+  /** Whether the page may list, create and revoke tokens. That always needs an operator's token. */
+  readonly managesTokens: boolean;
+}
+
+/** The permissions that include each permission. */
+const INCLUDED_IN: Readonly<Record<Permission, readonly Permission[]>> = {
+  read: ["read"],
+  increment: ["increment", "count", "write"],
+  count: ["count", "write"],
+  write: ["write"],
+  operate: ["operate"],
+};
+
+/** Undefined until a node has responded. */
+export function usePermissions(): Permissions | undefined {
+  const { caller } = useAccess();
+  return useMemo(() => {
+    if (caller === undefined) return undefined;
+    const prefixes = (permission: Permission): string[] => [
+      ...new Set(INCLUDED_IN[permission].flatMap((name) => caller.may[name] ?? [])),
+    ];
+    return {
+      may: (permission, key) => prefixes(permission).some((prefix) => key.startsWith(prefix)),
+      prefixes,
+      isOperator: prefixes("operate").length > 0,
+      managesTokens: caller.operator,
+    };
+  }, [caller]);
+}
