@@ -278,7 +278,7 @@ export interface Changed {
   readonly hold?: HeldAmount;
 }
 
-export interface HeldAmount {
+interface HeldAmount {
   readonly by: bigint;
   /** When the hold expires, ms since 1970. */
   readonly expiresAt: number;

@@ -38,8 +38,33 @@ function usersOf(need: RoutePermission): readonly (Permission | undefined)[] {
 /** 401 and 403, and nothing else, say that somebody may not. */
 const REFUSED = [401, 403];
 
+describe("GET /v1/permissions", () => {
+  const read = async (bench: Made, token?: string) =>
+    (await get(bench, "/v1/permissions", token === undefined ? {} : bearer(token))).json();
+
+  it("reports the permissions of the token together with those of anonymous clients", async () => {
+    const bench = await closedBench({ read: ["views:"] });
+    expect(await read(bench)).toMatchObject({ may: { read: ["views:"], count: [] }, operator: false });
+    expect(await read(bench)).not.toHaveProperty("token");
+    expect(await read(bench, "count")).toMatchObject({
+      token: "count",
+      may: { read: ["views:"], count: [""], write: [] },
+      operator: false,
+    });
+    expect(await read(bench, "operate")).toMatchObject({ operator: true });
+  });
+
+  it("reports everything but the management of tokens while no token is required", async () => {
+    const everything = { read: [""], count: [""], write: [""], operate: [""] };
+    expect(await read(makeBench(), "unknown")).toEqual({ may: everything, operator: false });
+    expect(await read(makeBench(), OPERATOR)).toEqual({ token: "operator", may: everything, operator: true });
+  });
+});
+
 describe("the table of what routes need is what nodes do", () => {
-  it.each(OPERATIONS.map((one) => [`${one.method} ${one.path}`, one] as const))(
+  // The views exist only with a built dashboard. page.test.ts loads them without a token.
+  const served = OPERATIONS.filter(({ path }) => path !== "/counters" && path !== "/operations");
+  it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
     "%s",
     async (_name, operation) => {
       // The example of a batch has a decrement, which `increment` does not allow.

@@ -160,8 +160,17 @@ const closed: Cause = (bench, sent) => {
 };
 
 const CAUSES: Partial<Record<ErrorCode, Cause>> = {
-  TOKEN_REQUIRED: (bench, sent, operation) =>
-    closed(bench, operation.path === "/readyz" ? { ...sent, path: "/readyz?node=n4" } : sent, operation),
+  TOKEN_REQUIRED: (bench, sent, operation) => {
+    const anonymous = closed(
+      bench,
+      operation.path === "/readyz" ? { ...sent, path: "/readyz?node=n4" } : sent,
+      operation,
+    );
+    // This route answers anonymous clients, and refuses only an unknown token.
+    return operation.path === "/v1/permissions"
+      ? { ...sent, headers: { Authorization: "Bearer unknown" } }
+      : anonymous;
+  },
   NOT_ALLOWED: (bench, sent, operation) => {
     void setting(bench, "token:none", { hash: hashOfToken("none"), may: {} });
     const { headers = {} } = closed(bench, sent, operation) ?? {};

@@ -67,6 +67,13 @@ describe.each(["/counters", "/counters?key=a%2Fb", "/operations"])("the view %s"
     expect((await ask(bench, path, { "if-none-match": view.headers.get("etag") ?? "" })).status).toBe(304);
   });
 
+  it("needs no token", async () => {
+    const bench = pageBench();
+    await bench.service.write({ operation: { kind: "setting", name: "access", value: '{"may":{}}' } });
+    expect((await ask(bench, "/v1/counters")).status).toBe(401);
+    expect((await ask(bench, path)).status).toBe(200);
+  });
+
   it("does not exist if the page was not built", async () => {
     expect((await ask(makeBench(), path)).status).toBe(404);
   });

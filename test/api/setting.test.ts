@@ -225,7 +225,7 @@ describe("handing out numbers", () => {
     ['{"count":0}', "count must be between 1 and 1000000000; got 0"],
     ['{"count":1000000001}', "count must be between 1 and 1000000000; got 1000000001"],
     ['{"count":-1}', "count must be between 1 and 1000000000; got -1"],
-    ['{"count":1,"by":1}', 'unknown field "by"; known: count, max'],
+    ['{"count":1,"by":1}', 'unknown field "by"; known: count, max, per, zone, anchor, at'],
   ])("refuses %s", async (body, detail) => {
     const response = await post(bench, ALLOCATE, body === undefined ? {} : { body });
     await expectRefusal(response, "INVALID_BODY", detail);
