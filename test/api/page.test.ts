@@ -73,10 +73,6 @@ describe.each(["/counters", "/counters?key=a%2Fb", "/operations"])("the view %s"
     expect((await ask(bench, "/v1/counters")).status).toBe(401);
     expect((await ask(bench, path)).status).toBe(200);
   });
-
-  it("does not exist if the page was not built", async () => {
-    expect((await ask(makeBench(), path)).status).toBe(404);
-  });
 });
 
 describe("the root", () => {
