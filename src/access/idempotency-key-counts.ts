@@ -1,5 +1,6 @@
 /** Counts the new idempotency keys of each token, so that an operator can find the client that fills their table. */
 
+import { sumCounts } from "../base/index.ts";
 import { type Command, LIMITS, type Outcome } from "../counter/index.ts";
 import { MEMBER_NAME } from "./tokens.ts";
 
@@ -38,19 +39,12 @@ export class IdempotencyKeyCounts {
   /** The counts of the current minute and the `MINUTES` minutes before it. */
   recent(): KeysByToken {
     this.#dropOld(currentMinute());
-    return sumKeyCounts([...this.#minutes.values()]);
+    return sumCounts([...this.#minutes.values()]);
   }
 
   #dropOld(now: number): void {
     for (const minute of this.#minutes.keys()) if (minute < now - MINUTES) this.#minutes.delete(minute);
   }
-}
-
-/** Adds up the counts of several minutes, threads or nodes. The token with the most keys comes first. */
-export function sumKeyCounts(parts: readonly KeysByToken[]): KeysByToken {
-  const sums = new Map<string, number>();
-  for (const part of parts) for (const [name, keys] of part) sums.set(name, (sums.get(name) ?? 0) + keys);
-  return new Map([...sums].sort(([, a], [, b]) => b - a));
 }
 
 function currentMinute(): number {

@@ -18,7 +18,7 @@ export {
   type TokenUses,
   validCaller,
 } from "./authenticator.ts";
-export { type IdempotencyKeyCounts, type KeysByToken, sumKeyCounts } from "./idempotency-key-counts.ts";
+export type { IdempotencyKeyCounts, KeysByToken } from "./idempotency-key-counts.ts";
 export {
   EVERYTHING,
   INCREMENT_MAX,

@@ -4,8 +4,8 @@
  * the few tokens that send the most idempotency keys.
  */
 
-import { type IdempotencyKeyCounts, sumKeyCounts } from "../access/index.ts";
-import { assert, Buckets, ERRORS } from "../base/index.ts";
+import type { IdempotencyKeyCounts } from "../access/index.ts";
+import { assert, Buckets, ERRORS, sumCounts } from "../base/index.ts";
 import { type NodeService, threadUse } from "../service/index.ts";
 import { backupDueMs } from "./backup.ts";
 import type { ApiContext, ApiHandler, Route } from "./call.ts";
@@ -120,7 +120,7 @@ export class Metrics {
     const certificateEndsMs = this.#certificateEndsMs();
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },
-      recentKeys: sumKeyCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
+      recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       backupDueMs: await backupDueMs(this.#service),
     });
     return text + counters;

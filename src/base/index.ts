@@ -6,6 +6,7 @@
 export { assert, assertNever, defined, InvariantViolation } from "./assert.ts";
 export { addHistograms, Buckets, type Histogram } from "./buckets.ts";
 export { type CertificateProblem, certificateProblem, certificateReason } from "./certificates.ts";
+export { sumCounts } from "./counts.ts";
 export { durationMs, isAmbiguousDuration } from "./duration.ts";
 export { ERRORS, type ErrorCode, type ErrorInfo, type ErrorOutcome } from "./errors.ts";
 export { compileGlob, GLOB_BYTES_MAX, type Glob } from "./glob.ts";
@@ -21,6 +22,7 @@ export {
 } from "./health.ts";
 export { ListenError } from "./listening.ts";
 export { parseLongIntegers } from "./long-integers.ts";
+export { isLoopback } from "./loopback.ts";
 export { type ConfigurationFields, type MemberFields, readMember } from "./membership.ts";
 export { plainFault } from "./msgpack.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
@@ -29,6 +31,7 @@ export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
+export { ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, IDEMPOTENCY_WINDOW_MS } from "./timing.ts";
 export {
   DATABASES_VERSION,
   FIRST_VERSION,

@@ -1,14 +1,13 @@
 /** `raftally doctor`: examines a cluster and a data directory, and reports problems and how to fix them. */
 
 import { printExact } from "../client/index.ts";
+import { describeUrlProblems, judgeCluster, type NodePoll, summary } from "../doctor/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
 import type { DOCTOR_OPTIONS } from "./commands/lazy-options.ts";
 import { anonymousFindings } from "./doctor/anonymous.ts";
-import { judgeCluster, summary } from "./doctor/cluster.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
-import { type NodePoll, pollCluster } from "./doctor/poll.ts";
-import { describeUrlProblems } from "./doctor/urls.ts";
+import { pollCluster } from "./doctor/poll.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { printable, wrap } from "./output.ts";
 import type { Terminal } from "./terminal.ts";

@@ -4,17 +4,12 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Target, UrlProblem } from "../doctor/index.ts";
 import { cancellingPendingConnections } from "./pending-connections.ts";
-
-/** Where to send a request. With `node`, the node at `url` relays the request to that member. */
-export interface Target {
-  readonly url: string;
-  readonly node?: string;
-}
 
 export type Reply<S> =
   | { readonly status: S }
-  | { readonly status: undefined; readonly reason: string; readonly cause?: unknown };
+  | { readonly status: undefined; readonly reason: string; readonly mayRetry?: boolean };
 
 /** The identity of a node, and the members that it knows, including itself. */
 interface Identity {
@@ -28,13 +23,6 @@ interface Identity {
 interface Member {
   readonly id: string;
   readonly api: string;
-}
-
-/** Why a member's advertised URL cannot be used from this machine. */
-export interface UrlProblem {
-  readonly kind: "unreachable" | "wrongNode";
-  readonly api: string;
-  readonly reason: string;
 }
 
 export type Located<S> = Reply<S> & {

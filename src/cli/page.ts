@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { PageControl, PageOptions } from "../api/index.ts";
-import { isLoopback } from "./values.ts";
+import { isLoopback } from "../base/index.ts";
 
 /** The package root. It is two folders above this file, both in the sources and in the built package. */
 const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));

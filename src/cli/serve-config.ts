@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { hostname } from "node:os";
-import { encodingOf, visible } from "../base/index.ts";
+import { encodingOf, isLoopback, visible } from "../base/index.ts";
 import type { MemberAddress } from "../node/index.ts";
 import type { CertificateFiles } from "./certificate.ts";
 import { UsageError } from "./command.ts";
@@ -10,15 +10,7 @@ import type { JoinAs, ServeValues } from "./commands/serve-options.ts";
 import { discovery } from "./discovery.ts";
 import { SECRET_CHARACTERS_MIN } from "./options.ts";
 import { systemReason } from "./output.ts";
-import {
-  type Address,
-  address,
-  formatAddress,
-  isLoopback,
-  isWildcard,
-  id as parseId,
-  unwrap,
-} from "./values.ts";
+import { type Address, address, formatAddress, isWildcard, id as parseId, unwrap } from "./values.ts";
 
 /** The configuration of one node. */
 export interface ServeConfig {

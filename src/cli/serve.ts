@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import type { Logger } from "pino";
 import { accessOf, operatorToken } from "../access/index.ts";
+import { isLoopback } from "../base/index.ts";
 import { type FrontEnd, type FrontEndOptions, listenForProbes, startFrontEnd } from "../front-end/index.ts";
 import {
   holdsNothing,
@@ -37,7 +38,7 @@ import { acceptedSecrets, watchSecrets } from "./secrets.ts";
 import { type ServeConfig, serveConfig } from "./serve-config.ts";
 import { onStopSignal } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
-import { type Address, formatAddress, isLoopback } from "./values.ts";
+import { type Address, formatAddress } from "./values.ts";
 import { version } from "./version.ts";
 
 /**

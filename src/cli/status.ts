@@ -8,11 +8,12 @@ import {
   RaftallyError,
   Refused,
 } from "../client/index.ts";
+import type { Target } from "../doctor/index.ts";
 import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
 import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
-import { locateNodes, type Reply, type Target } from "./locate.ts";
+import { locateNodes, type Reply } from "./locate.ts";
 import { formatCatchUp, formatChangeWithAdvice } from "./membership.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { type Column, printExplanation, silenceAdvice, table } from "./output.ts";

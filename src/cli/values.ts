@@ -317,11 +317,6 @@ export function formatAddress({ host, port }: Address): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Returns true if only this machine can reach `host`. A name other than localhost may resolve to any address. */
-export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127(?:\.[0-9]{1,3}){3}$/.test(host);
-}
-
 /** Returns true for the wildcard address, which listens on all interfaces and cannot be used to reach a node. */
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || host === "::";

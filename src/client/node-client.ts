@@ -40,20 +40,24 @@ export class BadResponse extends Error {
   }
 }
 
+interface NodeClientOptions {
+  readonly token?: string | undefined;
+  /** The ID of another member. The node at the URL then reports that member's readiness, status and metrics. */
+  readonly node?: string | undefined;
+  /** Replaces the global `fetch`. */
+  readonly fetch?: typeof fetch;
+}
+
 /** Every method throws {@link NoResponse} or {@link BadResponse}, unless its comment says otherwise. */
 export class NodeClient {
   readonly url: string;
   readonly #token: string | undefined;
   readonly #node: string | undefined;
+  readonly #fetch: typeof fetch;
 
-  /**
-   * @param url - the node's base URL, without a trailing slash.
-   * @param node - the ID of another member. The node at `url` then reports that member's readiness, status and metrics.
-   */
-  constructor(
-    url: string,
-    { token, node }: { readonly token?: string | undefined; readonly node?: string | undefined } = {},
-  ) {
+  /** @param url - the node's base URL, without a trailing slash. */
+  constructor(url: string, { token, node, fetch: send }: NodeClientOptions = {}) {
+    this.#fetch = (input, init) => (send ?? fetch)(input, init);
     this.#node = node;
     this.url = url;
     this.#token = token;
@@ -114,7 +118,13 @@ export class NodeClient {
     { signal, timeoutMs = 10_000 }: NodeRequestOptions = {},
   ): AsyncGenerator<NodePicture, void, void> {
     const token = this.#token === undefined ? {} : { token: this.#token };
-    const client = new RaftallyClient({ urls: [this.url], timeoutMs, discoverMs: 0, ...token });
+    const client = new RaftallyClient({
+      urls: [this.url],
+      timeoutMs,
+      discoverMs: 0,
+      fetch: this.#fetch,
+      ...token,
+    });
     const node = this.#node === undefined ? {} : { node: this.#node };
     for await (const event of client.clusterEvents({
       pictures: intervalMs,
@@ -141,7 +151,7 @@ export class NodeClient {
         ? AbortSignal.any([options.signal, timeout])
         : (options.signal ?? timeout ?? null);
     try {
-      return await fetch(this.url + path, {
+      return await this.#fetch(this.url + path, {
         headers: this.#authorization(),
         redirect: "error",
         signal,

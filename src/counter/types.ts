@@ -1,6 +1,6 @@
 /** Commands, outcomes, and the rows that the state machine stores. */
 
-import { assert, type ErrorCode, type Hash52 } from "../base/index.ts";
+import { assert, type ErrorCode, type Hash52, IDEMPOTENCY_WINDOW_MS } from "../base/index.ts";
 
 /**
  * When a counter or a hold (a temporary add) expires, on the cluster's clock (`Totals.time`): at a timestamp (ms since
@@ -540,7 +540,7 @@ export interface Limits {
  * would answer the same retry differently. A change needs a new payload format, which old nodes refuse.
  */
 export const LIMITS: Limits = {
-  windowMs: 600_000,
+  windowMs: IDEMPOTENCY_WINDOW_MS,
   floorMs: 60_000,
   capacity: 1_000_000,
   sessionsMax: 100_000,

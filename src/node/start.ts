@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { DATABASES_VERSION } from "../base/index.ts";
+import { DATABASES_VERSION, ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS } from "../base/index.ts";
 import { type Member, memberOf, type NodeId, nodeId, type RaftSettings } from "../raft/index.ts";
 import { periodAt } from "../service/index.ts";
 import {
@@ -39,8 +39,8 @@ export const TICK_MS = 10;
 
 /** These settings give an election timeout of 300 to 600 ms, and a heartbeat every 50 ms. */
 export const RAFT_SETTINGS: RaftSettings = {
-  electionTicks: 30,
-  heartbeatTicks: 5,
+  electionTicks: ELECTION_TIMEOUT_MS / TICK_MS,
+  heartbeatTicks: HEARTBEAT_INTERVAL_MS / TICK_MS,
   commitNewsTicks: 1,
   // `messageBytesMax` is small enough for a follower on a 1 MB/s link to receive a message within each election
   // timeout.

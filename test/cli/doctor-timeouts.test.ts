@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { timeoutAdvice } from "../../src/cli/doctor/finding.ts";
+import { timeoutAdvice } from "../../src/doctor/finding.ts";
 
 it.each([
   [210, "The default --election-timeout of 300ms copes with such syncs."],

@@ -444,8 +444,10 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   });
 
   it("says nothing that the runbook does not list, and the runbook nothing that it never says", () => {
-    const folder = new URL("../../src/cli/doctor/", import.meta.url);
-    const sources = readdirSync(folder).map((name) => readFileSync(new URL(name, folder), "utf8"));
+    const sources = ["doctor", "cli/doctor"].flatMap((path) => {
+      const folder = new URL(`../../src/${path}/`, import.meta.url);
+      return readdirSync(folder).map((name) => readFileSync(new URL(name, folder), "utf8"));
+    });
     const said = sources.flatMap((text) => [...text.matchAll(/\bcode: ["`]([a-z-]+)(?=["$])/g)]);
     // One is put together: unfinished-restore, unfinished-recovery.
     const codes = said.flatMap(([, code = ""]) =>

@@ -6,7 +6,12 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const SOURCES = [join(ROOT, "src/dashboard"), join(ROOT, "src/client"), join(ROOT, "vite.config.ts")];
+const SOURCES = [
+  join(ROOT, "src/dashboard"),
+  join(ROOT, "src/client"),
+  join(ROOT, "src/doctor"),
+  join(ROOT, "vite.config.ts"),
+];
 
 /** The output folder of `npm run build:dashboard`. */
 export const PAGE: string = join(ROOT, "dist/dashboard");

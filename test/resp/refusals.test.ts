@@ -2,8 +2,8 @@
 
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { redactStatus } from "../../src/api/response-bodies.ts";
-import type { RespondingNode } from "../../src/cli/doctor/poll.ts";
-import { redisFindings } from "../../src/cli/doctor/redis.ts";
+import type { RespondingNode } from "../../src/doctor/poll.ts";
+import { redisFindings } from "../../src/doctor/redis.ts";
 import { RedisRefusals } from "../../src/node/telemetry/redis-refusals.ts";
 import { ErrorTracker } from "../../src/resp/error-tracker.ts";
 import { exchange, serveRestricted } from "./restricted.ts";

@@ -5,8 +5,8 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeF
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { crc32c, NEWEST_VERSION } from "../../src/base/index.ts";
-import type { Finding } from "../../src/cli/doctor/finding.ts";
 import { encodePayload } from "../../src/counter/index.ts";
+import type { Finding } from "../../src/doctor/finding.ts";
 import { chainHash, type Entry, type EntryBody, index, term } from "../../src/raft/index.ts";
 import { initialBase } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";

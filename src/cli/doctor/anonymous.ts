@@ -1,8 +1,7 @@
-/** Reports that clients without a token can delete counters, although the cluster requires access. */
+/** Reads the permissions of anonymous clients for `raftally doctor`. */
 
-import { type Anyone, RaftallyClient, RaftallyError } from "../../client/index.ts";
-import { type Finding, listed } from "./finding.ts";
-import type { NodePoll } from "./poll.ts";
+import { RaftallyClient, RaftallyError } from "../../client/index.ts";
+import { type Finding, judgeAnonymous, type NodePoll } from "../../doctor/index.ts";
 
 /** Only operators may read the permissions of anonymous clients, so other callers get no finding. */
 export async function anonymousFindings(
@@ -20,22 +19,4 @@ export async function anonymousFindings(
     if (error instanceof RaftallyError) return [];
     throw error;
   }
-}
-
-function judgeAnonymous(anyone: Anyone): readonly Finding[] {
-  const prefixes = anyone === "everything" ? [] : (anyone.count ?? []);
-  if (prefixes.length === 0) return [];
-  const counters = prefixes.includes("")
-    ? "every counter"
-    : `the counters under ${listed(prefixes.map((prefix) => JSON.stringify(prefix)))}`;
-  return [
-    {
-      code: "anonymous-count",
-      severity: "note",
-      about: "the cluster",
-      what: `Clients without a token have the count permission, so they can delete ${counters} with a TTL, or add any amount.`,
-      todo: "For public page views, run raftally access require again with increment instead of count in --anyone-may.",
-      section: "Ask the doctor",
-    },
-  ];
 }

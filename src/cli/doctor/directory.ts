@@ -1,8 +1,15 @@
 /** The findings of `raftally doctor` about a data directory. Does no I/O. */
 
+import {
+  diskSpaceFinding,
+  type Finding,
+  formatBytes,
+  listed,
+  type Syncs,
+  syncFinding,
+} from "../../doctor/index.ts";
 import type { DirectoryReport } from "../../node/index.ts";
 import { describeLoss, formatSkipCommand } from "../failing-entry.ts";
-import { diskSpaceFinding, type Finding, formatBytes, listed, type Syncs, syncFinding } from "./finding.ts";
 
 export interface DirectoryInspection {
   readonly report: DirectoryReport;

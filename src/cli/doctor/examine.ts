@@ -2,12 +2,11 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { type Finding, listed, type NodePoll, type Syncs } from "../../doctor/index.ts";
 import { inspectDirectory } from "../../node/index.ts";
 import { storedPlan } from "../local/cluster-file.ts";
 import { systemReason } from "../output.ts";
 import { type DirectoryInspection, judgeDirectory } from "./directory.ts";
-import { type Finding, listed, type Syncs } from "./finding.ts";
-import type { NodePoll } from "./poll.ts";
 import { probeSyncs } from "./probe.ts";
 
 export interface Examined {

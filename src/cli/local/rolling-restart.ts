@@ -3,8 +3,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { judgeHealth } from "../../base/index.ts";
 import { NodeClient } from "../../client/index.ts";
+import { bestInformed, failingChecks, observe, type PolledStatus } from "../../doctor/index.ts";
 import type { MemberAddress } from "../../node/index.ts";
-import { bestInformed, failingChecks, fetchStatuses, observe, type PolledStatus } from "../doctor/poll.ts";
+import { fetchStatuses } from "../doctor/poll.ts";
 import { type ChildNode, failedByItself } from "./child-node.ts";
 
 /** The parts of a node that a rolling restart uses. */

@@ -1,7 +1,6 @@
 /** The finding that idempotency keys are forgotten early, with the tokens that send the most keys. */
 
-import { sumKeyCounts } from "../../access/index.ts";
-import { LIMITS } from "../../counter/index.ts";
+import { IDEMPOTENCY_WINDOW_MS, sumCounts } from "../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
 import type { RespondingNode } from "./poll.ts";
 
@@ -11,8 +10,8 @@ const NAMED_MAX = 3;
 const NEGLIGIBLE_RATIO = 10;
 
 export function idempotencyFindings(nodes: readonly RespondingNode[]): readonly Finding[] {
-  return nodes.flatMap(({ status: { id, idempotencyWindowMs = LIMITS.windowMs, role } }): Finding[] => {
-    if (idempotencyWindowMs >= LIMITS.windowMs || role !== "leader") return [];
+  return nodes.flatMap(({ status: { id, idempotencyWindowMs = IDEMPOTENCY_WINDOW_MS, role } }): Finding[] => {
+    if (idempotencyWindowMs >= IDEMPOTENCY_WINDOW_MS || role !== "leader") return [];
     const what =
       `There are so many idempotency keys that each is kept for ${Math.round(idempotencyWindowMs / 1_000)} s only ` +
       `instead of ten minutes. A later retry would count twice. ${describeSenders(nodes)}`;
@@ -23,7 +22,7 @@ export function idempotencyFindings(nodes: readonly RespondingNode[]): readonly 
 
 /** Each node counts only the keys that it has received from clients, so the counts of all nodes are added up. */
 function describeSenders(nodes: readonly RespondingNode[]): string {
-  const counts = [...sumKeyCounts(nodes.flatMap(({ recentKeys }) => recentKeys ?? []))];
+  const counts = [...sumCounts(nodes.flatMap(({ recentKeys }) => recentKeys ?? []))];
   const [, most] = counts[0] ?? [];
   if (most === undefined)
     return nodes.some(({ status }) => status.state === "running" && status.digest === undefined)

@@ -1,6 +1,6 @@
 /** The type of the findings of `raftally doctor`, and the disk checks that apply to both nodes and data directories. */
 
-import { RAFT_SETTINGS, TICK_MS } from "../../node/index.ts";
+import { ELECTION_TIMEOUT_MS } from "../base/index.ts";
 
 /** `fault`: something is broken or unsafe. `warning`: something will soon be a problem. `note`: nothing is wrong. */
 type Severity = "fault" | "warning" | "note";
@@ -118,13 +118,12 @@ export function syncFinding(about: string, { p50, p99, count }: Syncs, how: stri
 
 /** Raft tolerates an fsync that takes up to this many election timeouts (src/raft/state.ts). */
 const SYNC_TIMEOUTS = 3;
-const DEFAULT_MS = RAFT_SETTINGS.electionTicks * TICK_MS;
 const STEP_MS = 100;
 
 /** Recommends an election timeout for a slow disk. @param syncMs - the disk's 99th percentile fsync latency. */
 export function timeoutAdvice(syncMs: number): string {
   const neededMs = Math.ceil(syncMs / SYNC_TIMEOUTS / STEP_MS) * STEP_MS;
-  if (neededMs <= DEFAULT_MS)
-    return `The default --election-timeout of ${DEFAULT_MS}ms copes with such syncs.`;
+  if (neededMs <= ELECTION_TIMEOUT_MS)
+    return `The default --election-timeout of ${ELECTION_TIMEOUT_MS}ms copes with such syncs.`;
   return `If it stays this slow, start every node with --election-timeout ${neededMs}ms or more, or elections will fail.`;
 }

@@ -1,7 +1,6 @@
 /** Turns the polled statuses of a cluster into the findings and the summary of `raftally doctor`. Does no I/O. */
 
-import { compareDigests, judgeHealth, type ObservedNode } from "../../base/index.ts";
-import { isLoopback } from "../values.ts";
+import { compareDigests, isLoopback, judgeHealth, type ObservedNode } from "../base/index.ts";
 import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";

@@ -3,7 +3,7 @@
  * I/O.
  */
 
-import { RAFT_SETTINGS, TICK_MS } from "../../node/index.ts";
+import { ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS } from "../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
 import type { PolledStatus } from "./poll.ts";
 
@@ -52,8 +52,8 @@ export function roundTrips(nodes: readonly Sampled[], voters: readonly string[])
 
 function recommendedOptions(roundTripMs: number): string {
   const roundedMs = Math.round((ROUND_TRIPS_RECOMMENDED * roundTripMs) / STEP_MS) * STEP_MS;
-  const electionMs = Math.max(roundedMs, RAFT_SETTINGS.electionTicks * TICK_MS);
-  const heartbeatMs = Math.max(electionMs / HEARTBEATS_PER_TIMEOUT, RAFT_SETTINGS.heartbeatTicks * TICK_MS);
+  const electionMs = Math.max(roundedMs, ELECTION_TIMEOUT_MS);
+  const heartbeatMs = Math.max(electionMs / HEARTBEATS_PER_TIMEOUT, HEARTBEAT_INTERVAL_MS);
   return `--election-timeout ${electionMs}ms --heartbeat-interval ${heartbeatMs}ms`;
 }
 

@@ -1,0 +1,4 @@
+/** Returns true if only this machine can reach `host`. A name other than localhost may resolve to any address. */
+export function isLoopback(host: string): boolean {
+  return host === "localhost" || host === "::1" || /^127(?:\.[0-9]{1,3}){3}$/.test(host);
+}

@@ -1,0 +1,266 @@
+/** Polls every node of a cluster for the data that `raftally doctor` needs. All requests are read-only. */
+
+import type { ConfigurationFields, MemberFields, ObservedNode } from "../base/index.ts";
+import {
+  BadResponse,
+  type NodeClient,
+  type NodePicture,
+  NoResponse,
+  type StatusReport,
+} from "../client/index.ts";
+
+/** Where to send a request. With `node`, the node at `url` relays the request to that member. */
+export interface Target {
+  readonly url: string;
+  readonly node?: string;
+}
+
+/** Why a member's advertised URL cannot be used from this machine. */
+export interface UrlProblem {
+  readonly kind: "unreachable" | "wrongNode";
+  readonly api: string;
+  readonly reason: string;
+}
+
+/** How to reach the nodes. The command line and the dashboard each have their own. */
+export interface Poller {
+  readonly timeoutMs: number;
+  readonly connect: (target: Target) => NodeClient;
+  /** Returns the reason why a request failed, as a phrase for the operator. */
+  readonly describeFailure: (error: NoResponse | BadResponse) => string;
+  /** Returns a current status snapshot of the node `id`, or undefined if there is none. */
+  readonly readSnapshot: (id: string, client: NodeClient) => Promise<NodePicture | undefined>;
+}
+
+/** The fields of a status that get a default if the node omits them. */
+type Defaulted =
+  | ("incarnation" | "state" | "version" | "role" | "apiUrl")
+  | ("term" | "commit" | "applied" | "upgradeAwaits" | "peers");
+
+/**
+ * A node's status, with defaults for omitted fields, and with the fields of `configuration` copied to the top level.
+ */
+export type PolledStatus = StatusReport & Required<Pick<StatusReport, Defaulted>> & ConfigurationFields;
+
+export interface NodePoll {
+  readonly url: string;
+  /** Undefined if the node did not respond, in which case `reason` says why. */
+  readonly status: PolledStatus | undefined;
+  readonly reason: string | undefined;
+  /** Set if the node responded, but not at its advertised URL. */
+  readonly urlProblem: UrlProblem | undefined;
+  /** The node's status at the first of two polls, about half a second before `status`. */
+  readonly before: PolledStatus | undefined;
+  /** How far the node's clock is ahead of the local clock, and the margin of error, in ms. */
+  readonly clock: { readonly aheadMs: number; readonly marginMs: number } | undefined;
+  /** The failed readiness checks, as the node describes them. */
+  readonly failing: readonly string[];
+  readonly snapshot: NodePicture | undefined;
+  readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
+  readonly certificateMs: number | undefined;
+  /** The tokens that have recently sent the most new idempotency keys to the node. */
+  readonly recentKeys?: ReadonlyMap<string, number>;
+}
+
+/** A node that responded. */
+export interface RespondingNode extends NodePoll {
+  readonly status: PolledStatus;
+}
+
+/**
+ * The delay between the two polls of each node, in ms. By the second poll, a healthy node has applied all entries that
+ * were committed at the first poll.
+ */
+const POLL_INTERVAL_MS = 600;
+/** If no node knows a leader, an election may be in progress, so polling continues for up to this many ms. */
+const ELECTION_MS = 3_000;
+/** A load balancer may pick a node that cannot reach the member, so a repeated poll is tried this many times. */
+const POLL_ATTEMPTS = 3;
+
+/** Polls the nodes a second time, and reads their details. @param first - the first status of each node. */
+export async function pollNodes(
+  first: readonly StatusResult[],
+  poller: Poller,
+): Promise<readonly NodePoll[]> {
+  const { timeoutMs } = poller;
+  if (first.every(({ status }) => status === undefined)) return first.map(withoutDetails);
+  const pollAgain = (): Promise<readonly StatusResult[]> =>
+    Promise.all(first.map((earlier) => refetchStatus(earlier, poller)));
+  await sleep(POLL_INTERVAL_MS);
+  const deadline = performance.now() + ELECTION_MS;
+  let second = await pollAgain();
+  while (!second.some(({ status }) => status?.leader !== undefined) && performance.now() < deadline) {
+    await sleep(200);
+    second = await pollAgain();
+  }
+  const polls = second.map(async (result, index): Promise<NodePoll> => {
+    const { node, status, urlProblem } = result;
+    const poll = { ...withoutDetails(result), before: first[index]?.status };
+    if (status === undefined) return poll;
+    const client = poller.connect(result);
+    // A URL that the node does not advertise may lead to another node next time, and neither the readiness probe nor the
+    // metrics say which node they describe.
+    const isCertain = urlProblem === undefined || node !== undefined;
+    const [failing = [], snapshot, measured] = await Promise.all([
+      isCertain ? failingChecks(client, timeoutMs) : undefined,
+      poller.readSnapshot(status.id, client),
+      isCertain ? fetchMetrics(client, timeoutMs) : UNMEASURED,
+    ]);
+    return { ...poll, failing, snapshot, ...measured };
+  });
+  return Promise.all(polls);
+}
+
+function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+/** Returns the status with the most reliable member list: the leader's, or else that of the most up-to-date node. */
+export function bestInformed(statuses: readonly PolledStatus[]): PolledStatus | undefined {
+  const rank = ({ role, term, commit }: PolledStatus): number =>
+    (role === "leader" ? 1e15 : 0) + term * 1e3 + commit / 1e9;
+  return statuses.toSorted((a, b) => rank(b) - rank(a))[0];
+}
+
+/**
+ * Builds the input of `judgeHealth`: one item for each responding node, and for each member that did not respond.
+ * @param members - the members of the newest known configuration.
+ */
+export function observe(
+  responses: readonly { readonly status: PolledStatus; readonly snapshot?: NodePicture | undefined }[],
+  members: readonly MemberFields[],
+): readonly ObservedNode[] {
+  const ids = new Set([...members.map(({ id }) => id), ...responses.map(({ status }) => status.id)]);
+  return [...ids].map((id) => {
+    const own = responses.find(({ status }) => status.id === id);
+    const { applied = 0, digest } = own?.status ?? {};
+    return {
+      id,
+      report: own?.status,
+      reachedBy: responses
+        .filter(({ status }) => status.peers.some((peer) => peer.id === id && peer.reachable))
+        .map(({ status }) => status.id),
+      digests: [
+        ...(own?.snapshot?.digests ?? []),
+        ...(digest === undefined ? [] : [{ index: applied, digest }]),
+      ],
+    };
+  });
+}
+
+export interface StatusResult extends Target, Pick<NodePoll, "status" | "reason" | "clock" | "urlProblem"> {
+  /** True if the request timed out or reached the wrong node, so that repeating it is pointless. */
+  readonly isFinal: boolean;
+}
+
+function withoutDetails({ url, status, reason, clock, urlProblem }: StatusResult): NodePoll {
+  return {
+    url,
+    status,
+    reason,
+    clock,
+    urlProblem,
+    before: undefined,
+    failing: [],
+    snapshot: undefined,
+    ...UNMEASURED,
+  };
+}
+
+/** Polls a node again. A response from any other node is discarded. */
+async function refetchStatus(earlier: StatusResult, poller: Poller): Promise<StatusResult> {
+  if (earlier.isFinal) return earlier;
+  const expected = earlier.status?.id;
+  let result = earlier;
+  for (let attempt = 0; attempt < POLL_ATTEMPTS; attempt++) {
+    const reply = await fetchStatus(earlier, poller);
+    const id = reply.status?.id;
+    if (id !== undefined && expected !== undefined && id !== expected) continue;
+    result = { ...reply, urlProblem: earlier.urlProblem };
+    if (id !== undefined || earlier.node === undefined || result.isFinal) break;
+  }
+  return result;
+}
+
+/** Requests one status. If the request fails, the result has a `reason` instead. */
+export async function fetchStatus(
+  target: Target,
+  poller: Poller,
+  signal?: AbortSignal,
+): Promise<StatusResult> {
+  const { timeoutMs } = poller;
+  const empty = { ...target, status: undefined, clock: undefined, reason: undefined, urlProblem: undefined };
+  const sentMs = Date.now();
+  try {
+    const { status, date } = await poller.connect(target).status({ timeoutMs, ...(signal && { signal }) });
+    const clock = estimateClock(date, sentMs, Date.now());
+    return { ...empty, status: withDefaults(status), clock, isFinal: false };
+  } catch (error) {
+    if (!(error instanceof NoResponse || error instanceof BadResponse)) throw error;
+    const isFinal = error instanceof NoResponse && error.timedOut;
+    return { ...empty, reason: poller.describeFailure(error), isFinal };
+  }
+}
+
+/** The empty membership that is assumed for a node that is starting and reports no configuration yet. */
+const NO_CONFIGURATION: ConfigurationFields = { voters: [], outgoing: [], learners: [], members: [] };
+
+function withDefaults(status: StatusReport): PolledStatus {
+  const { voters, outgoing, learners, members } = status.configuration ?? NO_CONFIGURATION;
+  return {
+    ...({ incarnation: "", state: "running", version: "", role: "follower", apiUrl: "" } as const),
+    ...{ term: 0, commit: 0, applied: 0, upgradeAwaits: [], peers: [] },
+    ...status,
+    ...{ voters, outgoing, learners },
+    members: members.map((member) => ({ ...member, api: member.api.replace(/\/+$/, "") })),
+  };
+}
+
+/** For `catch`: turns a failed request into undefined, and rethrows any other error. */
+function ignoreFailure(error: unknown): undefined {
+  if (error instanceof NoResponse || error instanceof BadResponse) return undefined;
+  throw error;
+}
+
+/**
+ * Estimates a node's clock offset from the `Date` header of its response. The header is truncated to whole seconds,
+ * which loses 500 ms on average, so the estimate adds 500 ms.
+ */
+function estimateClock(date: string | undefined, sentMs: number, receivedMs: number): NodePoll["clock"] {
+  const nodeMs = Date.parse(date ?? "");
+  if (Number.isNaN(nodeMs)) return undefined;
+  const aheadMs = nodeMs + 500 - (sentMs + receivedMs) / 2;
+  return { aheadMs, marginMs: 500 + (receivedMs - sentMs) / 2 };
+}
+
+/** Returns the text of each failed check in a node's /readyz response, or undefined if the node does not respond. */
+export async function failingChecks(
+  client: NodeClient,
+  timeoutMs: number,
+): Promise<readonly string[] | undefined> {
+  const response = await client.probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
+  if (response === undefined) return undefined;
+  const failed = response.text.split("\n").flatMap((line) => /^\[-\](.*)$/.exec(line)?.[1] ?? []);
+  return response.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${response.status}`];
+}
+
+type Measured = Pick<NodePoll, "diskSpace" | "certificateMs" | "recentKeys">;
+const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
+
+/** Reads the disk space, the certificate's expiry and the counts of idempotency keys from the node's Prometheus metrics. */
+async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Measured> {
+  const metrics = await client.metrics({ timeoutMs }).catch(ignoreFailure);
+  if (metrics === undefined) return UNMEASURED;
+  const value = (name: string): number =>
+    Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);
+  const freeBytes = value("disk_free_bytes");
+  const totalBytes = value("disk_size_bytes");
+  const expirySeconds = value("certificate_expiry_timestamp_seconds");
+  const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
+  return {
+    recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
+    diskSpace: Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes },
+    certificateMs: Number.isNaN(expirySeconds) ? undefined : expirySeconds * 1_000 - Date.now(),
+  };
+}
