@@ -309,6 +309,7 @@ export class LocalService implements NodeService, NodeView {
       apiUrl: own.api,
       isLeader,
       leader: leader === undefined ? undefined : { id: leader.id, url: leader.api },
+      leaderVersion: reducer.leaderVersion,
       configuration,
       clusterVersion,
       isNewCluster: reducer.isNewCluster,

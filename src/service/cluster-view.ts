@@ -6,7 +6,7 @@
 
 import type { Configuration, NodeId } from "../raft/index.ts";
 
-/** All fields but `isLeader` and `scriptFlushes` have the same meaning as in `NodeStatus`. */
+/** Fields without a comment, except `isLeader`, have the same meaning as in `NodeStatus`. */
 export interface ClusterView {
   readonly state: "joining" | "forming" | "running";
   readonly apiUrl: string;
@@ -14,6 +14,8 @@ export interface ClusterView {
   /** Whether this process has bootstrapped the cluster, and has met no member of an older release. */
   readonly isNewCluster?: boolean;
   readonly leader: { readonly id: NodeId; readonly url: string } | undefined;
+  /** The newest cluster version that the leader supports, if this node is the leader or is connected to it. */
+  readonly leaderVersion?: number | undefined;
   readonly configuration: Configuration;
   readonly clusterVersion: number;
   readonly upgradeAwaits: readonly NodeId[] | undefined;
@@ -80,6 +82,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.isNewCluster === b.isNewCluster &&
     a.leader?.id === b.leader?.id &&
     a.leader?.url === b.leader?.url &&
+    a.leaderVersion === b.leaderVersion &&
     a.configuration === b.configuration &&
     a.clusterVersion === b.clusterVersion &&
     a.upgradeAwaits?.join() === b.upgradeAwaits?.join() &&

@@ -49,8 +49,10 @@ export async function checkClusterVersion(
   if (isUpgrading(view, required))
     view = await cluster.until((next) => !isUpgrading(next, required), UPGRADE_MS);
   if (required <= view.clusterVersion) return undefined;
-  // Only the leader refuses, because a follower may not have the latest configuration.
-  return view.isLeader ? upgradePending(view) : redirectOrRefuse(view);
+  // A follower may not have the latest configuration, so it redirects. The exception is a leader of an older release,
+  // which would reject the request as malformed.
+  const isLeaderTooOld = (view.leaderVersion ?? required) < required;
+  return view.isLeader || isLeaderTooOld ? upgradePending(view) : redirectOrRefuse(view);
 }
 
 function redirectOrRefuse({ leader }: ClusterView): NotApplied {

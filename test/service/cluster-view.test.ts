@@ -24,6 +24,7 @@ it.each<Partial<ClusterView>>([
   { leader: { id: nodeId("n1"), url: N2.url } },
   { configuration: { ...VIEW.configuration, voters: [N2.id] } },
   { clusterVersion: 1 },
+  { leaderVersion: 3 },
   { upgradeAwaits: [] },
   { settingsChanged: 9 },
 ])("notifies subscribers once of the change %j", (changes) => {

@@ -309,6 +309,12 @@ export class NodeReducer {
     return this.#versions.awaited(this.committedConfiguration);
   }
 
+  /** The newest cluster version that the leader supports; undefined if no leader is connected. */
+  get leaderVersion(): number | undefined {
+    const { leader } = this;
+    return leader === undefined ? undefined : this.#versions.versionOfMember(leader);
+  }
+
   /** False if this node's state has diverged, or is still empty because the node has just begun to join. */
   get mayTakeSnapshot(): boolean {
     return !this.#divergence.diverged && this.#raft.mayTakeSnapshot;

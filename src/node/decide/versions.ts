@@ -57,7 +57,7 @@ export class Versions {
   /** Returns the version that the cluster can be raised to now, or undefined if there is none. */
   next(configuration: Configuration): number | undefined {
     if (versionOf(configuration) >= NEWEST_VERSION) return undefined;
-    const spoken = configuration.members.map(({ id }) => this.#versionOfMember(id) ?? 0);
+    const spoken = configuration.members.map(({ id }) => this.versionOfMember(id) ?? 0);
     const common = Math.min(NEWEST_VERSION, ...spoken);
     return common > versionOf(configuration) ? common : undefined;
   }
@@ -70,7 +70,7 @@ export class Versions {
     if (versionOf(configuration) >= NEWEST_VERSION) return undefined;
     return configuration.members
       .map(({ id }) => id)
-      .filter((id) => (this.#versionOfMember(id) ?? 0) < NEWEST_VERSION);
+      .filter((id) => (this.versionOfMember(id) ?? 0) < NEWEST_VERSION);
   }
 
   /**
@@ -86,7 +86,7 @@ export class Versions {
     return !LOG_DEPENDENT_MESSAGES.has(kind) || this.understands(to, configuration);
   }
 
-  #versionOfMember(id: NodeId): number | undefined {
+  versionOfMember(id: NodeId): number | undefined {
     return id === this.#self ? NEWEST_VERSION : this.#links.get(id);
   }
 }
