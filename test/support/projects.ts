@@ -39,7 +39,7 @@ export const LONG: readonly string[] = [
   "test/sim/tool/{broken-product,ladder,shrink}.test.ts",
   // Tests with other programs or with older releases.
   "test/dashboard/access.test.ts",
-  "test/e2e/{mixed-versions,upgrade}.test.ts",
+  "test/e2e/{billing-upgrade,mixed-versions,upgrade}.test.ts",
   "test/examples/{kubernetes-life,load-balancer,sharding,systemd}.test.ts",
   "test/node/handover-mixed.integration.test.ts",
   "test/prometheus/*.test.ts",
