@@ -6,6 +6,7 @@ import {
   EMPTY_TOTALS,
   type ExpiryRow,
   GENERATION,
+  idSetName,
   type RememberedOutcome,
   type SessionRow,
   type Totals,
@@ -55,6 +56,11 @@ export class MemoryTable extends WorkingSet {
 
   hold(set: string, id: string): ExpiryRow | undefined {
     return this.#disk.expiry(set, id);
+  }
+
+  /** The holds of a counter, sorted by ID. */
+  holds(key: string): readonly ExpiryRow[] {
+    return this.#disk.holds(idSetName(key, this.generation(key)), Number.POSITIVE_INFINITY);
   }
 
   generation(key: string): ExpiryRow | undefined {

@@ -1,4 +1,4 @@
-/** The writes of clients that bill and sell: quotas, events with their own timestamps, and reservations. */
+/** The requests of clients that bill and sell: quotas, events with their own timestamps, and reservations. */
 
 import type { Prng } from "../../src/base/index.ts";
 import {
@@ -9,6 +9,7 @@ import {
   type Period,
   perOf,
 } from "../../src/counter/index.ts";
+import type { Query } from "../../src/store/index.ts";
 import { saidOnce } from "../counter/commands.ts";
 
 type PeriodChoice = Pick<Add, "per" | "at" | "resolved">;
@@ -20,6 +21,9 @@ const HOUR = perOf("hour", "UTC");
 const ANCHORED = `${perOf("month", "UTC")} 31T00:00`;
 /** The length of the periods that the front end resolves, ms. */
 const RESOLVED_MS = 500;
+
+/** The counter that has the holds. */
+export const SEATS = "seats";
 
 export class Billing {
   readonly #prng: Prng;
@@ -35,12 +39,20 @@ export class Billing {
   }
 
   /** Returns an operation with the given probability. */
-  sometimes(probability: number): Operation | undefined {
+  operation(probability: number): Operation | undefined {
     const prng = this.#prng;
     if (!prng.chance(probability)) return undefined;
     if (prng.chance(0.85)) return this.#change();
     const make = (): Change => (prng.chance(0.7) ? this.#quota() : this.#change());
     return saidOnce(Array.from({ length: prng.between(2, 4) }, make));
+  }
+
+  /** Returns a read of holds with the given probability. */
+  query(probability: number): Query | undefined {
+    const prng = this.#prng;
+    if (!prng.chance(probability)) return undefined;
+    const after = prng.chance(0.3) ? `h${this.#ids - prng.between(0, 8)}` : undefined;
+    return { kind: "holds", key: SEATS, after, limit: prng.between(1, 3) };
   }
 
   #change(): Change {
@@ -78,7 +90,7 @@ export class Billing {
     const per = prng.pick([undefined, MINUTE, MINUTE, ANCHORED]);
     const hold = {
       kind: "add",
-      key: "seats",
+      key: SEATS,
       by: sign * BigInt(prng.between(1, 4)),
       once: `h${++this.#ids}`,
       expiry: { ...this.#holdExpiry(), holds: true },

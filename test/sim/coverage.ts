@@ -3,6 +3,7 @@
 import { decodePayload, type Outcome } from "../../src/counter/index.ts";
 import type { NodeTrace } from "../../src/node/index.ts";
 import { isVoter, type NodeId } from "../../src/raft/index.ts";
+import type { QueryAnswer } from "../../src/store/index.ts";
 import { BILLING_CASES } from "../counter/naive-model.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";
@@ -108,6 +109,7 @@ const CLUSTER_EVENTS = [
   "stale reads",
   "lists",
   "sums",
+  "reads that listed holds",
   "settings read",
   "settings changed",
   "changes asked for",
@@ -214,7 +216,7 @@ export function counting(coverage: Coverage, standing: Standing): Partial<Observ
       if (attempt === undefined || (kind !== "write" && kind !== "read")) return;
       if (result.kind === "changed" || result.kind === "transferred") return;
       if (result.kind === "redirect") coverage.count("writes redirected");
-      else if (result.kind === "answer") countRead(coverage, attempt, !standing.leads(node));
+      else if (result.kind === "answer") countRead(coverage, attempt, result.answer, !standing.leads(node));
       else if (result.kind === "applied") countWrite(coverage, attempt, result.outcome);
       else countFailure(coverage, attempt, result.code);
     },
@@ -248,8 +250,10 @@ function countTrace(coverage: Coverage, { disk }: SimNode, event: NodeTrace): vo
   }
 }
 
-function countRead(coverage: Coverage, { event }: Attempt, atFollower: boolean): void {
+function countRead(coverage: Coverage, { event }: Attempt, answer: QueryAnswer, atFollower: boolean): void {
   if (event.kind !== "read") return;
+  if (answer.kind === "holds" && (answer.page?.holds.length ?? 0) > 0)
+    coverage.count("reads that listed holds");
   if (event.query.kind === "list") coverage.count("lists");
   if (event.query.kind === "sum") coverage.count("sums");
   if (event.query.kind === "settings") coverage.count("settings read");

@@ -75,7 +75,7 @@ export class Workload {
   operation(prng: Prng = this.#prng): Operation {
     const operation = this.#counting(prng);
     if (++this.#writes % SETTING_EVERY === 0) return setting(this.#writes / SETTING_EVERY);
-    return this.#billing.sometimes(this.#profile.billing) ?? operation;
+    return this.#billing.operation(this.#profile.billing) ?? operation;
   }
 
   #counting(prng: Prng): Operation {
@@ -135,6 +135,8 @@ export class Workload {
   }
 
   query(): Query {
+    const holds = this.#billing.query(this.#profile.billing / 2);
+    if (holds !== undefined) return holds;
     const prng = this.#prng;
     if (prng.chance(CHANCE_OF_PLAIN)) return { kind: "get", key: prng.pick(PLAIN) };
     if (prng.chance(0.8)) {

@@ -4,8 +4,10 @@
  * were at the index that it names.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { ReadResult, WriteResult } from "../../../src/service/index.ts";
 import type { Query } from "../../../src/store/index.ts";
+import type { HoldsPage } from "../../../src/store/types.ts";
 import type { Observer } from "../observer.ts";
 import { Violation } from "../violation.ts";
 import { type Reference, sameOutcome, textOf } from "./reference.ts";
@@ -48,6 +50,12 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
         fail(`${who} summed other counters at ${index} than there were`);
       return;
     }
+    if (query.kind === "holds") {
+      const page = answer.kind === "holds" ? answer.page : undefined;
+      if (page === undefined || !isTruePage(reference, query, page, index))
+        fail(`${who} read other holds at ${index} than there were`);
+      return;
+    }
     if (query.kind !== "list") fail(`${who} asked what is not checked: ${query.kind}`);
     const rows = reference
       .rowsAt(index)
@@ -70,6 +78,26 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
       if (event.kind === "read" && result.kind === "answer") checkRead(id, event.query, result);
     },
   };
+}
+
+function isTruePage(
+  reference: Reference,
+  { key, after = "", limit }: Query & { kind: "holds" },
+  page: HoldsPage,
+  index: number,
+): boolean {
+  const all = reference.holdsAt(index).flatMap(({ hold, at }) => (hold ? [{ ...hold, expiresAt: at }] : []));
+  const later = all.filter(({ id }) => id > after);
+  return (
+    page.row?.value === reference.rowAt(key, index)?.value &&
+    page.held === all.reduce((sum, { by }) => sum + by, 0n) &&
+    page.count === all.length &&
+    page.more === later.length > limit &&
+    isDeepStrictEqual(
+      page.holds.map(({ isExpired: _, ...hold }) => hold),
+      later.slice(0, limit),
+    )
+  );
 }
 
 function fail(text: string): never {

@@ -7,6 +7,7 @@ import {
   type Command,
   type CounterRow,
   changesOf,
+  type ExpiryRow,
   type ItemOutcome,
   type Limits,
   type Outcome,
@@ -16,6 +17,7 @@ import {
 import type { Entry } from "../../../src/raft/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
+import { SEATS } from "../billing.ts";
 import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
@@ -48,6 +50,8 @@ export class Reference {
   readonly #rows: Map<string, { readonly index: number; readonly row: CounterRow | undefined }[]> = new Map();
   /** All of them, with the index of each change. */
   readonly #settings: { readonly index: number; readonly settings: ReadonlyMap<string, string> }[] = [];
+  /** The holds of `SEATS` after each entry that has commands. */
+  readonly #holds: { readonly index: number; readonly holds: readonly ExpiryRow[] }[] = [];
   readonly #executions: Map<number, readonly Execution[]> = new Map();
   #logTime = 0;
 
@@ -80,6 +84,12 @@ export class Reference {
   settingsAt(index: number): ReadonlyMap<string, string> {
     this.digestAt(index);
     return this.#settings.findLast((change) => change.index <= index)?.settings ?? new Map();
+  }
+
+  /** The holds of `SEATS` after `index`, sorted by ID. */
+  holdsAt(index: number): readonly ExpiryRow[] {
+    this.digestAt(index);
+    return this.#holds.findLast((change) => change.index <= index)?.holds ?? [];
   }
 
   /** The executions of the entry at `index`. */
@@ -118,6 +128,7 @@ export class Reference {
       ...this.#rows.keys(),
     ]))
       this.#look(key, entry.index);
+    if (this.#rows.has(SEATS)) this.#holds.push({ index: entry.index, holds: this.table.holds(SEATS) });
     for (const watch of this.#watchers) watch(payload, executions, entry);
   }
 
