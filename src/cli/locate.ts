@@ -9,7 +9,12 @@ import { cancellingPendingConnections } from "./pending-connections.ts";
 
 export type Reply<S> =
   | { readonly status: S }
-  | { readonly status: undefined; readonly reason: string; readonly mayRetry?: boolean };
+  | {
+      readonly status: undefined;
+      readonly reason: string;
+      readonly cause?: unknown;
+      readonly mayRetry?: boolean;
+    };
 
 /** The identity of a node, and the members that it knows, including itself. */
 interface Identity {
