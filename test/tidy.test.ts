@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { leftovers, overviews, silencers } from "./tidy/comments.ts";
-import { files, links, names, paths, titles } from "./tidy/documents.ts";
+import { files, index, links, names, pages, paths, titles } from "./tidy/documents.ts";
 import { projects } from "./tidy/layers.ts";
 import { machinePaths, registries } from "./tidy/places.ts";
 import { format, type Rule } from "./tidy/rule.ts";
@@ -20,6 +20,8 @@ const RULES: readonly Rule[] = [
   leftovers,
   titles,
   links,
+  index,
+  pages,
   files,
   names,
   paths,

@@ -3,7 +3,7 @@
  * agree with each other, with the values and with real time. The check takes O(n log n) for any mixture of operations,
  * and it covers the order between different counters.
  *
- * The rules (see docs/testing/checkers.md):
+ * The rules (see docs/internals/testing/checkers.md):
  *
  * - A revision is one change: one counter, one value, one write.
  * - An index has one term. Terms and revisions never fall as indexes rise.

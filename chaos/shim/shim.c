@@ -1,5 +1,5 @@
 // Intercepts the file operations of a process (LD_PRELOAD) and records what a power failure could undo. It can also
-// make syncs slow or fail, fill the disk, and kill the process at an exact point. See docs/testing/power-loss.md.
+// make syncs slow or fail, fill the disk, and kill the process at an exact point. See docs/internals/testing/power-loss.md.
 //
 // RAFTALLY_SHIM_ROOT     the watched folder
 // RAFTALLY_SHIM_JOURNAL  the folder for the undo journal, on the same file system

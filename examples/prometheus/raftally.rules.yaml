@@ -1,4 +1,4 @@
-# Alerts for Raftally. docs/operations.md explains each of them under its name. Use one Prometheus job for each cluster,
+# Alerts for Raftally. docs/operations/alerts.md explains each of them. Use one Prometheus job for each cluster,
 # with a name that begins with "raftally"; see prometheus.yaml beside this file.
 groups:
   - name: raftally

@@ -271,7 +271,7 @@ const HEALTH: readonly NodeMetric[] = [
   ),
   gauge(
     "backup_due_timestamp_seconds",
-    "When the next backup of `raftally backup --every` is due at the latest, in seconds since 1970; absent without it.",
+    "When the next backup of `raftally backup` with `--every` is due at the latest, in seconds since 1970; absent without it.",
     ({ backupDueMs }) => (backupDueMs === undefined ? [] : [{ labels: {}, value: backupDueMs / 1_000 }]),
   ),
   gauge(

@@ -5,7 +5,7 @@ import { ELECTION_TIMEOUT_MS } from "../base/index.ts";
 /** `fault`: something is broken or unsafe. `warning`: something will soon be a problem. `note`: nothing is wrong. */
 type Severity = "fault" | "warning" | "note";
 
-/** Sections of docs/operations.md. */
+/** Entries of docs/operations.md, which links each one to its page. */
 type Section =
   | "Look first"
   | "A follower is behind"

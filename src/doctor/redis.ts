@@ -18,13 +18,13 @@ const TEXTS: Readonly<
     code: "redis-unsupported-command",
     noun: "unsupported command",
     consequence: UNLIMITED,
-    todo: "Only integer counters are stored. Choose a library or strategy that docs/redis.md lists as working.",
+    todo: "Only integer counters are stored. Choose a library or strategy that docs/reference/redis.md lists as working.",
   },
   failed_script: {
     code: "redis-failed-script",
     noun: "failed script",
     consequence: UNLIMITED,
-    todo: "Run the script with redis-cli to see its error, and check that docs/redis.md lists the library as working.",
+    todo: "Run the script with redis-cli to see its error, and check that docs/reference/redis.md lists the library as working.",
   },
   non_integer_value: {
     code: "redis-non-integer",
@@ -38,7 +38,7 @@ const TEXTS: Readonly<
     noun: "refused SELECT",
     consequence:
       "Most clients carry on in database 0, where applications can overwrite or delete each other's counters.",
-    todo: "Use a database from 0 to 15. In an upgraded cluster, first enable the databases as docs/redis.md describes.",
+    todo: "Use a database from 0 to 15. In an upgraded cluster, first enable the databases as docs/reference/redis.md describes.",
   },
 };
 

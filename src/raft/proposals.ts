@@ -1,6 +1,6 @@
 /**
  * Tracks the proposals that have no outcome yet. Each proposal gets exactly one outcome (invariant I19 in
- * docs/testing/simulator.md):
+ * docs/internals/testing/simulator.md):
  *
  * - committed or superseded, when the commit index reaches the proposal's index
  * - superseded, when an entry of a later term is committed at a lower index, because terms never

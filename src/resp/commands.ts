@@ -1,6 +1,6 @@
 /**
  * The table of Redis commands, with each command's implementation and its metadata for `COMMAND`. The arity checks and
- * the table in docs/redis.md are derived from this table.
+ * the table in docs/reference/redis.md are derived from this table.
  */
 
 import type { Permission } from "../access/index.ts";

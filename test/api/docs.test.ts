@@ -179,7 +179,7 @@ describe("GET /", () => {
   });
 });
 
-describe("docs/api.md", () => {
+describe("docs/reference/api.md", () => {
   it("is what `npm run docs` writes", () => {
     expect(readFileSync(API_FILE, "utf8")).toBe(generatedApi());
     expect(readFileSync(REDIS_FILE, "utf8")).toBe(generatedRedis());

@@ -118,7 +118,7 @@ async function doctor(urls: readonly string[], ...options: readonly string[]): P
 }
 
 const OPERATIONS = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
-const HEADINGS: readonly string[] = [...OPERATIONS.matchAll(/^## (.*)$/gm)].map(([, title = ""]) => title);
+const ENTRIES: readonly string[] = [...OPERATIONS.matchAll(/\[(.*?)\]\(/g)].map(([, title = ""]) => title);
 
 /** A fault, the cluster that has it, what is special about its configuration, and the sentence. */
 type Row = readonly [string, readonly Planned[], Extra, string];
@@ -470,6 +470,6 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     ];
     const { sections } = await doctor(await cluster(plan));
     expect(new Set(sections).size).toBeGreaterThanOrEqual(4);
-    for (const section of sections) expect(HEADINGS).toContain(section);
+    for (const section of sections) expect(ENTRIES).toContain(section);
   });
 });

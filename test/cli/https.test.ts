@@ -1,4 +1,4 @@
-/** A cluster changes to https while clients count, as docs/https.md says. */
+/** A cluster changes to https while clients count, as docs/operations/https.md says. */
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,11 +1,13 @@
-/** What operators read: every command in it is one that the program understands. */
+/** The program understands every command in the manual, and the manual shows every command for operators. */
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { COMMANDS, parseCommandLine } from "../../src/cli/index.ts";
+import { documents, ROOT } from "../docs/blocks.ts";
 
-const TEXT = ["operations", "security", "moving"]
-  .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), "utf8"))
+const TEXT = documents()
+  .filter((file) => /^docs\/(?!internals\/)/.test(file))
+  .map((file) => readFileSync(`${ROOT}${file}`, "utf8"))
   .join("\n");
 
 /** Command lines of the fenced blocks: whole `sh` blocks, and what follows a prompt elsewhere. */
@@ -16,7 +18,10 @@ function commandLines(): readonly string[] {
     return language === "sh" ? joined : joined.flatMap((line) => /^ *\$ (.*)$/.exec(line)?.[1] ?? []);
   });
   const prose = TEXT.replaceAll(/^ *```[\s\S]*?^ *```$/gm, "");
-  const inline = [...prose.matchAll(/`(raftally [^`\n]+)`/g)].map(([, line = ""]) => line);
+  const inline = [...prose.matchAll(/`(raftally [^`\n]+)`/g)].map(([, line = ""]) =>
+    // A sentence may name a command without its arguments.
+    COMMANDS.some(({ name }) => line === `raftally ${name}`) ? `${line} --help` : line,
+  );
   return [...new Set([...lines, ...inline].filter((line) => line.startsWith("raftally ")))];
 }
 

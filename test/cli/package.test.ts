@@ -193,7 +193,7 @@ describe("the packed file", () => {
     const text = readFileSync(join(root, "README.md"), "utf8");
     const links = [...text.matchAll(/\]\(([^)#]+)[^)]*\)/g)].map(([, link = ""]) => link);
     const files = links.filter((link) => !link.startsWith("http"));
-    expect(files.length).toBeGreaterThan(10);
+    expect(files).toContain("docs/README.md");
     expect(files.filter((file) => !existsSync(join(root, file)))).toEqual([]);
   });
 

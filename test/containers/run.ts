@@ -1,5 +1,5 @@
 /**
- * Builds the image and tests docker-compose.yml without a container engine. See docs/testing/containers.md.
+ * Builds the image and tests docker-compose.yml without a container engine. See docs/internals/testing/containers.md.
  *
  *     npm run containers                  builds everything in a temporary directory
  *     npm run containers -- --cache DIR   keeps the base image and the layers in DIR for the next run

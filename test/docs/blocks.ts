@@ -15,6 +15,8 @@ export interface Block {
   readonly text: string;
   /** What the commands or the program print: the next block, if it has no language and no text stands between. */
   readonly answer: string | undefined;
+  /** Whether the line before the block is a comment `<!-- not run: REASON -->`. */
+  readonly isExcepted: boolean;
 }
 
 /** The documents whose blocks are run. */
@@ -57,7 +59,8 @@ function fencesOf(file: string, text: string): readonly Fence[] {
   let open: { readonly mark: string; readonly language: string; readonly line: number } | undefined;
   let lines: string[] = [];
   let follows = false;
-  for (const [at, line] of text.split("\n").entries()) {
+  const all = text.split("\n");
+  for (const [at, line] of all.entries()) {
     const [, mark, language = ""] = /^ *(`{3,}|~{3,}) *([\w-]*) *$/.exec(line) ?? [];
     if (open === undefined) {
       if (mark !== undefined) {
@@ -65,7 +68,15 @@ function fencesOf(file: string, text: string): readonly Fence[] {
         lines = [];
       } else if (line.trim() !== "") follows = false;
     } else if (mark === open.mark && language === "") {
-      found.push({ file, line: open.line, language: open.language, text: lines.join("\n"), follows });
+      const isExcepted = /^ *<!-- not run: \S.* -->$/.test(all[open.line - 2] ?? "");
+      found.push({
+        file,
+        line: open.line,
+        language: open.language,
+        text: lines.join("\n"),
+        follows,
+        isExcepted,
+      });
       open = undefined;
       follows = true;
     } else lines.push(line);

@@ -5,7 +5,8 @@
  * - `ts` compiled against the client, and run;
  * - `json` and `yaml` parsed.
  *
- * exceptions.ts lists what cannot be run. runbook.test.ts plays the blocks that need several machines.
+ * A comment `<!-- not run: REASON -->` on the line before a block excludes it. runbook.test.ts plays the blocks that need
+ * several machines.
  */
 
 import { spawnSync } from "node:child_process";
@@ -15,16 +16,12 @@ import { describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 import { requires } from "../support/capability.ts";
 import { type Block, blocksOf, documents, exchangesOf, ROOT } from "./blocks.ts";
-import { ENDLESS, EXCEPTIONS, isPlayed, LOOKED_AT, PLAYED, RUNBOOK } from "./exceptions.ts";
+import { ENDLESS, isPlayed, LOOKED_AT, PLAYED } from "./exceptions.ts";
 import { PROGRAMS, Scene } from "./scene.ts";
 import { difference } from "./tolerance.ts";
 
 const ALL: ReadonlyMap<string, readonly Block[]> = new Map(documents().map((file) => [file, blocksOf(file)]));
 const BLOCKS = [...ALL.values()].flat();
-
-function isExcepted(block: Block): boolean {
-  return EXCEPTIONS.some(({ file, begins }) => file === block.file && block.text.startsWith(begins));
-}
 
 /** Whether runbook.test.ts plays the block. */
 function isElsewhere(block: Block): boolean {
@@ -39,7 +36,7 @@ function isTranscript({ language, text }: Block): boolean {
 }
 
 function isRunnable(block: Block): boolean {
-  if (isExcepted(block) || isElsewhere(block)) return false;
+  if (block.isExcepted || isElsewhere(block)) return false;
   return COMMANDS.includes(block.language) || block.language === "ts" || isTranscript(block);
 }
 
@@ -61,7 +58,7 @@ function programText(block: Block): string {
 }
 
 async function runBlock(scene: Scene, block: Block): Promise<string | undefined> {
-  const endless = ENDLESS.find(({ file, begins }) => file === block.file && block.text.startsWith(begins));
+  const endless = ENDLESS.find(({ begins }) => block.text.startsWith(begins));
   if (endless !== undefined) {
     await scene.begin(block.text, endless.until);
     return undefined;
@@ -110,7 +107,7 @@ describe("the code blocks", () => {
   });
 
   it("in TypeScript are accepted by the compiler", { timeout: 180_000 }, () => {
-    const programs = BLOCKS.filter((block) => block.language === "ts" && !isExcepted(block));
+    const programs = BLOCKS.filter((block) => block.language === "ts" && !block.isExcepted);
     expect(programs.length).toBeGreaterThan(0);
     rmSync(join(PROGRAMS, "check"), { recursive: true, force: true });
     mkdirSync(join(PROGRAMS, "check"), { recursive: true });
@@ -155,22 +152,24 @@ describe("the code blocks", () => {
     }
   });
 
-  it("are all run, parsed, or listed with the reason why not", () => {
+  it("are all run, parsed, or marked with the reason why not", () => {
     const left = BLOCKS.filter((block) => {
       const isShown = block.language in LOOKED_AT || DATA.includes(block.language);
-      return !isRunnable(block) && !isShown && !isExcepted(block) && !isElsewhere(block);
+      return !isRunnable(block) && !isShown && !block.isExcepted && !isElsewhere(block);
     });
     expect(left.map((block) => `${where(block)} ${block.text.split("\n", 1)[0]}`)).toEqual([]);
   });
 
+  it("that are run connect to no other machine", () => {
+    const remote = BLOCKS.filter(isRunnable).filter(({ text }) => /\b10(?:\.\d+){3}\b/.test(text));
+    expect(remote.map(where)).toEqual([]);
+  });
+
   it("that are listed are there", () => {
-    const gone = [...EXCEPTIONS, ...ENDLESS].filter(
-      ({ file, begins }) => ALL.get(file)?.some(({ text }) => text.startsWith(begins)) !== true,
-    );
-    expect(gone.map(({ file, begins }) => `${file}: ${begins}`)).toEqual([]);
+    const gone = ENDLESS.filter(({ begins }) => !BLOCKS.some(({ text }) => text.startsWith(begins)));
+    expect(gone.map(({ begins }) => begins)).toEqual([]);
     // Each played block is named by a text that no other block has.
-    const blocks = BLOCKS.filter(({ file }) => file === RUNBOOK);
-    const meant = PLAYED.map((part) => [part, blocks.filter((block) => isPlayed(block, part)).length]);
+    const meant = PLAYED.map((part) => [part, BLOCKS.filter((block) => isPlayed(block, part)).length]);
     expect(meant.filter(([, count]) => count !== 1)).toEqual([]);
   });
 });

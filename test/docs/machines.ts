@@ -1,4 +1,4 @@
-/** Plays the machines of docs/operations.md on this one. Each has its own directory and ports. */
+/** Plays the machines of docs/operations/ on this one. Each has its own directory and ports. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";

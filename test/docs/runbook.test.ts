@@ -1,5 +1,5 @@
 /**
- * Plays the runbooks of docs/operations.md on one cluster of several machines, in an order that a cluster can live through.
+ * Plays the runbooks of docs/operations/ on one cluster of several machines, in an order that a cluster can live through.
  * The commands come from the page, and their output must be what the page shows. Each test continues where the one before
  * ended.
  */
@@ -10,15 +10,15 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
-import { type Block, blocksOf, dedented, exchangesOf } from "./blocks.ts";
-import { isPlayed, PLAYED, RUNBOOK } from "./exceptions.ts";
+import { type Block, blocksOf, dedented, documents, exchangesOf } from "./blocks.ts";
+import { isPlayed, PLAYED } from "./exceptions.ts";
 import { type Booted, Machines } from "./machines.ts";
 import { Scene } from "./scene.ts";
 import { difference } from "./tolerance.ts";
 import type { Printed } from "./tools.ts";
 
 const PATIENT_MS = 180_000;
-const BLOCKS: readonly Block[] = blocksOf(RUNBOOK);
+const BLOCKS: readonly Block[] = documents().flatMap((file) => blocksOf(file));
 const played: Set<string> = new Set();
 
 /** The only block that contains this text. */

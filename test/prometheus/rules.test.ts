@@ -35,8 +35,8 @@ const TESTS = (
     tests: readonly { alert_rule_test: readonly RuleTest[] }[];
   }
 ).tests.flatMap(({ alert_rule_test: tests }) => tests);
-const OPERATIONS = fileIn(join(ROOT, "docs"), "operations.md");
-const METRICS = fileIn(join(ROOT, "docs"), "metrics.md");
+const ALERTS = fileIn(join(ROOT, "docs/operations"), "alerts.md");
+const METRICS = fileIn(join(ROOT, "docs/reference"), "metrics.md");
 
 function promtool(...args: readonly string[]): string {
   const { status, stdout, stderr } = spawnSync("promtool", args, { cwd: FOLDER, encoding: "utf8" });
@@ -74,7 +74,9 @@ describe("the alerts", () => {
 
   it("are all explained: how bad, what it means, what to do", () => {
     const explained = [
-      ...OPERATIONS.matchAll(/^### (Raftally\w+)\n\n\*(\w+)\.\* ([\s\S]+?)\n\n\*\*Do\.\*\* /gm),
+      ...ALERTS.matchAll(
+        /^##+ (Raftally\w+)\n\n[^\n]*?\b(critical|warning|info)\b(?:(?!^#)[\s\S])+?\n\n\*\*[^*\n]+\*\* /gm,
+      ),
     ];
     expect(explained.map(([, name, severity]) => [name, severity])).toEqual(
       RULES.map(({ alert, labels }) => [alert, labels.severity]),
@@ -101,11 +103,10 @@ describe("the list of metrics", () => {
 
   it("leads from etcd's names only to metrics that a node gives", async () => {
     const names = new Set([...(await realFamilies()).keys()]);
-    const table = METRICS.slice(METRICS.indexOf("| in etcd | here |"), METRICS.indexOf("## Raft and peers"));
-    const targets = [...table.matchAll(/\| `etcd_\w+`.*? \| .*?`(raftally_\w+)/g)].map(
+    const targets = [...METRICS.matchAll(/\| `etcd_\w+`.*? \| .*?`(raftally_\w+)/g)].map(
       ([, name = ""]) => name,
     );
-    expect(targets.length).toBe(table.match(/^\| `etcd_/gm)?.length);
+    expect(targets.length).toBe(METRICS.match(/^\| `etcd_/gm)?.length);
     for (const name of targets) expect(names).toContain(name);
   });
 

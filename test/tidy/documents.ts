@@ -48,8 +48,14 @@ function anchorOf(heading: string): string {
   return words.replaceAll(" ", "-");
 }
 
-function anchorsOf(text: string): string[] {
-  return [...prose(text).matchAll(/^#{1,6} +(.+)$/gm)].map((match) => anchorOf(match[1] ?? ""));
+/** The anchors of a document: its headings, of which a repeated one gets a number, and each `<a id="…"></a>`. */
+export function anchorsOf(text: string): string[] {
+  const headings = [...prose(text).matchAll(/^#{1,6} +(.+)$/gm)].map((match) => anchorOf(match[1] ?? ""));
+  const numbered = headings.map((anchor, at) => {
+    const repeats = headings.slice(0, at).filter((earlier) => earlier === anchor).length;
+    return repeats === 0 ? anchor : `${anchor}-${repeats}`;
+  });
+  return [...numbered, ...[...prose(text).matchAll(/<a id="([^"]+)"><\/a>/g)].map(([, id = ""]) => id)];
 }
 
 function linkComplaint(tree: Tree, file: SourceFile, link: string): string | undefined {
@@ -90,8 +96,45 @@ export const links: Rule = {
   clean: {
     "docs/a.md":
       "# A\n[b](../b.md#one-two) [c](https://example.org/x) [a](#a) `[x](y.md)`\n```\n[x](y.md)\n```\n",
-    "b.md": "# B\n## One, two\n[folder](docs/)",
+    "b.md": '# B\n## One, two\n[folder](docs/)\n## B\n<a id="old"></a>[old](#old) [second](#b-1)',
   },
+};
+
+const INDEX = "docs/README.md";
+/** Only points to the page's new location. */
+const POINTER = "docs/architecture.md";
+
+export const index: Rule = {
+  holds: "the index of the manual lists every page",
+  check: (tree) =>
+    tree.files
+      .filter(({ path }) => path.startsWith("docs/") && isDocument(path) && ![INDEX, POINTER].includes(path))
+      .filter(({ path }) => !textAt(tree, INDEX)?.includes(`](${path.slice("docs/".length)})`))
+      .map((file) => violation(file, 0, `is not listed in ${INDEX}`)),
+  offenders: { "a page that is left out": { "docs/how-to/a.md": "# A", [INDEX]: "[A](reference/a.md)" } },
+  clean: { "docs/how-to/a.md": "# A", [INDEX]: "[A](how-to/a.md)", "examples/README.md": "# B" },
+};
+
+const PAGE_IN_WORDS = /(?<![\w-])docs\/[\w/-]+\.md(?:#[\w-]+)?/g;
+/** These files name invented pages, or the pages of earlier releases. */
+const OTHER_PAGES = /^(?:test\/tidy\/|test\/api\/docs\.test\.ts$|CHANGELOG\.md$)/;
+
+export const pages: Rule = {
+  holds: "a page of the manual that any file names is there",
+  check: (tree) =>
+    tree.files
+      .filter(({ path }) => !OTHER_PAGES.test(path))
+      .flatMap((file) =>
+        [...file.text.matchAll(PAGE_IN_WORDS)].flatMap((match) => {
+          const wrong = linkComplaint(tree, { ...file, path: "." }, match[0]);
+          return wrong === undefined ? [] : [violation(file, match.index, wrong)];
+        }),
+      ),
+  offenders: {
+    "a page that has moved": { "src/a.ts": 'print("See docs/a.md.");', "docs/how-to/a.md": "# A" },
+    "a missing heading": { "examples/a.yaml": "# See docs/a.md#two", "docs/a.md": "# One" },
+  },
+  clean: { "examples/a.yaml": "# See docs/a.md#one.", "docs/a.md": "# One" },
 };
 
 const PATH_IN_WORDS = /`((?:src|test|chaos|bench|examples|docs|bin|\.ci|\.github)\/[\w./-]+)`/g;
@@ -146,11 +189,11 @@ export const files: Rule = {
   },
 };
 
-const ARCHITECTURE = "docs/architecture.md";
+const ARCHITECTURE = "docs/internals/architecture.md";
 const NAME_IN_WORDS = /`(#?[A-Za-z]\w*(?:\.#?\w+)*)`/g;
 
 export const names: Rule = {
-  holds: "what docs/architecture.md names in code is in the code",
+  holds: "what docs/internals/architecture.md names in code is in the code",
   check: (tree) => {
     const code = tree.files.filter(({ path }) => isScript(path)).map((file) => file.text);
     const isThere = (name: string): boolean => code.some((text) => new RegExp(`\\b${name}\\b`).test(text));

@@ -120,9 +120,9 @@ function linkHtml(words: string, target: string): string {
 /** The docs folder is next to `src` in a clone, and next to `dist` in the package. */
 const DOCUMENTS = new URL("../../../docs/", import.meta.url);
 
-/** Renders docs/NAME.md, for readers without a copy of the repository. */
-export function guidePage(name: string): string {
-  return renderPage(`/docs/${name}`, readFileSync(new URL(`${name}.md`, DOCUMENTS), "utf8"));
+/** Renders a file of docs/, for readers without a copy of the repository. */
+export function guidePage(name: string, file: string): string {
+  return renderPage(`/docs/${name}`, readFileSync(new URL(file, DOCUMENTS), "utf8"));
 }
 
 /** Returns the anchor that GitHub gives a heading, so that links in the Markdown files also work on these pages. */

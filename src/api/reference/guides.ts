@@ -1,8 +1,9 @@
-/** The files of docs/ that every node serves. docs/NAME.md is served at /docs/NAME. */
+/** The files of docs/ that every node serves. Each is served at /docs/NAME. */
 
 export const GUIDES = [
   {
     name: "operations",
+    file: "operations.md",
     title: "Runbooks",
     id: "readRunbooks",
     summary: "Runbooks for operators",
@@ -10,6 +11,7 @@ export const GUIDES = [
   },
   {
     name: "machines",
+    file: "operations/install.md",
     title: "Real machines",
     id: "readMachines",
     summary: "Running nodes on real machines",
@@ -17,6 +19,7 @@ export const GUIDES = [
   },
   {
     name: "security",
+    file: "reference/security.md",
     title: "Security",
     id: "readSecurity",
     summary: "What is protected from whom, and tokens",
@@ -24,6 +27,7 @@ export const GUIDES = [
   },
   {
     name: "metrics",
+    file: "reference/metrics.md",
     title: "Metrics",
     id: "readMetricsGuide",
     summary: "Every metric and what it means",

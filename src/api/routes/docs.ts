@@ -77,13 +77,13 @@ export const DOCS_ROUTES = [
     summary: "Every error: what it means and what to do",
     render: async (node) => (await import("../reference/docs-page.ts")).errorsPage(await document(node)),
   }),
-  ...GUIDES.map(({ name, id, summary, help }) =>
+  ...GUIDES.map(({ name, file, id, summary, help }) =>
     page({
       path: `/docs/${name}`,
       id,
       summary,
       help,
-      render: async () => (await import("../reference/docs-html.ts")).guidePage(name),
+      render: async () => (await import("../reference/docs-html.ts")).guidePage(name, file),
     }),
   ),
   page({

@@ -16,7 +16,7 @@ const databasesEnable = command({
   summary: "let Redis clients select the databases 1 to 15",
   about: [
     "Until then, SELECT is refused, and most clients count in database 0 instead. Those clients switch to their own, " +
-      "empty database when they reconnect. Read how to move their counters in docs/redis.md first.",
+      "empty database when they reconnect. Read how to move their counters in docs/reference/redis.md first.",
     "Every member must run this version, and no key may start with __db:. The databases cannot be disabled again.",
   ],
   positionals: [],
