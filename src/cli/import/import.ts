@@ -2,17 +2,19 @@
 
 import { createHash } from "node:crypto";
 import { visible } from "../../base/index.ts";
-import { printExact, type RaftallyClient, RaftallyError, Unavailable } from "../../client/index.ts";
+import { type RaftallyClient, RaftallyError } from "../../client/index.ts";
 import { commandFailure } from "../backup.ts";
 import type { ParsedBy } from "../command.ts";
 import { EXIT, UsageError } from "../command.ts";
 import type { IMPORT_OPTIONS } from "../commands/lazy-options.ts";
-import type { ClientValues } from "../options.ts";
 import { systemReason, table } from "../output.ts";
-import { createClient, explainingErrors } from "../request.ts";
+import { explainingErrors } from "../request.ts";
 import { onStopSignal } from "../signals.ts";
 import type { Terminal } from "../terminal.ts";
+import { agreed, reached } from "./before-writing.ts";
 import { type Checked, check, entriesOf } from "./check.ts";
+import { Progress } from "./progress.ts";
+import { importRedis } from "./redis-import.ts";
 import { type Manner, send } from "./send.ts";
 import { openSource, type Source } from "./source.ts";
 import { ImportError, type Layout, layoutOf } from "./table.ts";
@@ -52,62 +54,6 @@ export async function importCounters(
   });
 }
 
-/**
- * Imports the integer keys of a Redis server. Users repeat this import until all their programs have migrated, so it
- * sets counters and never adds to them.
- */
-async function importRedis(
-  url: string,
-  parsed: ParsedBy<typeof IMPORT_OPTIONS>,
-  terminal: Terminal,
-): Promise<number> {
-  const { add, ifAbsent, match, dryRun, yes, timeout, json } = parsed.values;
-  if (add || ifAbsent)
-    throw new UsageError("--add and --if-absent are for files: a Redis is copied as it is", "import");
-  const { copyIntegers, withRedis } = await import("./redis.ts");
-  return explainingErrors(parsed, terminal, "import the integers of Redis", () =>
-    withRedis(url, timeout, async (redis) => {
-      const size = await redis.dbsize();
-      terminal.error(
-        `Redis at ${new URL(url).host} has ${size.toLocaleString("en")} keys. This sets the counters that differ.`,
-      );
-      if (dryRun) return EXIT.done;
-      const client = await reached(parsed.values);
-      if (!yes && !(await agreed(terminal, url))) return EXIT.refused;
-      const progress = new Progress(size);
-      const { found, written, skipped } = await copyIntegers(redis, client, { match }, (done) =>
-        progress.show(done),
-      ).finally(() => progress.end());
-      if (json) terminal.out(printExact({ found, written, skipped }));
-      else {
-        for (const line of skipped.slice(0, SKIPPED_SHOWN)) terminal.error(`left out ${line}`);
-        const more = skipped.length - SKIPPED_SHOWN;
-        if (more > 0) terminal.error(`left out ${more.toLocaleString("en")} more; --json lists all`);
-        terminal.out(
-          `${found.toLocaleString("en")} integers, ${written.toLocaleString("en")} of them written`,
-        );
-      }
-      return EXIT.done;
-    }),
-  );
-}
-
-const FIRST_ANSWER_MS = 5_000;
-
-/**
- * Checks with a short timeout that the cluster responds, so that a wrong URL fails quickly. Returns a client with the
- * full timeout, so that the import can wait out later outages.
- */
-async function reached(values: ClientValues): Promise<RaftallyClient> {
-  const first = createClient({ ...values, timeout: Math.min(values.timeout, FIRST_ANSWER_MS) });
-  try {
-    await first.get("raftally-import");
-  } catch (error) {
-    if (error instanceof Unavailable) throw error;
-  }
-  return createClient(values);
-}
-
 async function opened(file: string): Promise<Source> {
   try {
     return await openSource(file);
@@ -119,8 +65,6 @@ async function opened(file: string): Promise<Source> {
     );
   }
 }
-
-const SKIPPED_SHOWN = 20;
 
 const MANNERS: Readonly<Record<Manner, string>> = {
   add: "adds to the counters",
@@ -148,14 +92,6 @@ function understood(
     ...table(expires === undefined ? titles.slice(0, 2) : titles, cells).map((line) => `  ${line}`),
     `This ${MANNERS[manner]}.`,
   ];
-}
-
-async function agreed(terminal: Terminal, file: string): Promise<boolean> {
-  // If the file is "-", standard input was used for the data and cannot be used for a prompt.
-  const answer = file === "-" ? undefined : await terminal.ask?.('Type "yes" to write them: ');
-  if (answer?.trim() === "yes") return true;
-  terminal.error(answer === undefined ? "Nothing was written: say --yes." : "Nothing was written.");
-  return false;
 }
 
 interface Plan {
@@ -211,30 +147,4 @@ async function write(
     terminal.out(
       `${(rows - existed).toLocaleString("en")} of ${all} rows imported: the other counters existed`,
     );
-}
-
-const BAR = 30;
-const SHOWN_MS = 100;
-
-/** A progress bar that is redrawn in place on standard error. Prints nothing unless standard error is a terminal. */
-class Progress {
-  readonly #rows: number;
-  #shownMs = 0;
-
-  constructor(rows: number) {
-    this.#rows = rows;
-  }
-
-  show(done: number): void {
-    const now = performance.now();
-    if (process.stderr.isTTY !== true || now - this.#shownMs < SHOWN_MS) return;
-    this.#shownMs = now;
-    const part = done / this.#rows;
-    const bar = "=".repeat(Math.round(part * BAR)).padEnd(BAR);
-    process.stderr.write(`\r[${bar}] ${Math.floor(part * 100)} % of ${this.#rows.toLocaleString("en")}`);
-  }
-
-  end(): void {
-    if (this.#shownMs > 0) process.stderr.write("\r\u001b[K");
-  }
 }
