@@ -81,12 +81,9 @@ it("begins where the token allows it, and says what it allows", LONG, async (con
   await signIn(page, "shop-1");
   await verdict(page, /1 of 1 node/);
   await page.locator(".counter-under", { hasText: 'keys that begin with "stock:"' }).waitFor();
-  await page.locator("#explorer").scrollIntoViewIfNeeded();
-  const row = page.getByRole("button", { name: "stock:apples", exact: true });
-  await row.waitFor();
-  expect(await page.locator("#explorer tbody tr").count()).toBe(2);
-  await row.click();
-  await page.locator(".counter-under", { hasText: /^revision \d+/ }).waitFor();
+  await page.getByRole("link", { name: "Counters", exact: true }).click();
+  await page.getByRole("link", { name: "stock:apples", exact: true }).waitFor();
+  expect(await page.locator("#list-card tbody tr").count()).toBe(2);
 });
 
 it("shows the counters that anybody may read, and asks for a token for the rest", LONG, async (context) => {
@@ -94,13 +91,12 @@ it("shows the counters that anybody may read, and asks for a token for the rest"
   await fill(cluster.url);
   await cluster.require({ ...GRANTS, "": { read: ["visits"] } });
   const { page } = await stage.open(cluster.url);
-  await page.locator(".counter-under", { hasText: /^revision \d+/ }).waitFor();
-  await page.locator("#explorer tbody tr", { hasText: "visits" }).waitFor();
+  await page.locator("#list-card tbody tr", { hasText: "visits" }).waitFor();
   expect(await page.locator("#nodes-card").isVisible()).toBe(false);
   await signIn(page, "operator-1");
+  await page.locator("#list-card tbody tr", { hasText: "stock:apples" }).waitFor();
+  await page.getByRole("link", { name: "Cluster", exact: true }).click();
   await verdict(page, /1 of 1 node/);
-  await page.locator("#explorer").scrollIntoViewIfNeeded();
-  await page.locator("#explorer tbody tr", { hasText: "stock:" }).waitFor();
 });
 
 it(

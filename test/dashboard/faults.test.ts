@@ -205,14 +205,15 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
         document.querySelector(`.log-lane[data-node="${node}"] .log-marks`)?.textContent !== old,
       [other, ended] as const,
     );
-    await page.locator("#explorer").scrollIntoViewIfNeeded();
-    await page.locator("#explorer tbody tr", { hasText: key }).getByRole("button", { name: "Add 1" }).click();
-    await page
-      .locator("#explorer tbody tr", { hasText: key })
-      .locator(".value", { hasText: /^2$/ })
-      .waitFor();
+    await page.locator(".counter-one").click();
     await page.locator("#promises", { hasText: "of 1 click counted" }).waitFor();
     await page.locator("#foot", { hasText: "listening to 2 of 3 nodes" }).waitFor();
+    await page.getByRole("link", { name: "Counters", exact: true }).click();
+    const value = page.locator("#list-card tbody tr", { hasText: key }).locator(".value");
+    await value.filter({ hasText: /^1$/ }).waitFor();
+    await fetch(`${cluster.urls[1]}/v1/counters/${key}/increment`, { method: "POST" });
+    await value.filter({ hasText: /^2$/ }).waitFor();
+    await page.goBack();
     await recover();
   });
 

@@ -3,7 +3,6 @@ import type { NodePicture } from "../../src/client/index.ts";
 import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
 import { History, SAMPLES_MAX } from "../../src/dashboard/model/history.ts";
 import { PromiseTracker } from "../../src/dashboard/model/promises.ts";
-import { toSearchPattern, treeRows } from "../../src/dashboard/model/tree.ts";
 import type { ClusterView } from "../../src/dashboard/model/view.ts";
 import { configurationOf, pictureOf, START, urlOf } from "./status-snapshots.ts";
 
@@ -163,48 +162,5 @@ describe("the history behind the curves", () => {
     leads("n1", 7, START + 1_000);
     leads("n2", 8, START + 2_000);
     expect(history.series(60).leaders).toEqual([{ time: START / 1_000 + 2, id: "n2", term: 8 }]);
-  });
-});
-
-describe("the tree of counters", () => {
-  const top = {
-    groups: [
-      { prefix: "items:", sum: 30n, counters: 2 },
-      { prefix: "visits", sum: 7n, counters: 1 },
-    ],
-    more: false,
-  };
-  const items = { groups: [{ prefix: "items:acme", sum: 10n, counters: 1 }], more: true };
-
-  it("shows the children of what is open, one deeper, by their last segment", () => {
-    const levels = new Map([
-      ["", top],
-      ["items:", items],
-    ]);
-    const rows = treeRows(levels, new Set(["items:"]), new Map());
-    expect(rows.map(({ kind, name, depth, value }) => [kind, name, depth, value])).toEqual([
-      ["group", "items:", 0, 30n],
-      ["counter", "acme", 1, 10n],
-      ["more", "… and more: search for them", 1, undefined],
-      ["counter", "visits", 0, 7n],
-    ]);
-  });
-
-  it("prefers what was heard of a counter since", () => {
-    const [, visits] = treeRows(new Map([["", top]]), new Set(), new Map([["visits", 9n]]));
-    expect(visits?.value).toBe(9n);
-  });
-
-  it("waits where the children of what was opened are not known yet", () => {
-    const rows = treeRows(new Map([["", top]]), new Set(["items:"]), new Map());
-    expect(rows[1]).toMatchObject({ kind: "wait", depth: 1 });
-  });
-
-  it("takes words for a part of the key, and a pattern for a pattern", () => {
-    expect([toSearchPattern("acme"), toSearchPattern("items:*"), toSearchPattern("a\\b")]).toEqual([
-      "*acme*",
-      "items:*",
-      "*a\\\\b*",
-    ]);
   });
 });

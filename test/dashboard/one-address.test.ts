@@ -44,7 +44,11 @@ it(
       "…-4",
     ]);
     await count(page, 1);
-    for (const tab of [page, second]) await tab.locator("#explorer tr", { hasText: "visits" }).waitFor();
+    for (const tab of [page, second]) {
+      await tab.getByRole("link", { name: "Counters", exact: true }).click();
+      await tab.locator("#list-card tr", { hasText: "visits" }).waitFor();
+    }
+    for (const tab of [page, second]) await tab.goBack();
     await count(second, 2);
     expect(await second.locator(".counter-result").textContent()).not.toContain(" by ");
     await second.close();

@@ -1,6 +1,5 @@
 /** The page against a real cluster, in a real browser: every panel, and no count lost while the leader is killed. */
 
-import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 import { requires } from "../support/capability.ts";
@@ -38,16 +37,6 @@ it("shows a running cluster in every panel, and breaks no rule of its own", {
 }, async (context) => {
   requires(context, "patience");
   const cluster = await stage.real(context);
-  for (const [key, by] of [
-    ["items:acme", 1],
-    ["items%C2%A0", 3],
-  ]) {
-    await fetch(`${cluster.home}/v1/counters/${key}/increment`, {
-      method: "POST",
-      headers: { "Content-Type": "application/json" },
-      body: JSON.stringify({ by }),
-    });
-  }
   const { page, complaints } = await stage.open(cluster.home);
   await verdict(page, HEALTHY);
   const leader = await cluster.leader();
@@ -62,21 +51,6 @@ it("shows a running cluster in every panel, and breaks no rule of its own", {
   await page.locator("#charts canvas").nth(3).waitFor();
   await page.locator("#events", { hasText: `${leader} won the election` }).waitFor();
   await page.locator("#promises", { hasText: /acknowledged/ }).waitFor();
-  // It reads nothing before somebody can see it.
-  await page.locator("#explorer").scrollIntoViewIfNeeded();
-  await page.locator("#explorer tbody", { hasText: "items:" }).waitFor();
-  const saved = async (): Promise<string> => {
-    const download = page.waitForEvent("download");
-    await page.getByRole("button", { name: "Save as CSV" }).click();
-    return readFileSync(await (await download).path(), "utf8");
-  };
-  const head = "key,value,expires";
-  expect(await saved()).toBe(`${head}\nitems:acme,1,\n"items\u00a0",3,\nvisits,1,\n`);
-  await page.getByRole("button", { name: "Largest" }).click();
-  await page.getByRole("searchbox", { name: "Search counters" }).fill("items");
-  expect(await saved()).toBe(`${head}\n"items\u00a0",3,\nitems:acme,1,\n`);
-  await page.getByRole("button", { name: "items<U+00A0>", exact: true }).click();
-  await page.locator(".counter-under", { hasText: /^items<U\+00A0> · revision \d+$/ }).waitFor();
   expect(await page.locator("#chaos-card").isVisible()).toBe(true);
   expect(complaints).toEqual([]);
 });

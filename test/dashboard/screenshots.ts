@@ -25,7 +25,7 @@ const LOAD_MS = 45_000;
 const NODE_STATES_HEIGHT = 1_120;
 const KILLS_MAX = 8;
 
-const PANELS = ["counter", "topology", "chaos", "promises", "log", "charts", "nodes", "explorer", "events"];
+const PANELS = ["counter", "topology", "chaos", "promises", "log", "charts", "nodes", "events"];
 
 const cluster = await npmStart();
 const browser = await launch();
@@ -50,7 +50,7 @@ try {
   await cluster.stop();
 }
 
-/** Creates counters of several kinds, so that the explorer shows a tree. */
+/** Creates counters of several kinds, so that the list of counters is not empty. */
 async function fill({ home }: LocalCluster): Promise<void> {
   const keys = [
     "items:acme",

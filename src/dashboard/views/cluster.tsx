@@ -10,7 +10,6 @@ import { mountChaos } from "../panels/chaos.ts";
 import { mountCharts } from "../panels/charts.ts";
 import { type CounterPanel, mountCounter } from "../panels/counter.ts";
 import { mountEvents } from "../panels/events.ts";
-import { mountExplorer } from "../panels/explorer.ts";
 import { mountLog } from "../panels/log.ts";
 import { mountNodes } from "../panels/nodes.ts";
 import { mountPromises } from "../panels/promises.ts";
@@ -28,7 +27,6 @@ export function ClusterPage(): VNode {
     { key: "I", description: "add 10", run: () => counter.current?.click(10n) },
     { key: "h", description: "hammer, or stop it", run: () => counter.current?.toggleHammer() },
   ]);
-  const choose = (key: string): void => counter.current?.show(key);
   useLayoutEffect(() => mountVerdict(document.getElementById("verdict") as HTMLElement, store), [store]);
   return (
     <>
@@ -66,11 +64,7 @@ export function ClusterPage(): VNode {
         <Mounted id="nodes" mount={(root) => mountNodes(root, store)} />
       </Card>
 
-      <Card name="explorer" title="Counters" span={7}>
-        <Mounted id="explorer" mount={(root) => mountExplorer(root, { store, writer, choose })} />
-      </Card>
-
-      <Card name="events" title="Events" span={5}>
+      <Card name="events" title="Events">
         <Mounted id="events" mount={(root) => mountEvents(root, store)} />
       </Card>
     </>

@@ -1,0 +1,117 @@
+/** The hooks that keep the counter list current while the page is visible. */
+
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { Refused, type WatchChange } from "../../client/index.ts";
+import { useServices } from "../app/services.ts";
+import { isDenied } from "../live/access.ts";
+import type { ChangeFeed } from "./list-feed.ts";
+import type { Row, Source } from "./list-reads.ts";
+
+/** The pause after a read is at least this many times its duration, which limits the load that scans put on a node. */
+const PAUSE_FACTOR = 5;
+/** The maximum pause, so that the list recovers soon after a read has timed out. */
+const PAUSE_MS_MAX = 10_000;
+/** Without any change, a read is repeated after this many ms, in case it came from a node that lagged behind. */
+const IDLE_MS = 30_000;
+/** Changed values are rendered at most once in this many ms. */
+const RENDER_MS = 250;
+
+export type Read<T> = (source: Source) => Promise<T>;
+
+export interface Refreshed<T> {
+  /** The latest result. While `isLoading`, it is the result of the previous `read` function. */
+  readonly data: T | undefined;
+  readonly error: Error | undefined;
+  readonly isLoading: boolean;
+}
+
+export function useIsVisible(): boolean {
+  const [isVisible, setVisible] = useState(!document.hidden);
+  useEffect(() => {
+    const update = (): void => setVisible(!document.hidden);
+    document.addEventListener("visibilitychange", update);
+    return () => document.removeEventListener("visibilitychange", update);
+  }, []);
+  return isVisible;
+}
+
+/** Calls `read` at once, and again after the feed has reported a change, with at least `pauseMs` between two reads. */
+export function useRefreshed<T>(read: Read<T>, feed: ChangeFeed, pauseMs: number): Refreshed<T> {
+  const { writer } = useServices();
+  const isVisible = useIsVisible();
+  const [result, setResult] = useState<{ read?: Read<T>; data?: T | undefined; error?: Error }>({});
+  useLayoutEffect(() => {
+    if (!isVisible) return;
+    const stop = new AbortController();
+    const { signal } = stop;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let isDue = false;
+    let isIdle = false;
+    const run = async (): Promise<void> => {
+      clearTimeout(timer);
+      isDue = false;
+      isIdle = false;
+      const startMs = performance.now();
+      try {
+        const data = await read({ client: writer.client("follower"), signal });
+        if (signal.aborted) return;
+        setResult({ read, data });
+      } catch (thrown) {
+        if (signal.aborted) return;
+        const error = thrown instanceof Error ? thrown : new Error(String(thrown));
+        const keepsData = !isDenied(error);
+        setResult((old) => ({ read, error, data: keepsData && old.read === read ? old.data : undefined }));
+        isDue ||= !(error instanceof Refused && error.code === "INVALID_QUERY");
+      }
+      const pause = Math.max(pauseMs, PAUSE_FACTOR * (performance.now() - startMs));
+      timer = setTimeout(
+        () => {
+          isIdle = true;
+          timer = setTimeout(() => void run(), isDue ? 0 : IDLE_MS);
+        },
+        Math.min(pause, PAUSE_MS_MAX),
+      );
+    };
+    const unsubscribe = feed.subscribe(() => {
+      isDue = true;
+      if (isIdle) void run();
+    });
+    void run();
+    return () => {
+      stop.abort();
+      clearTimeout(timer);
+      unsubscribe();
+    };
+  }, [read, feed, pauseMs, writer, isVisible]);
+  const isLoading = result.read !== read;
+  return { data: result.data, error: isLoading ? undefined : result.error, isLoading };
+}
+
+/** Returns the rows with the values that the watch has reported since they were read. */
+export function useLiveValues(rows: readonly Row[], feed: ChangeFeed): readonly Row[] {
+  const [changes] = useState(() => new Map<string, WatchChange>());
+  const [, setVersion] = useState(0);
+  useLayoutEffect(() => {
+    const shown = new Set(rows.map(({ key }) => key));
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const unsubscribe = feed.subscribe((change) => {
+      if (change === undefined || change.deleted || !shown.has(change.key)) return;
+      changes.set(change.key, change);
+      timer ??= setTimeout(() => {
+        timer = undefined;
+        setVersion((version) => version + 1);
+      }, RENDER_MS);
+    });
+    for (const key of changes.keys()) if (!shown.has(key)) changes.delete(key);
+    return () => {
+      clearTimeout(timer);
+      unsubscribe();
+    };
+  }, [rows, feed, changes]);
+  return rows.map((row) => {
+    const change = changes.get(row.key);
+    // The rows of the tree have no revision to compare, and must agree with their sums, so they change only by a read.
+    const isNewer = change !== undefined && row.revision !== undefined && change.revision > row.revision;
+    return isNewer ? { ...row, value: change.value } : row;
+  });
+}
