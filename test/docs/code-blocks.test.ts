@@ -97,7 +97,10 @@ describe("the code blocks", () => {
   const files = [...ALL].filter(([, blocks]) => blocks.some(isRunnable)).map(([file]) => file);
   it.for(files)("of %s do and print what the document says", { timeout: 180_000 }, async (file, context) => {
     requires(context, "curl", "redis-tools", ...(QUICK.includes(file) ? [] : (["patience"] as const)));
-    const scene = await Scene.open();
+    const injectsFaults = ALL.get(file)?.some(
+      (block) => isRunnable(block) && /raftally local /.test(block.text),
+    );
+    const scene = await Scene.open(...(injectsFaults ? ["--chaos"] : []));
     const wrong: string[] = [];
     for (const block of (ALL.get(file) ?? []).filter(isRunnable)) {
       const complaint = await runBlock(scene, block);
