@@ -92,7 +92,7 @@ spec:
       containers:
         - name: raftally
           # Build this image from the Dockerfile in this repository, and push it to your registry.
-          image: raftally:0.1.0
+          image: raftally:0.3.0
           command:
             - /bin/sh
             - -c

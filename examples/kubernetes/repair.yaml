@@ -15,7 +15,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: raftally
-      image: raftally:0.1.0
+      image: raftally:0.3.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

@@ -6,7 +6,7 @@
  * |---|---|---|
  * | 2 | 0.1.0 | |
  * | 3 | 0.2.0 | `min` applies only to decrements and `max` only to increments; entries have a time; TTLs and holds; settings; encrypted links |
- * | 4 | unreleased | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants; more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens; the `increment` permission |
+ * | 4 | 0.3.0 (unreleased) | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants; more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens; the `increment` permission |
  */
 
 /** The cluster version that is assumed if a configuration has no version field. */

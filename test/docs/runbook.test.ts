@@ -266,7 +266,7 @@ function damageLog(machine: string): void {
 
 /** What `npm start` prints. */
 const LAUNCHED = `Starting 3 nodes in ./data; a busy machine needs a while.
-raftally 0.1.0: made a cluster of 3 in ./data
+raftally 0.3.0: made a cluster of 3 in ./data
 
   node  role      url                      pid
   n1    follower  http://127.0.0.1:4000  13530
