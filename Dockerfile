@@ -20,7 +20,11 @@ WORKDIR /app
 COPY --from=dependencies /app/node_modules ./node_modules
 COPY package.json LICENSE ./
 COPY bin ./bin
+# The manual that the node serves at /docs.
 COPY docs ./docs
+COPY README.md CHANGELOG.md CONTRIBUTING.md ./
+COPY examples/kubernetes/README.md ./examples/kubernetes/
+COPY examples/load-balancer/README.md ./examples/load-balancer/
 COPY --from=packed /app/dist ./dist
 
 # A new named volume inherits the owner of its mount point.

@@ -220,6 +220,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
       ? { ...sent, path: `${sent.path}?from=leader` }
       : sent;
   },
+  ROUTE_NOT_FOUND: (_bench, sent) => ({ ...sent, path: `${sent.path}-missing` }),
   COUNTER_NOT_FOUND: (bench, sent, operation) =>
     sent.method === "GET" ? sent : decides("COUNTER_NOT_FOUND")(bench, sent, operation),
   INTERNAL: (bench, sent, operation) => {

@@ -3,38 +3,35 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { SCHEME } from "../../src/api/forward.ts";
+import type { Api } from "../../src/api/index.ts";
 import { ERRORS_PATH, problemType } from "../../src/api/problem.ts";
-import { escapeHtml, renderPage } from "../../src/api/reference/docs-html.ts";
-import { apiPage, errorsPage } from "../../src/api/reference/docs-page.ts";
-import { GUIDES } from "../../src/api/reference/guides.ts";
+import { escapeHtml, renderMarkdown } from "../../src/api/reference/docs-html.ts";
+import { ManualPages } from "../../src/api/reference/docs-page.ts";
 import type { OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
 import { pathTemplate } from "../../src/api/route.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
+import { findManualProblems, idsOf, manualPages, RELEASED_ANCHORS } from "../docs/crawl.ts";
 import { API_FILE, generatedApi, generatedRedis, REDIS_FILE } from "../docs/write.ts";
 import { DOCUMENT } from "./contract.ts";
 import { expectRefusal, get, makeBench } from "./kit.ts";
 import { OPERATIONS } from "./operations-list.ts";
 
-const PAGES = ["/docs", ERRORS_PATH, ...GUIDES.map(({ name }) => `/docs/${name}`)];
+const PAGES = [...new Set([...Object.keys(RELEASED_ANCHORS), ...manualPages()])];
+const DOCS_API = "/docs/reference/api";
 const CODES = Object.keys(ERRORS) as ErrorCode[];
 
-const pages = new Map<string, Promise<string>>();
+let shared: Api | undefined;
 
-/** Made once: every page is linked from every other. */
-function pageAt(path: string): Promise<string> {
-  const page = pages.get(path) ?? askFor(path);
-  pages.set(path, page);
-  return page;
+/** The tests share a node, because a node renders each page only once. */
+async function request(path: string): Promise<Response> {
+  shared ??= makeBench().api;
+  return shared.request(path);
 }
 
-async function askFor(path: string): Promise<string> {
-  const response = await get(makeBench(), path);
+async function pageAt(path: string): Promise<string> {
+  const response = await request(path);
   expect(response.status).toBe(200);
   return response.text();
-}
-
-function idsOf(html: string): string[] {
-  return [...html.matchAll(/\sid="([^"]*)"/g)].map(([, id = ""]) => id);
 }
 
 /** Every tag of a page in order: a name, `/` before it where it closes. */
@@ -44,7 +41,7 @@ function tagsOf(html: string): string[] {
   );
 }
 
-const VOID = new Set(["meta", "link", "br", "wbr"]);
+const VOID = new Set(["meta", "link", "br", "wbr", "hr", "img"]);
 
 /** The tags that are not closed in the order in which they were opened. */
 function unclosed(html: string): string[] {
@@ -67,24 +64,19 @@ describe.each(PAGES)("%s", (path) => {
     expect(html).toMatch(/^<!doctype html>\n<html lang="en">/);
   });
 
-  it("names nothing twice, and its links lead to what is there", async () => {
+  it("uses no id twice", async () => {
     const html = await pageAt(path);
     const ids = idsOf(html);
-    expect(new Set(ids).size).toBe(ids.length);
-    for (const [, href = ""] of html.matchAll(/href="([^"]*)"/g)) {
-      if (href === "data:,") continue;
-      const [page = "", anchor] = href.split("#");
-      const target = await pageAt(page === "" ? path : page);
-      if (anchor !== undefined) expect([href, idsOf(target).includes(anchor)]).toEqual([href, true]);
-    }
+    expect(ids.filter((id, index) => ids.indexOf(id) !== index)).toEqual([]);
     for (const [, ids = ""] of html.matchAll(/aria-labelledby="([^"]*)"/g))
       expect(idsOf(html)).toContain(ids);
   });
 
   it("needs no script, no style of its own and nothing from elsewhere", async () => {
-    const response = await get(makeBench(), path);
+    const response = await request(path);
     const html = await response.text();
-    expect(html).not.toMatch(/<script|<style|\sstyle=|\son[a-z]+=|src=/);
+    const tags = html.match(/<[^>]*>/g)?.join("");
+    expect(tags).not.toMatch(/<script|<style|\sstyle=|\son[a-z]+=|src=(?!"\/docs\/images\/)/);
     expect(html).not.toMatch(/href="(?:https?:)?\/\//);
     expect(response.headers.get("content-security-policy")).toMatch(
       /^default-src 'none'; style-src 'self'; /,
@@ -105,34 +97,79 @@ describe.each(PAGES)("%s", (path) => {
   });
 });
 
-describe("/docs", () => {
+describe("the manual", () => {
+  it("has every page, every released anchor, and no broken link or image", async () => {
+    expect(await findManualProblems(request)).toEqual([]);
+  });
+
+  it("is reported as broken by the crawler if a page, an image or an anchor is missing", async () => {
+    const problems = await findManualProblems(async (path) => {
+      if (path === "/docs/how-to/stock" || path.endsWith(".png")) return new Response("", { status: 404 });
+      const response = await request(path);
+      return new Response(
+        (await response.text()).replace(/ id="(?:limit-reached|raftallyabsent)"/, ""),
+        response,
+      );
+    });
+    expect(problems).toContain("/docs links to /docs/how-to/stock: status 404");
+    expect(problems).toContain(
+      "/docs/operations links to /docs/operations/alerts#raftallyabsent: no such anchor",
+    );
+    expect(problems).toContain("a release links to /docs/errors#limit-reached: no such anchor");
+    expect(problems.join("\n")).toMatch(/\.png: status 404/);
+  });
+
+  it("lists the pages of the index in the menu of every page, and marks the current page", async () => {
+    const html = await pageAt("/docs/how-to/stock");
+    const menu = html.slice(html.indexOf('<nav id="manual-menu"'));
+    const index =
+      (await pageAt("/docs")).split('<div class="index">')[1]?.split('<div class="api-copy">')[0] ?? "";
+    const listed = [...index.matchAll(/<li><a (href="[^"]+")/g)].map(([, href = ""]) => href);
+    expect(listed.length).toBeGreaterThan(40);
+    expect(listed.filter((href) => !menu.includes(href))).toEqual([]);
+    expect(menu.match(/href="[^"]+" aria-current/g)).toEqual(['href="/docs/how-to/stock" aria-current']);
+  });
+
+  it.each([
+    "/docs/nothing",
+    "/docs/how-to/nothing",
+    "/docs/how-to/stock.md",
+    "/docs/images/nothing.png",
+    "/docs/..%2Fpackage.json",
+    "/docs/examples/kubernetes/secret.yaml",
+  ])("does not have %s", async (path) => {
+    await expectRefusal(await get(makeBench(), path), "ROUTE_NOT_FOUND");
+  });
+});
+
+describe("the API reference", () => {
   it("has a section for each route, with a line to try that asks the node it came from", async () => {
     const api = makeBench().api;
-    const html = await (await api.request("/docs", { headers: { Host: "count.example:4001" } })).text();
+    const html = await (await api.request(DOCS_API, { headers: { Host: "count.example:4001" } })).text();
     for (const { id } of OPERATIONS) expect(idsOf(html)).toContain(id);
     expect(html.match(/curl [^\n]*http:\/\/count\.example:4001\//g)?.length).toBe(OPERATIONS.length);
   });
 
   it("has https in the lines to try when it is served over TLS", async () => {
     const headers = { Host: "count.example:4001", [SCHEME]: "https" };
-    const html = await (await makeBench().api.request("/docs", { headers })).text();
+    const html = await (await makeBench().api.request(DOCS_API, { headers })).text();
     expect(html.match(/curl [^\n]*https:\/\/count\.example:4001\//g)?.length).toBe(OPERATIONS.length);
   });
 
   it("shows no Host that could be anything else", async () => {
-    const html = apiPage(DOCUMENT, 'http://x"><b>');
+    const html = await new ManualPages(DOCUMENT).read(DOCS_API, 'http://x"><b>');
     expect(html).not.toContain('"><b>');
-    const odd = await makeBench().api.request("/docs", { headers: { Host: "a&b" } });
+    const odd = await makeBench().api.request(DOCS_API, { headers: { Host: "a&b" } });
     expect(await odd.text()).toContain("http://127.0.0.1:4000/");
   });
 
-  it("shows everything of a document as text", () => {
+  it("shows everything of a document as text", async () => {
     const hostile: unknown = JSON.parse(
       JSON.stringify(DOCUMENT)
         .replaceAll("counter", "<img src=x onerror='a'>&amp;")
         .replaceAll("Add", "</p>"),
     );
-    const html = apiPage(hostile as OpenApiDocument, "http://x");
+    const html = await new ManualPages(hostile as OpenApiDocument).read(DOCS_API, "http://x");
     expect(html).not.toMatch(/<img|onerror='/);
     expect(html).toContain("&lt;img src=x onerror=&#39;a&#39;&gt;&amp;amp;");
     expect(escapeHtml('<a href="x">\'&')).toBe("&lt;a href=&quot;x&quot;&gt;&#39;&amp;");
@@ -140,10 +177,34 @@ describe("/docs", () => {
 });
 
 describe("Markdown", () => {
-  it("shows HTML, images and links to other sites as text", () => {
+  const paths = new Map([
+    ["docs/b.md", "/docs/b"],
+    ["docs/images/c.png", "/docs/images/c.png"],
+  ]);
+  const render = (markdown: string): string =>
+    renderMarkdown(`# Title\n\n${markdown}`, { file: "docs/how-to/a.md", paths }).html.trim();
+
+  it.each([
+    ["[b](../b.md#x)", '<a href="/docs/b#x">b</a>'],
+    ["![a <b>](../images/c.png)", '<img src="/docs/images/c.png" alt="a &lt;b&gt;">'],
+    ["[the log](../../src/log.ts)", "the log (<code>src/log.ts</code>)"],
+    ["[`log.ts`](../../src/log.ts)", "<code>src/log.ts</code>"],
+    [
+      '<!-- hidden -->\n<a id="old"></a>a<!-- hidden --> `<!-- b -->`',
+      '<a id="old"></a>a <code>&lt;!-- b --&gt;</code>',
+    ],
+  ])("renders %j", (markdown, html) => {
+    expect(render(markdown)).toBe(`<p>${html}</p>`);
+  });
+
+  it("numbers repeated headings as GitHub does", () => {
+    expect(idsOf(render("## Logs\n\n## Logs\n\n## Title"))).toEqual(["logs", "logs-1", "title-1"]);
+  });
+
+  it("shows HTML, unknown images and links to other sites as text", () => {
     const markdown =
-      "<div>\n\n<code><b>a</b></code> &lt; ![b](b.png) [c](javascript:c) <https://example.org> https://example.org";
-    const main = renderPage("/docs", `# Title\n\n${markdown}`).split("</h1>")[1] ?? "";
+      "<div>\n\n<code><b>a</b></code> &lt; ![b](b.png) [c](javascript:c) <https://example.org> https://example.org <a id='a' href='b'></a>";
+    const main = render(markdown);
     expect(main).not.toMatch(/<(?:div|b|img|a)\b/);
     expect(main).toContain("&lt;code&gt;&lt;b&gt;a&lt;/b&gt;&lt;/code&gt; &amp;lt;");
   });
@@ -162,7 +223,7 @@ describe("the type of a problem", () => {
 
   it("is the same on the page as in the answer", async () => {
     const problem = await expectRefusal(await get(makeBench(), "/nowhere"), "ROUTE_NOT_FOUND");
-    expect(errorsPage(DOCUMENT)).toContain(escapeHtml(`"type": "${String(problem["type"])}"`));
+    expect(await pageAt(ERRORS_PATH)).toContain(escapeHtml(`"type": "${String(problem["type"])}"`));
   });
 });
 

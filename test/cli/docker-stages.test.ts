@@ -19,6 +19,7 @@ import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
+import { findManualProblems } from "../docs/crawl.ts";
 import { CAPABILITIES, requires } from "../support/capability.ts";
 import {
   type Instruction,
@@ -140,7 +141,7 @@ describe("the image", () => {
       )
       .toBe(200);
     expect(await (await fetch(url, { headers: { accept: "text/html" } })).text()).toContain("/assets/");
-    expect((await fetch(`${url}/docs/operations`)).status).toBe(200);
+    expect(await findManualProblems((path) => fetch(`${url}${path}`))).toEqual([]);
     const [check = "", ...flags] = words(/CMD (.*)/.exec(onlyText(final, "HEALTHCHECK"))?.[1] ?? "[]");
     const traced = { ...env, RAFTALLY_URL: url, NODE_DEBUG_NATIVE: "COMPILE_CACHE" };
     const health = spawnSync(check, flags, { cwd: app(), env: traced, ...ORDINARY, encoding: "utf8" });

@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, type TestContext } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
 import { deadUrl } from "../client/fake-node.ts";
+import { findManualProblems } from "../docs/crawl.ts";
 import { CAPABILITIES, requires } from "../support/capability.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -137,6 +138,10 @@ describe.each([
         exitCode: 0,
         text: "2\n",
       });
+      const survivor = await Promise.any(
+        urls.map((url) => fetch(`${url}/docs`, { method: "HEAD" }).then(() => url)),
+      );
+      expect(await findManualProblems((path) => fetch(`${survivor}${path}`))).toEqual([]);
       for (const [page, text] of [
         ["/docs", "/v1/counters/"],
         ["/docs/operations", "Replace a lost disk"],

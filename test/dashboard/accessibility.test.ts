@@ -48,6 +48,32 @@ const VIEWS: readonly { readonly name: string; readonly options: PageOptions }[]
   },
 ];
 
+/** Pages of the manual with an index, an image, wide tables and code blocks. */
+const MANUAL = ["/docs", "/docs/project/readme", "/docs/reference/metrics", "/docs/how-to/rate-limits"];
+
+describe("the manual", { timeout: 180_000 }, () => {
+  it.for(VIEWS)("has no axe-core findings and fits the window in $name", async ({ options }, context) => {
+    const cluster = await stage.real(context, "patience");
+    for (const path of MANUAL) {
+      const { page } = await stage.open(new URL(path, cluster.home).href, options);
+      expect([path, await violations(page)]).toEqual([path, []]);
+      const overflow = await page.evaluate("document.documentElement.scrollWidth - window.innerWidth");
+      expect([path, overflow]).toEqual([path, 0]);
+    }
+  });
+
+  it("shows the index at /docs, and the API reference at the anchors that /docs used to have", async (context) => {
+    const cluster = await stage.real(context, "patience");
+    const { page: index } = await stage.open(new URL("/docs", cluster.home).href);
+    expect(await index.locator("#how-to-guides").isVisible()).toBe(true);
+    expect(await index.locator("#writeBatch").isVisible()).toBe(false);
+    const { page } = await stage.open(new URL("/docs#writeBatch", cluster.home).href);
+    await expect
+      .poll(async () => Math.abs((await page.locator("#writeBatch").boundingBox())?.y ?? 1000))
+      .toBeLessThan(50);
+  });
+});
+
 describe("axe-core finds nothing", { timeout: 180_000 }, () => {
   it.for(VIEWS)("in $name, on a real cluster", async ({ options }, context) => {
     const cluster = await stage.real(context, "patience");

@@ -49,7 +49,7 @@ function anchorOf(heading: string): string {
 }
 
 /** The anchors of a document: its headings, of which a repeated one gets a number, and each `<a id="…"></a>`. */
-export function anchorsOf(text: string): string[] {
+function anchorsOf(text: string): string[] {
   const headings = [...prose(text).matchAll(/^#{1,6} +(.+)$/gm)].map((match) => anchorOf(match[1] ?? ""));
   const numbered = headings.map((anchor, at) => {
     const repeats = headings.slice(0, at).filter((earlier) => earlier === anchor).length;

@@ -67,7 +67,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   ROUTE_NOT_FOUND: explain(
     "No route has this path. A slash at the end makes a different path.",
-    "Compare the path with /docs. A slash in a key is `%2F`. If a proxy decodes it, configure the proxy to keep paths as they " +
+    "Compare the path with /docs/reference/api. A slash in a key is `%2F`. If a proxy decodes it, configure the proxy to keep paths as they " +
       "are: in nginx, use a `proxy_pass` without a path.",
     "there is no /v1/counter; GET / lists the routes",
   ),

@@ -1,9 +1,8 @@
-/** Renders Markdown as the HTML pages below /docs. The pages need no scripts and load nothing from other sites. */
+/** Renders the Markdown of the manual as HTML. The result needs no scripts and loads nothing from other sites. */
 
-import { readFileSync } from "node:fs";
-import { Marked, Renderer } from "marked";
+import { Marked, Renderer, type TokenizerAndRendererExtension, type Tokens } from "marked";
 import { ERRORS_PATH } from "../problem.ts";
-import { GUIDES } from "./guides.ts";
+import { type Manual, resolveLink } from "./manual-files.ts";
 
 const ENTITIES: Readonly<Record<string, string>> = {
   "&": "&amp;",
@@ -18,66 +17,71 @@ export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character);
 }
 
-/** The links in the header of every page. */
-const NAVIGATION: readonly (readonly [string, string])[] = [
-  ["/docs", "API"],
-  [ERRORS_PATH, "Errors"],
-  ...GUIDES.map(({ name, title }) => [`/docs/${name}`, title] as const),
-  ["/openapi.json", "openapi.json"],
-  ["/", "Dashboard"],
-];
-
 /** An entry in a page's table of contents. */
-type ContentsEntry = readonly [id: string, text: string];
+interface ContentsEntry {
+  readonly id: string;
+  readonly text: string;
+}
 
-/**
- * Renders a whole page. The first heading becomes the title. A heading that ends with `{#id}` gets that id, and any other
- * heading gets the id that GitHub would give it.
- * @param path - where the page is served.
- */
-export function renderPage(path: string, markdown: string): string {
-  const [, title = "", text = ""] = /^# (.*)\n([\s\S]*)$/.exec(markdown) ?? [];
+export interface Article {
+  /** The first heading, as plain text. */
+  readonly title: string;
+  /** The anchor of the first heading. */
+  readonly id: string;
+  /** Everything below the first heading. */
+  readonly html: string;
+  readonly contents: readonly ContentsEntry[];
+}
+
+export interface Source {
+  /** The file that relative links start from. */
+  readonly file: string;
+  readonly paths: Manual["paths"];
+  /** The ids that the page already uses. The ids of this article are added. */
+  readonly ids?: Set<string>;
+}
+
+/** Every heading gets the id that GitHub would give it. A heading that ends with `{#id}` also gets that id. */
+export function renderMarkdown(markdown: string, source: Source): Article {
+  const [, title = "", text = markdown] = /^# (.*)\r?\n([\s\S]*)$/.exec(markdown) ?? [];
   const contents: ContentsEntry[] = [];
-  const main = createRenderer(contents).parse(text, { async: false });
-  const navigation = NAVIGATION.map(([href, text]) => {
-    const current = href === path ? ' aria-current="page"' : "";
-    return `<li><a href="${href}"${current}>${text}</a></li>`;
-  });
-  const links = contents.map(([id, text]) => `<li><a href="#${escapeHtml(id)}">${escapeHtml(text)}</a></li>`);
-  return `<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta name="color-scheme" content="light dark">
-<title>${escapeHtml(title)}</title>
-<link rel="icon" href="data:,">
-<link rel="stylesheet" href="/docs/style.css">
-</head>
-<body>
-<a class="skip" href="#main">To the text</a>
-<header>
-<nav aria-label="Pages"><ul>${navigation.join("")}</ul></nav>
-</header>
-<nav class="contents" aria-label="On this page"><ul>
-${links.join("\n")}
-</ul></nav>
-<main id="main" tabindex="-1">
-<h1>${escapeHtml(title)}</h1>
-${main}
-</main>
-</body>
-</html>
-`;
+  const ids = source.ids ?? new Set();
+  const id = claimId(headingAnchor(title), ids);
+  const html = createRenderer(source, ids, contents).parse(text, { async: false });
+  return { title: title.replaceAll("`", ""), id, html, contents };
 }
 
 /** Markdown features that are switched off, so that HTML, bare URLs and `~` appear as plain text. */
 const off = (): undefined => undefined;
 const DISABLED_SYNTAX = { html: off, tag: off, url: off, autolink: off, del: off };
 
+/** The only HTML that pages may contain: comments, which are dropped, and the anchors of renamed headings. */
+const ALLOWED_HTML: TokenizerAndRendererExtension[] = [
+  htmlExtension("blockComment", "block", /^ {0,3}<!--[\s\S]*?-->[ \t]*\n?/, () => ""),
+  htmlExtension("comment", "inline", /^<!--[\s\S]*?-->/, () => ""),
+  htmlExtension("anchor", "inline", /^<a id="[\w-]+"><\/a>/, (raw) => raw),
+];
+
+function htmlExtension(
+  name: string,
+  level: "block" | "inline",
+  pattern: RegExp,
+  render: (raw: string) => string,
+): TokenizerAndRendererExtension {
+  return {
+    name,
+    level,
+    tokenizer(text) {
+      const raw = pattern.exec(text)?.[0];
+      return raw === undefined ? undefined : { type: name, raw };
+    },
+    renderer: ({ raw }) => render(raw),
+  };
+}
+
 /** @param contents - receives the headings that belong in the table of contents. */
-function createRenderer(contents: ContentsEntry[]): Marked {
-  const marked = new Marked({ tokenizer: DISABLED_SYNTAX });
+function createRenderer(source: Source, ids: Set<string>, contents: ContentsEntry[]): Marked {
+  const marked = new Marked({ tokenizer: DISABLED_SYNTAX, extensions: ALLOWED_HTML });
   return marked.use({
     renderer: {
       text(token) {
@@ -87,42 +91,57 @@ function createRenderer(contents: ContentsEntry[]): Marked {
       },
       heading({ depth, text }) {
         const [, words = text, givenId] = /^(.*) \{#(.+)\}$/.exec(text) ?? [];
-        const id = givenId ?? headingAnchor(words);
+        const gitHubId = claimId(headingAnchor(words), ids);
+        const id = givenId ?? gitHubId;
         // The table of contents lists second-level headings, and headings that name a route, such as `GET /v1/sum`.
-        if (depth === 2 || /^[A-Z]+ \//.test(words)) contents.push([id, words.replaceAll("`", "")]);
+        if (depth === 2 || /^[A-Z]+ \//.test(words)) contents.push({ id, text: words.replaceAll("`", "") });
+        const alias = id === gitHubId ? "" : ` id="${escapeHtml(gitHubId)}"`;
         const html = marked.parseInline(words, { async: false });
-        return `<h${depth} id="${escapeHtml(id)}"><a href="#${escapeHtml(id)}">${html}</a></h${depth}>\n`;
+        return `<h${depth} id="${escapeHtml(id)}"><a href="#${escapeHtml(id)}"${alias}>${html}</a></h${depth}>\n`;
       },
       table(token) {
-        return `<div class="wide">${Renderer.prototype.table.call(this, token)}</div>\n`;
+        // A table that scrolls sideways must be reachable with the keyboard. Screen readers announce an empty header.
+        const table = Renderer.prototype.table
+          .call(this, token)
+          .replace(/<th(?: [^>]*)?><\/th>/g, "<td></td>");
+        return `<div class="wide" tabindex="0">${table}</div>\n`;
       },
       link({ href, tokens }) {
-        return linkHtml(this.parser.parseInline(tokens), escapeHtml(href));
+        return linkHtml(this.parser.parseInline(tokens), href, source);
       },
-      image: ({ href, text }) => linkHtml(escapeHtml(text), escapeHtml(href)),
+      image: (token) => imageHtml(token, source),
     },
   });
 }
 
-/**
- * Renders a Markdown link. Only a target that this node serves becomes an HTML link. Any other target is shown as text:
- * a file by its path in the repository, and another site by its URL. Both arguments must already be HTML-escaped.
- */
-function linkHtml(words: string, target: string): string {
-  const [, name, anchor = ""] = /^([\w-]+)\.md(#.*)?$/.exec(target) ?? [];
-  if (name === "api") return `<a href="/docs">${words}</a>`;
-  if (GUIDES.some((guide) => guide.name === name)) return `<a href="/docs/${name}${anchor}">${words}</a>`;
-  if (target.startsWith("#") || target.startsWith(ERRORS_PATH)) return `<a href="${target}">${words}</a>`;
-  const file = target.replace(/^\.\.\//, "");
-  return words === file ? `<code>${file}</code>` : `${words} (<code>${file}</code>)`;
+/** Numbers a repeated id as GitHub does: `logs`, `logs-1`, `logs-2`. */
+function claimId(wanted: string, ids: Set<string>): string {
+  let id = wanted;
+  for (let number = 1; ids.has(id); number += 1) id = `${wanted}-${number}`;
+  ids.add(id);
+  return id;
 }
 
-/** The docs folder is next to `src` in a clone, and next to `dist` in the package. */
-const DOCUMENTS = new URL("../../../docs/", import.meta.url);
+/**
+ * Only a target that this node serves becomes an HTML link. Any other target is shown as text: a file by its path in the
+ * repository, and another site by its URL.
+ * @param words - the link's text, as HTML.
+ */
+function linkHtml(words: string, href: string, { file: from, paths }: Source): string {
+  if (href.startsWith("#") || href.startsWith(ERRORS_PATH))
+    return `<a href="${escapeHtml(href)}">${words}</a>`;
+  const { file, anchor } = resolveLink(from, href);
+  const path = paths.get(file);
+  if (path !== undefined) return `<a href="${escapeHtml(path + anchor)}">${words}</a>`;
+  const target = escapeHtml(/^[a-z]+:/i.test(href) ? href : file);
+  const isFileName = `/${target}`.endsWith(`/${words.replace(/<\/?code>/g, "")}`);
+  return isFileName ? `<code>${target}</code>` : `${words} (<code>${target}</code>)`;
+}
 
-/** Renders a file of docs/, for readers without a copy of the repository. */
-export function guidePage(name: string, file: string): string {
-  return renderPage(`/docs/${name}`, readFileSync(new URL(file, DOCUMENTS), "utf8"));
+function imageHtml({ href, text }: Tokens.Image, source: Source): string {
+  const path = source.paths.get(resolveLink(source.file, href).file);
+  if (path === undefined) return linkHtml(escapeHtml(text), href, source);
+  return `<img src="${escapeHtml(path)}" alt="${escapeHtml(text)}">`;
 }
 
 /** Returns the anchor that GitHub gives a heading, so that links in the Markdown files also work on these pages. */

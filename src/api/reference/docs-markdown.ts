@@ -22,7 +22,7 @@ import type { JsonSchema, OpenApiDocument, ParameterObject } from "./openapi-doc
 import { ANY_HEADERS } from "./response-headers.ts";
 
 /**
- * The API reference without its title. Both /docs and docs/reference/api.md are made from it.
+ * The API reference without its title. Both /docs/reference/api and docs/reference/api.md are made from it.
  * @param base - the URL of the node in the example commands.
  */
 export function apiMarkdown(document: OpenApiDocument, base: string): string {

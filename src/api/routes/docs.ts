@@ -1,9 +1,9 @@
-/** The routes of the OpenAPI document and the reference pages. Their code is loaded on first use, so that a node starts sooner. */
+/** The routes of the OpenAPI document and the manual. Their code is loaded on first use, so that a node starts sooner. */
 
 import type { Call } from "../call.ts";
-import { ERRORS_PATH } from "../problem.ts";
-import { GUIDES } from "../reference/guides.ts";
+import { ERRORS_PATH, ProblemError } from "../problem.ts";
 import { perNode, type RouteDeclaration, type RouteServices, route } from "../route.ts";
+import { pathOf } from "../target.ts";
 import { HTML, TEXT } from "./content.ts";
 import { requestBaseUrl } from "./respond.ts";
 
@@ -15,19 +15,42 @@ const document = perNode(async ({ service, routes }) => {
   return openApiDocument(service.version, routes);
 });
 
+const manual = perNode(async (node) => {
+  const { ManualPages } = await import("../reference/docs-page.ts");
+  return new ManualPages(await document(node));
+});
+
+async function readManual(
+  path: string,
+  node: RouteServices,
+  call: Call,
+): Promise<string | Buffer<ArrayBuffer>> {
+  const content = await (await manual(node)).read(path, requestBaseUrl(call, "127.0.0.1:4000"));
+  if (content !== undefined) return content;
+  throw new ProblemError(
+    "ROUTE_NOT_FOUND",
+    `the manual has no page ${path.slice(0, 200)}; /docs lists the pages`,
+  );
+}
+
 type Page = Pick<RouteDeclaration, "path" | "id" | "summary"> &
-  Partial<Pick<RouteDeclaration, "description" | "help" | "responses">> & {
+  Partial<Pick<RouteDeclaration, "description" | "help" | "responses" | "param" | "errors" | "curl">> & {
     /** The Content-Type; HTML by default. */
     readonly type?: string;
-    render(node: RouteServices, call: Call): Promise<string>;
+    /** By default, the route serves the part of the manual that has the request's path. */
+    render?(node: RouteServices, call: Call): Promise<string | Buffer<ArrayBuffer>>;
   };
 
-function page({ type = "text/html; charset=utf-8", render, ...declaration }: Page): RouteDeclaration {
+function page({
+  type = "text/html; charset=utf-8",
+  render = (node, call) => readManual(pathOf(call.target), node, call),
+  ...declaration
+}: Page): RouteDeclaration {
   return route({
     method: "GET",
     permission: "nothing",
     tag: "Pages",
-    description: "The page works offline.",
+    description: "The page needs no JavaScript and no internet access.",
     help: false,
     responses: { 200: { description: "The page.", content: { "text/html": { schema: HTML } } } },
     curl: { target: declaration.path },
@@ -46,12 +69,45 @@ function page({ type = "text/html; charset=utf-8", render, ...declaration }: Pag
   });
 }
 
+const SEGMENTS: Readonly<Record<string, string>> = {
+  section: "A folder in `docs`.",
+  folder: "A folder in the section.",
+  page: "The page's file name without `.md`.",
+  name: "The image's file name.",
+};
+
+/**
+ * Declares a path with parameters. The parameters are not parsed, because the whole path is looked up in the list of
+ * the manual's files.
+ */
+function pathPattern(path: string, example: string): Pick<Page, "path" | "param" | "errors" | "curl"> {
+  const parameters = path.split("/").flatMap((segment, index) => {
+    if (!segment.startsWith(":")) return [];
+    const name = segment.slice(1);
+    const given = { example: example.split("/")[index] ?? "", description: SEGMENTS[name] ?? "" };
+    return [{ name, in: "path", required: true, schema: TEXT, ...given } as const];
+  });
+  return {
+    path,
+    param: { parameters, parse: () => undefined },
+    errors: ["ROUTE_NOT_FOUND"],
+    curl: { target: example },
+  };
+}
+
+/** A page that release 0.2.0 served at `path`, and that the navigation now lists at `current`. */
+function movedPage(path: string, current: string, id: string, summary: string): RouteDeclaration {
+  const description = `The same page as \`${current}\`.`;
+  return page({ path, id, summary, description, render: (node, call) => readManual(current, node, call) });
+}
+
+/** The router takes the first match, so the fixed paths come before those with parameters. */
 export const DOCS_ROUTES = [
   page({
     path: "/openapi.json",
     id: "readDocument",
-    summary: "This API as an OpenAPI 3.1 document",
-    description: "Generated from the schemas that validate requests.",
+    summary: "Get this API as an OpenAPI 3.1 document",
+    description: "The document is generated from the schemas that validate requests.",
     responses: {
       200: { description: "The document.", content: { "application/json": { schema: "OpenApiDocument" } } },
     },
@@ -61,38 +117,50 @@ export const DOCS_ROUTES = [
   page({
     path: "/docs",
     id: "readDocs",
-    summary: "This API as a page",
-    help: {
-      request: "GET  /docs, /openapi.json",
-      text: "all of this with every parameter, answer and error",
-    },
-    async render(node, call) {
-      const { apiPage } = await import("../reference/docs-page.ts");
-      return apiPage(await document(node), requestBaseUrl(call, "127.0.0.1:4000"));
-    },
+    summary: "Show the index of the manual",
+    help: { request: "GET  /docs, /openapi.json", text: "the manual, and the API as an OpenAPI document" },
   }),
+  page({ path: ERRORS_PATH, id: "readErrors", summary: "Show the cause and remedy of each error code" }),
   page({
-    path: ERRORS_PATH,
-    id: "readErrors",
-    summary: "Every error: what it means and what to do",
-    render: async (node) => (await import("../reference/docs-page.ts")).errorsPage(await document(node)),
+    path: "/docs/operations",
+    id: "readRunbooks",
+    summary: "Show the list of operations tasks and alerts",
+    help: "operations tasks and alerts",
   }),
-  ...GUIDES.map(({ name, file, id, summary, help }) =>
-    page({
-      path: `/docs/${name}`,
-      id,
-      summary,
-      help,
-      render: async () => (await import("../reference/docs-html.ts")).guidePage(name, file),
-    }),
-  ),
+  movedPage("/docs/machines", "/docs/operations/install", "readMachines", "Show the installation guide"),
+  movedPage("/docs/security", "/docs/reference/security", "readSecurity", "Show the security reference"),
+  movedPage("/docs/metrics", "/docs/reference/metrics", "readMetricsGuide", "Show the metrics reference"),
   page({
     path: "/docs/style.css",
     id: "readDocsStyle",
-    summary: "The style sheet of these pages",
-    description: "The style sheet of the pages.",
+    summary: "Get the style sheet of the manual",
+    description: "Every page of the manual loads this style sheet.",
     responses: { 200: { description: "The style sheet.", content: { "text/css": { schema: TEXT } } } },
     type: "text/css; charset=utf-8",
     render: async () => (await import("../reference/docs-style.ts")).DOCS_STYLE,
+  }),
+  page({
+    ...pathPattern("/docs/images/:name", "/docs/images/dashboard-light.png"),
+    id: "readDocsImage",
+    summary: "Get an image of the manual",
+    description: "All images are PNG files.",
+    responses: { 200: { description: "The image.", content: { "image/png": {} } } },
+    curl: { options: "-O", target: "/docs/images/dashboard-light.png" },
+    type: "image/png",
+  }),
+  page({
+    ...pathPattern("/docs/:page", "/docs/architecture"),
+    id: "readDocsTopPage",
+    summary: "Show a top-level page of the manual",
+  }),
+  page({
+    ...pathPattern("/docs/:section/:page", "/docs/how-to/rate-limits"),
+    id: "readDocsPage",
+    summary: "Show a page in a section of the manual",
+  }),
+  page({
+    ...pathPattern("/docs/:section/:folder/:page", "/docs/internals/testing/simulator"),
+    id: "readDocsNestedPage",
+    summary: "Show a page in a subfolder of a section",
   }),
 ];
