@@ -4,12 +4,12 @@ import { ban, type Rule, violation } from "./rule.ts";
 import { isScript, type Tree } from "./tree.ts";
 
 function checkOverviews(tree: Tree): ReturnType<Rule["check"]> {
-  const inside = tree.files.filter(({ path }) => /^src\/[^/]+\/.+\.ts$/.test(path));
+  const inside = tree.files.filter(({ path }) => /^src\/[^/]+\/.+\.tsx?$/.test(path));
   const folders = [...new Set(inside.map(({ path }) => path.split("/").slice(0, 2).join("/")))];
   return folders.flatMap((folder) => {
     const members = inside.filter(({ path }) => path.startsWith(`${folder}/`));
     // Nothing imports the dashboard, so it has an entry point in place of an index.
-    const first = folder === "src/dashboard" ? "main.ts" : "index.ts";
+    const first = folder === "src/dashboard" ? "main.tsx" : "index.ts";
     const index = members.find(({ path }) => path === `${folder}/${first}`);
     if (index === undefined)
       return members.slice(0, 1).map((file) => violation(file, 0, `${folder} has no ${first}`));
