@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
+import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { until } from "../support/until.ts";
 import { Clients, openLocations } from "./clients.ts";
 import { run } from "./programs.ts";
@@ -75,12 +76,12 @@ async function expectVerdict(page: Page, pattern: RegExp): Promise<void> {
     );
 }
 
-/** Clicks the dashboard's increment button, and expects the counter to grow by one. */
+/** Clicks the dashboard's increment button, and expects the demo counter to grow by one. */
 async function expectClickCounts(clients: Clients, page: Page): Promise<void> {
-  const before = Number(await clients.redis("GET", "visits"));
+  const before = Number(await clients.redis("GET", DEMO_KEY));
   await page.locator(".counter-one").click();
   await until(
-    async () => Number(await clients.redis("GET", "visits")) === before + 1,
+    async () => Number(await clients.redis("GET", DEMO_KEY)) === before + 1,
     "the click is counted",
   );
 }

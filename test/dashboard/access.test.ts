@@ -60,7 +60,8 @@ it("asks again when the token has been revoked", LONG, async (context) => {
   await signIn(page, "operator-1");
   await verdict(page, /3 of 3 nodes/);
   await cluster.require({});
-  await page.locator(".counter-one").click();
+  // The page's watch may notice the revocation first, which removes the button. The shortcut does not wait for it.
+  await page.keyboard.press("i");
   await page.getByRole("alert").filter({ hasText: "does not know your token any more" }).waitFor();
   await cluster.require(GRANTS);
   await signIn(page, "operator-1");
@@ -80,7 +81,6 @@ it("begins where the token allows it, and says what it allows", LONG, async (con
   const { page } = await stage.open(cluster.url);
   await signIn(page, "shop-1");
   await verdict(page, /1 of 1 node/);
-  await page.locator(".counter-under", { hasText: 'keys that begin with "stock:"' }).waitFor();
   await page.getByRole("link", { name: "Counters", exact: true }).click();
   await page.getByRole("link", { name: "stock:apples", exact: true }).waitFor();
   expect(await page.locator("#list-card tbody tr").count()).toBe(2);

@@ -3,6 +3,7 @@
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { LocalCluster } from "../../chaos/index.ts";
+import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
@@ -176,10 +177,10 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
       (id) => document.body.textContent?.match(new RegExp(`${id}.*(?:served|came from|gave)`)) !== null,
       home,
     );
-    const before = await cluster.value("visits");
+    const before = await cluster.value(DEMO_KEY);
     await page.locator(".counter-one").click();
     await page.locator(".counter-result", { hasText: "+1" }).waitFor();
-    expect(await cluster.value("visits")).toBe(before + 1);
+    expect(await cluster.value(DEMO_KEY)).toBe(before + 1);
     await recover();
   });
 
@@ -225,8 +226,8 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await page.locator(".counter-under", { hasText: /^revision/ }).waitFor();
     await act(leader, "kill");
     await verdict(page, new RegExp(`2 of 3 nodes, (?!${leader})\\w+ leads term`));
-    const before = await cluster.value("visits");
-    await fetch(`${cluster.urls[ids.findIndex((id) => id !== leader)]}/v1/counters/visits/increment`, {
+    const before = await cluster.value(DEMO_KEY);
+    await fetch(`${cluster.urls[ids.findIndex((id) => id !== leader)]}/v1/counters/${DEMO_KEY}/increment`, {
       method: "POST",
     });
     await page.waitForFunction(

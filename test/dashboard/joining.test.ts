@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
+import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { start } from "../cli/processes.ts";
 import { raftally } from "../cli/terminal.ts";
 import { until } from "../support/until.ts";
@@ -49,11 +50,11 @@ it("shows a node that joins as a learner that has no vote, then as a voter, and 
   expect(await page.locator(".quorum-voter").allTextContents()).not.toContain("n9");
   await page.locator("#nodes tr", { hasText: /^n9learner/ }).waitFor();
   await page.locator('.log-lane[data-node="n9"] .log-cell[data-state="applied"]').first().waitFor();
-  const before = await cluster.value("visits");
+  const before = await cluster.value(DEMO_KEY);
   await page.locator(".counter-one").click();
   await page.locator(".counter-result", { hasText: `→ ${before + 1}` }).waitFor();
   await until(async () => {
-    const own = await fetch(`${url}/v1/counters/visits?consistency=stale`);
+    const own = await fetch(`${url}/v1/counters/${DEMO_KEY}?consistency=stale`);
     return own.ok && ((await own.json()) as { readonly value: number }).value === before + 1;
   }, "the learner has the count too");
 

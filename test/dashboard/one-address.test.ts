@@ -3,6 +3,7 @@
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it } from "vitest";
 import { RaftallyClient } from "../../src/client/index.ts";
+import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { raftally } from "../cli/terminal.ts";
 import { SECRET, startBalancer, startHiddenNodes } from "../support/one-address.ts";
 import { verdict } from "./browser.ts";
@@ -46,7 +47,7 @@ it(
     await count(page, 1);
     for (const tab of [page, second]) {
       await tab.getByRole("link", { name: "Counters", exact: true }).click();
-      await tab.locator("#list-card tr", { hasText: "visits" }).waitFor();
+      await tab.locator("#list-card tr", { hasText: "raftally:" }).waitFor();
     }
     for (const tab of [page, second]) await tab.goBack();
     await count(second, 2);
@@ -71,7 +72,7 @@ it("shows other members only with a token, and their digests only with permissio
   const { url } = await startBalancer(nodes.slice(0, 1).map((node) => node.url));
   const operate = (line: string) => raftally([...line.split(" "), "--url", url], { RAFTALLY_SECRET: SECRET });
   const { token } = JSON.parse(
-    (await operate("token create page --may read,count --prefix visits --json")).out,
+    (await operate(`token create page --may read,count --prefix ${DEMO_KEY} --json`)).out,
   );
   await operate("access require");
   const { page } = await stage.open(url);
@@ -108,7 +109,7 @@ it(
     balancer.route(cluster.urls.slice(1));
     await verdict(page, /2 of 3 nodes, n[23] leads.*n1 does not answer/);
     // The watch of the counter began at n1, which no longer sees increments.
-    await cluster.clientOf("n2").increment("visits", { by: 41n });
+    await cluster.clientOf("n2").increment(DEMO_KEY, { by: 41n });
     await page.locator(".counter-value", { hasText: "41" }).waitFor();
     await cluster.heal();
     await showsAll(page, 3);

@@ -1,7 +1,9 @@
 /** The page against a real cluster, in a real browser: every panel, and no count lost while the leader is killed. */
 
+import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
+import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { showsDots, verdict } from "./browser.ts";
@@ -63,7 +65,7 @@ it("loses no count and doubles none while its leader is killed from it", {
   const { page } = await stage.open(cluster.home);
   await verdict(page, HEALTHY);
   const leader = await cluster.leader();
-  const before = await cluster.value("visits");
+  const before = await cluster.value(DEMO_KEY);
   await sees(page, before);
   const one = page.locator(".counter-one");
   for (let click = 0; click < 5; click++) await one.click();
@@ -78,21 +80,60 @@ it("loses no count and doubles none while its leader is killed from it", {
   ]);
   for (let click = 0; click < 5; click++) await one.click();
   await sees(page, before + 25);
-  expect(await cluster.value("visits")).toBe(before + 25);
+  expect(await cluster.value(DEMO_KEY)).toBe(before + 25);
   await page.locator(".chaos-deeds", { hasText: `Killed the leader, ${leader}` }).waitFor();
   expect(await page.locator(".chaos-command").first().textContent()).toBe(
     `npx raftally local kill ${leader}`,
   );
   await cluster.heal();
   await verdict(page, HEALTHY);
-  await until(async () => (await cluster.value("visits")) === before + 25, "the count stays");
+  await until(async () => (await cluster.value(DEMO_KEY)) === before + 25, "the count stays");
+});
+
+it("hammers the demo counter through the death of the leader, and stops when the user leaves the view", {
+  timeout: 180_000,
+}, async (context) => {
+  const cluster = await stage.real(context);
+  await fetch(`${cluster.home}/v1/counters/visits/increment`, { method: "POST" });
+  const before = await cluster.value(DEMO_KEY);
+  const { page } = await stage.open(cluster.home);
+  await verdict(page, HEALTHY);
+  const hammer = page.getByRole("switch", { name: "Hammer" });
+  await hammer.click();
+  await page.locator(".counter-under", { hasText: "a second" }).waitFor();
+  await page.getByRole("button", { name: "Kill the leader" }).click();
+  await verdict(page, /2 of 3 nodes, \w+ leads term/);
+  const atElection = (await shown(page)) ?? 0;
+  await until(async () => ((await shown(page)) ?? 0) > atElection, "the count rises again");
+
+  await page.getByRole("link", { name: DEMO_KEY }).click();
+  await page.locator("#counter-card .counter-one").waitFor({ state: "detached" });
+  await page.goBack();
+  expect(await hammer.getAttribute("aria-checked")).toBe("false");
+  await page.locator(".chaos-deeds", { hasText: "Killed the leader" }).waitFor();
+  // While the page hammers, it always has clicks under way.
+  const clicks = page.locator(".promise", { hasText: "own clicks", hasNotText: "under way" });
+  const counted = Number((await clicks.locator(".promise-figure").textContent())?.replaceAll(",", ""));
+  await sees(page, before + counted);
+  await page.locator("#promises", { hasText: "0 lost" }).waitFor();
+  await expect.poll(() => page.title()).toMatch(/of 3 nodes/);
+  await cluster.heal();
+  expect([await cluster.value(DEMO_KEY), await cluster.value("visits")]).toEqual([before + counted, 1]);
+
+  for (const isOn of [true, false]) {
+    await page.keyboard.press("h");
+    await page.getByRole("switch", { name: "Hammer", checked: isOn }).waitFor();
+  }
+  await clicks.waitFor();
+  await page.keyboard.press("b");
+  expect(await page.locator(":focus").textContent()).toMatch(/^Kill the leader/);
 });
 
 it("shows the value as the present on a cluster in which nothing changes, also after another node leads", {
   timeout: 180_000,
 }, async (context) => {
   const cluster = await stage.real(context, "patience");
-  await fetch(`${cluster.home}/v1/counters/visits/increment`, { method: "POST" });
+  await fetch(`${cluster.home}/v1/counters/${DEMO_KEY}/increment`, { method: "POST" });
   const leader = await cluster.leader();
   // The page comes from one follower, and the other one is to lead.
   const [home, next] = ["n1", "n2", "n3"].filter((id) => id !== leader);
@@ -117,6 +158,22 @@ it("shows the value as the present on a cluster in which nothing changes, also a
     return frames;
   });
   expect(waiting).toBe(0);
+});
+
+it("filters the events by text and by kind, and saves all of them", { timeout: 180_000 }, async (context) => {
+  const cluster = await stage.real(context, "patience");
+  const { page } = await stage.open(cluster.home);
+  const elections = page.locator("#events li", { hasText: "won the election" });
+  await elections.first().waitFor();
+  await page.keyboard.press("e");
+  await page.keyboard.type("WON election");
+  await page.locator("#events li", { hasNotText: "won" }).first().waitFor({ state: "detached" });
+  expect(await elections.count()).toBeGreaterThan(0);
+  await page.getByRole("button", { name: "Elections", pressed: true }).click();
+  await page.getByText("No event matches the filter.").waitFor();
+  const download = page.waitForEvent("download");
+  await page.getByRole("button", { name: "Save as JSON" }).click();
+  expect(readFileSync(await (await download).path(), "utf8")).toContain("won the election");
 });
 
 it("sees every node where their addresses are IPv6, and keeps to its policy", {

@@ -149,3 +149,8 @@ export type VerdictKind =
 export function currentClusterId({ nodes }: ClusterView): string | undefined {
   return nodes.find(({ statusSnapshot }) => statusSnapshot !== undefined)?.statusSnapshot?.status.clusterId;
 }
+
+/** Whether the cluster is known to have no leader. False if the page may not read the nodes' status. */
+export function isLeaderless({ nodes, leader }: ClusterView): boolean {
+  return nodes.length > 0 && leader === undefined;
+}

@@ -2,21 +2,24 @@
  * The "What we promised" panel, which shows each guarantee with its evidence. A violated guarantee is shown in red.
  */
 
+import type { VNode } from "preact";
 import { compareDigests } from "../../base/index.ts";
-import { h, setAttribute, setText } from "../dom.ts";
+import { Card } from "../app/card.tsx";
+import { isSameJson } from "../app/same-json.ts";
+import { useCluster, useServices } from "../app/services.ts";
 import { formatInteger, formatList } from "../format.ts";
-import type { Writer } from "../live/writer.ts";
-import type { Promises } from "../model/promises.ts";
+import type { ClickTotals } from "../live/writer.ts";
 import type { ClusterView, Tone } from "../model/view.ts";
-import type { ClusterStore } from "../store.ts";
 
-interface Tile {
-  readonly element: HTMLElement;
-  show(
-    tone: Tone,
-    parts: { readonly figure: string; readonly caption: string; readonly evidence: string },
-  ): void;
+/** The contents of a tile. */
+interface Finding {
+  readonly tone: Tone;
+  readonly figure: string;
+  readonly caption: string;
+  readonly evidence: string;
 }
+
+const NO_DATA: Finding = { tone: "none", figure: "–", caption: "No data yet", evidence: "" };
 
 const MARKS: Readonly<Record<Tone, string>> = {
   good: "kept",
@@ -26,42 +29,45 @@ const MARKS: Readonly<Record<Tone, string>> = {
   none: "not yet",
 };
 
-export function mountPromises(root: HTMLElement, store: ClusterStore, writer: Writer): () => void {
-  const lost = tile("No count is lost");
-  const same = tile("All replicas are equal");
-  const once = tile("Each write counts once");
-  const own = tile("This page's own clicks");
-  root.append(h("div", { class: "promises" }, lost.element, same.element, once.element, own.element));
-  return store.subscribe((view) => {
-    const { promises } = view;
-    showLost(lost, promises, view);
-    showSame(same, view);
-    showOnce(once, promises);
-    showOwn(own, writer);
-  });
+export function PromisesPanel(): VNode {
+  const { writer } = useServices();
+  return (
+    <Card name="promises" title="What we promised">
+      <div id="promises" class="promises">
+        <Tile title="No count is lost" check={checkLostCounts} />
+        <Tile title="All replicas are equal" check={checkReplicas} />
+        <Tile title="Each write counts once" check={checkRetries} />
+        <Tile title="This page's own clicks" check={() => checkClicks(writer.totals)} />
+      </div>
+    </Card>
+  );
 }
 
-function tile(title: string): Tile {
-  const mark = h("span", { class: "tag" });
-  const figure = h("p", { class: "promise-figure" });
-  const caption = h("p", { class: "promise-words" });
-  const evidence = h("p", { class: "faint small" });
-  const element = h("div", { class: "promise" }, h("h3", {}, title, " ", mark), figure, caption, evidence);
-  return {
-    element,
-    show: (tone, parts) => {
-      setAttribute(element, "data-tone", tone);
-      setAttribute(mark, "data-tone", tone);
-      setText(mark, MARKS[tone]);
-      setText(figure, parts.figure);
-      setText(caption, parts.caption);
-      setText(evidence, parts.evidence);
-    },
-  };
+interface TileProps {
+  readonly title: string;
+  readonly check: (view: ClusterView) => Finding;
 }
 
-function showLost(tile: Tile, { perNode, acknowledged, lost }: Promises, { nodes }: ClusterView): void {
-  if (perNode.length === 0) return tile.show("none", { figure: "–", caption: "No data yet", evidence: "" });
+function Tile({ title, check }: TileProps): VNode {
+  const { tone, figure, caption, evidence } = useCluster(check, isSameJson);
+  return (
+    <div class="promise" data-tone={tone}>
+      <h3>
+        {title}{" "}
+        <span class="tag" data-tone={tone}>
+          {MARKS[tone]}
+        </span>
+      </h3>
+      <p class="promise-figure">{figure}</p>
+      <p class="promise-words">{caption}</p>
+      <p class="faint small">{evidence}</p>
+    </div>
+  );
+}
+
+function checkLostCounts({ promises, nodes }: ClusterView): Finding {
+  const { perNode, acknowledged, lost } = promises;
+  if (perNode.length === 0) return NO_DATA;
   const wrong = perNode.filter(({ settled, applied }) => settled > applied);
   const evidence = (
     wrong.length > 0 ? wrong : perNode.filter((totals) => nodes.some(({ id }) => id === totals.id))
@@ -73,20 +79,21 @@ function showLost(tile: Tile, { perNode, acknowledged, lost }: Promises, { nodes
     .join(" · ");
   const caption =
     lost > 0 ? `acknowledged changes were not applied` : `acknowledged, and all of them applied: 0 lost`;
-  tile.show(lost > 0 ? "bad" : "good", {
+  return {
+    tone: lost > 0 ? "bad" : "good",
     figure: formatInteger(lost > 0 ? lost : acknowledged),
     caption,
     evidence: `Acknowledged more than 3 s ago ≤ applied, since each node started – ${evidence}`,
-  });
+  };
 }
 
-function showSame(tile: Tile, { nodes }: ClusterView): void {
+function checkReplicas({ nodes }: ClusterView): Finding {
   const digests = compareDigests(nodes);
   const { index, fault, digest } = digests;
   if (fault !== undefined) {
     const evidence = fault.sides.map((side) => `${formatList(side.nodes)}: ${hex(side.digest)}`).join(" · ");
     const caption = `is where replicas first differ`;
-    return tile.show("bad", { figure: `index ${formatInteger(fault.index)}`, caption, evidence });
+    return { tone: "bad", figure: `index ${formatInteger(fault.index)}`, caption, evidence };
   }
   if (index === undefined) {
     const caption = nodes.length < 2 ? "There is only one replica" : "Nothing to compare yet";
@@ -95,17 +102,19 @@ function showSame(tile: Tile, { nodes }: ClusterView): void {
         statusSnapshot?.status.state === "running" && statusSnapshot.status.digest === undefined,
     );
     const evidence = isHidden ? "Comparing replicas needs a token that may read every counter" : "";
-    return tile.show("none", { figure: "–", caption, evidence });
+    return { tone: "none", figure: "–", caption, evidence };
   }
-  tile.show("good", {
+  return {
+    tone: "good",
     figure: `index ${formatInteger(index)}`,
     caption: `is the last one at which ${formatList(digests.nodes)} were compared: equal`,
     evidence: `Digest of all counters there: ${hex(digest ?? 0)}`,
-  });
+  };
 }
 
-function showOnce(tile: Tile, { replays, unknown, perNode }: Promises): void {
-  if (perNode.length === 0) return tile.show("none", { figure: "–", caption: "No data yet", evidence: "" });
+function checkRetries({ promises }: ClusterView): Finding {
+  const { replays, unknown, perNode } = promises;
+  if (perNode.length === 0) return NO_DATA;
   const caption =
     replays === 1
       ? "retry was recognised and not counted again"
@@ -116,17 +125,17 @@ function showOnce(tile: Tile, { replays, unknown, perNode }: Promises): void {
       : unknown === 1
         ? "1 write ended as unknown: its client may safely retry"
         : `${formatInteger(unknown)} writes ended as unknown: their clients may safely retry`;
-  tile.show("good", { figure: formatInteger(replays), caption, evidence });
+  return { tone: "good", figure: formatInteger(replays), caption, evidence };
 }
 
-function showOwn(tile: Tile, writer: Writer): void {
-  const { sent, counted, refused, retried, unknown, sameRevision } = writer.totals;
+function checkClicks({ sent, counted, refused, retried, unknown, sameRevision }: ClickTotals): Finding {
   if (sent === 0) {
-    return tile.show("none", {
+    return {
+      tone: "none",
       figure: "0",
       caption: "Click +1, and break something meanwhile",
       evidence: "",
-    });
+    };
   }
   const open = sent - counted - refused - unknown;
   const bad = sameRevision > 0;
@@ -139,11 +148,12 @@ function showOwn(tile: Tile, writer: Writer): void {
     ...(refused > 0 ? [`${formatInteger(refused)} refused`] : []),
     ...(unknown > 0 ? [`${formatInteger(unknown)} unknown`] : []),
   ].join(" · ");
-  tile.show(bad ? "bad" : unknown > 0 ? "warn" : open > 0 && counted === 0 ? "busy" : "good", {
+  return {
+    tone: bad ? "bad" : unknown > 0 ? "warn" : open > 0 && counted === 0 ? "busy" : "good",
     figure: formatInteger(bad ? sameRevision : counted),
     caption,
     evidence,
-  });
+  };
 }
 
 /** Formats a 52-bit digest. */
