@@ -5,16 +5,31 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { compileGlob } from "../base/index.ts";
+import { createGzip } from "node:zlib";
+import { compileGlob, visible } from "../base/index.ts";
 import { countersIn } from "../node/index.ts";
 import { commandFailure, copyState, explainBackupError, fileExistsError, publishFile } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
 import type { EXPORT_OPTIONS } from "./commands/lazy-options.ts";
-import { type ExportedCounter, formatFromExtension, formatLines } from "./formats.ts";
+import { parseExportTarget } from "./export-target.ts";
+import { type ExportedCounter, formatLines } from "./formats.ts";
+import { countOf } from "./plural.ts";
 import { explainingErrors } from "./request.ts";
 import { withCleanup } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
+
+/** The exported counters that have some state which an export cannot contain. */
+interface Affected {
+  count: number;
+  firstKey?: string;
+}
+
+interface Counted {
+  rows: number;
+  readonly withHolds: Affected;
+  readonly withOnceIds: Affected;
+}
 
 export async function exportCounters(
   parsed: ParsedBy<typeof EXPORT_OPTIONS>,
@@ -23,15 +38,12 @@ export async function exportCounters(
   const [given] = parsed.positionals;
   // A file name of "-" means standard output.
   const file = given === "-" ? undefined : given;
-  const {
-    fromBackup,
-    json,
-    format = formatFromExtension(file ?? "") ?? (json ? "json" : "csv"),
-  } = parsed.values;
+  const target = parseExportTarget(file ?? "");
+  const { fromBackup, json, format = target.format ?? (json ? "json" : "csv") } = parsed.values;
   return explainingErrors(parsed, terminal, "export the counters", async () => {
     if (file !== undefined && existsSync(file)) throw fileExistsError(file, "an export");
     const folder = mkdtempSync(join(tmpdir(), "raftally-export-"));
-    const counted = { rows: 0 };
+    const counted: Counted = { rows: 0, withHolds: { count: 0 }, withOnceIds: { count: 0 } };
     let rows: AsyncGenerator<ExportedCounter, void, void> | undefined;
     const beside = fromBackup === undefined ? folder : makeScratchFolder(fromBackup, folder);
     const scratch = join(beside, "unpacked");
@@ -45,12 +57,32 @@ export async function exportCounters(
       rows = matchingRows({ backup, scratch }, parsed, counted);
       const lines = formatLines(await prefetchFirst(rows), format);
       if (file === undefined) for await (const line of lines) terminal.out(line);
-      else await write(lines, file);
-      if (file !== undefined) terminal.error(`${counted.rows.toLocaleString("en")} counters in ${file}`);
+      else await write(lines, file, target.isGzip);
+      if (file !== undefined) terminal.error(`Exported ${countOf(counted.rows, "counter")} to ${file}.`);
+      for (const line of describeOmissions(counted)) terminal.error(line);
       return EXIT.done;
       // Close the `rows` generator, so that it deletes the unpacked backup even if it was not read to the end.
     }).finally(() => rows?.return());
   });
+}
+
+/** The warnings about holds and `once` IDs, which an import of the exported file would not restore. */
+function describeOmissions({ withHolds, withOnceIds }: Counted): readonly string[] {
+  const warn = ({ count, firstKey = "" }: Affected, what: string, effect: string): readonly string[] => {
+    const which = `${countOf(count, "counter")} (${visible(firstKey)}${count > 1 ? ", ..." : ""})`;
+    return count === 0 ? [] : [`Warning: the export omits the ${what} of ${which}. ${effect}.`];
+  };
+  const warnings = [
+    ...warn(
+      withHolds,
+      "holds",
+      "The values include the held amounts, so an import makes those amounts permanent",
+    ),
+    ...warn(withOnceIds, "once IDs", "After an import, an ID that was already counted can count again"),
+  ];
+  return warnings.length === 0
+    ? []
+    : [...warnings, "To keep holds and once IDs, use raftally backup and raftally restore."];
 }
 
 /**
@@ -79,7 +111,7 @@ async function prefetchFirst(
 async function* matchingRows(
   { backup, scratch }: { readonly backup: string; readonly scratch: string },
   { values: { prefix, match } }: ParsedBy<typeof EXPORT_OPTIONS>,
-  counted: { rows: number },
+  counted: Counted,
 ): AsyncGenerator<ExportedCounter, void, void> {
   const glob = match === undefined ? undefined : compileGlob(match);
   const start = glob !== undefined && glob.prefix.length > prefix.length ? glob.prefix : prefix;
@@ -87,6 +119,8 @@ async function* matchingRows(
     for await (const row of countersIn(backup, start, scratch)) {
       if (!row.key.startsWith(prefix) || glob?.matches(row.key) === false) continue;
       counted.rows += 1;
+      if (row.hasHolds) addKey(counted.withHolds, row.key);
+      if (row.hasOnceIds) addKey(counted.withOnceIds, row.key);
       yield row;
     }
   } catch (error) {
@@ -94,14 +128,20 @@ async function* matchingRows(
   }
 }
 
+function addKey(affected: Affected, key: string): void {
+  affected.count += 1;
+  affected.firstKey ??= key;
+}
+
 /** Writes to a temporary file, which gets its final name only when it is complete. */
-async function write(lines: AsyncIterable<string>, file: string): Promise<void> {
+async function write(lines: AsyncIterable<string>, file: string, isGzip: boolean): Promise<void> {
   const part = `${file}.${process.pid}.part`;
   const withBreaks = async function* (): AsyncGenerator<string, void, void> {
     for await (const line of lines) yield `${line}\n`;
   };
   try {
-    await pipeline(Readable.from(withBreaks()), createWriteStream(part, { flags: "wx" }));
+    const compression = isGzip ? [createGzip()] : [];
+    await pipeline([Readable.from(withBreaks()), ...compression, createWriteStream(part, { flags: "wx" })]);
     publishFile(part, file);
   } catch (error) {
     if (!(error instanceof Error) || !("syscall" in error)) throw error;

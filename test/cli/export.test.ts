@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { gunzipSync } from "node:zlib";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
@@ -109,6 +110,34 @@ describe("raftally export", () => {
     });
     expect(existsSync(none)).toBe(false);
     expect(readdirSync(directory.path).filter((name) => name.endsWith(".part"))).toEqual([]);
+  });
+
+  it.each(["x.xlsx", "x.XLS", "x.ods", "x.parquet", "x.csv.zip", "x.xml.gz", "x.backup"])(
+    "refuses to write %s, even with --format",
+    async (name) => {
+      const target = join(directory.path, name);
+      for (const flags of [[], ["--format", "csv"]]) {
+        const ran = await raftally(["export", target, "--from-backup", file, ...flags]);
+        expect(ran).toMatchObject({ exitCode: 2, error: expect.stringContaining("export cannot write .") });
+      }
+      expect(existsSync(target)).toBe(false);
+    },
+  );
+
+  it.each(["plain", "plain.txt", "plain.2030-01-31"])("writes CSV to %s", async (name) => {
+    await raftally(["export", join(directory.path, name), "--from-backup", file]);
+    expect(readFileSync(join(directory.path, name), "utf8")).toMatch(/^key,value,expires\n/);
+  });
+
+  it("compresses a .gz file, in the format of the inner extension", async () => {
+    const target = join(directory.path, "counts.jsonl.gz");
+    await raftally(["export", target, "--from-backup", file, "--match", "hits"]);
+    expect(String(gunzipSync(readFileSync(target)))).toBe('{"key":"hits","value":39}\n');
+  });
+
+  it("warns about the once IDs in a backup that has no expiry table", async () => {
+    const { error } = await raftally(["export", "--from-backup", file]);
+    expect(error).toContain("omits the once IDs of 1 counter (visitors)");
   });
 
   it("prints nothing of what is no backup, and says what to name in place of a directory", async () => {

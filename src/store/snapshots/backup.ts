@@ -33,6 +33,7 @@ import {
   parsePosition,
   stringField,
 } from "../json.ts";
+import { type IdUsage, idUsageReader } from "../state/id-usage.ts";
 import { RowReader } from "../state/sqlite-rows.ts";
 import { openToRead, readMeta } from "../state/sqlite-schema.ts";
 import { VisibleCounters } from "../state/visible-counters.ts";
@@ -125,7 +126,7 @@ export async function* countersIn(
   file: string,
   prefix: string,
   folder?: string,
-): AsyncGenerator<CounterRow, void, void> {
+): AsyncGenerator<CounterRow & IdUsage, void, void> {
   await inspectBackup(file);
   const scratch = makeScratch(file, folder);
   try {
@@ -134,7 +135,10 @@ export async function* countersIn(
     const database = openToRead(path);
     try {
       const { totals } = readMeta(database, clusterId);
-      yield* new VisibleCounters(database, new RowReader(path)).rows(prefix, undefined, totals);
+      const reader = new RowReader(path);
+      const idUsage = idUsageReader(database, reader);
+      for (const row of new VisibleCounters(database, reader).rows(prefix, undefined, totals))
+        yield { ...row, ...idUsage(row.key) };
     } finally {
       database.close();
     }

@@ -1,0 +1,33 @@
+import { expect, it, onTestFinished } from "vitest";
+import { Cluster } from "../../chaos/index.ts";
+import { raftally } from "./terminal.ts";
+
+it("warns about the holds and once IDs of exactly the exported counters", { timeout: 60_000 }, async () => {
+  const cluster = await Cluster.start();
+  onTestFinished(() => cluster.stop());
+  const client = cluster.client();
+  const warnings = async (prefix: string): Promise<string> => {
+    const ran = await raftally(["export", "--prefix", prefix, "--url", cluster.node("n1").url]);
+    expect(ran).toMatchObject({ exitCode: 0, out: expect.stringContaining(`\n${prefix}`) });
+    return ran.error;
+  };
+  await client.set("plain", 1);
+  await client.set("seats:a", 10);
+  for (const key of ["seats:a", "seats:b", "paid", "renewed"])
+    await client.increment(key, { by: -2, once: "cart", hold: "1h" });
+  await client.confirm("paid", "cart");
+  await client.delete("renewed");
+  await client.increment("renewed");
+
+  expect((await warnings("seats:")).split("\n")).toEqual([
+    expect.stringContaining("omits the holds of 2 counters (seats:a, ...)"),
+    expect.stringContaining("raftally backup"),
+  ]);
+  expect((await warnings("paid")).split("\n")).toEqual([
+    expect.stringContaining("omits the once IDs of 1 counter (paid)"),
+    expect.stringContaining("raftally backup"),
+  ]);
+  expect([await warnings("plain"), await warnings("renewed")]).toEqual(["", ""]);
+  await client.increment("renewed", { once: "next", hold: "1h" });
+  expect(await warnings("renewed")).toContain("omits the holds of 1 counter (renewed)");
+});
