@@ -76,8 +76,9 @@ describe("the command line", () => {
     });
     const host = `127.0.0.1:${redis.port}`;
     expect((await raftally(["import", `redis://:a#b@c@${host}`, "--dry-run"])).error).toContain("%23");
+    const noCluster = ["--url", `http://${HOST}`, "--timeout", "1s"];
     for (const url of [`redis://:a%23b@c@${host}`, `redis://${host}?password=a%23b@c`])
-      expect(await raftally(["import", url, "--dry-run"])).toMatchObject({ exitCode: 0 });
+      expect(await raftally(["import", url, "--dry-run", ...noCluster])).toMatchObject({ exitCode: 0 });
   });
 
   it("hides it where a server repeats it in an error", async (context) => {

@@ -16,8 +16,8 @@ const importCommand = command({
   about: [
     "FILE is CSV, TSV, JSON Lines or JSON, or - for standard input. Columns are found by their names (key, value, and expires if " +
       "there is one). The command shows what it has understood, and asks before it writes.",
-    "redis://HOST:PORT copies all integers of a Redis with their ends, and lists what is none. Run it again until your programs have " +
-      "moved: it writes only what differs.",
+    "redis://HOST:PORT/DATABASE copies the integer keys of one Redis database with their TTLs, and lists the keys that it " +
+      "skips. A repeated run writes only the counters that differ, and lists the counters that Redis no longer has.",
     "A file with an error is refused as a whole, with the line and the reason. If writing is interrupted, the same command goes on " +
       "where it was, and nothing counts twice.",
   ],
@@ -43,17 +43,24 @@ const exportCommand = command({
   name: "export",
   summary: "write counters to a file for a spreadsheet or another program",
   about: [
-    "Writes keys, values and ends, all as they were at one moment: as CSV, TSV, JSON Lines or JSON, by the ending of FILE or " +
-      "--format. Without FILE to standard output. Values are exact.",
-    "In CSV and TSV, keys that a spreadsheet would take for a formula get an apostrophe in front.",
+    "Writes the key, exact value and expiry time of each counter, from a consistent snapshot. Without FILE, the output goes " +
+      "to standard output. An existing file is never overwritten.",
+    "The file extension sets the format: .csv, .tsv, .jsonl or .json. The default is CSV. Add .gz to compress the file. " +
+      "Extensions of other formats, such as .xlsx, are refused.",
+    "An export does not contain holds or once IDs. The command warns if an exported counter has any. To keep them, use " +
+      "raftally backup.",
+    "In CSV and TSV, a key that a spreadsheet would run as a formula gets a leading apostrophe, which raftally import removes.",
   ],
   positionals: ["[FILE]"],
   options: EXPORT_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { description: "a file for a spreadsheet", line: "raftally export stock.csv --prefix stock:" },
     {
-      description: "single counters out of a backup",
+      description: "save the stock counters for a spreadsheet",
+      line: "raftally export stock.csv --prefix stock:",
+    },
+    {
+      description: "read selected counters from a backup",
       line: "raftally export --from-backup counts.backup --match 'visits:*' --format jsonl",
     },
   ],

@@ -65,6 +65,20 @@ export const IMPORT_OPTIONS = {
     read: choice("point", "comma"),
   }),
   match: SHARED.match,
+  keyPrefix: optional("key-prefix", {
+    placeholder: "TEXT",
+    help: "Put TEXT in front of every imported key.",
+    read: text,
+  }),
+  hashFields: toggle(
+    "hash-fields",
+    "For Redis: also import each integer field of a hash, as the counter key:field.",
+  ),
+  deleteMissing: toggle(
+    "delete-missing",
+    "For Redis: delete the counters that Redis does not have, even if they were never in Redis. Needs --match or " +
+      "--key-prefix, and deletes no counter outside them.",
+  ),
   dryRun: SHARED.dryRun,
   yes: SHARED.yes,
   ...CLIENT_OPTIONS,
@@ -75,12 +89,12 @@ export const EXPORT_OPTIONS = {
   match: SHARED.match,
   format: optional("format", {
     placeholder: "FORMAT",
-    help: "csv, tsv, jsonl (a JSON object in each line) or json.",
+    help: "csv, tsv, jsonl (one JSON object per line) or json. Overrides the file extension.",
     read: choice(...FORMATS),
   }),
   fromBackup: optional("from-backup", {
     placeholder: "FILE",
-    help: "Read this backup, and not the cluster.",
+    help: "Export from this backup file instead of from the running cluster.",
     read: path,
   }),
   ...CLIENT_OPTIONS,

@@ -29,6 +29,8 @@ export async function importCounters(
   if (/^rediss?:/.test(file)) return await importRedis(file, parsed, terminal);
   if (match !== undefined)
     throw new UsageError("--match is for redis://: a file is imported as a whole", "import");
+  if (parsed.values.hashFields || parsed.values.deleteMissing)
+    throw new UsageError("--hash-fields and --delete-missing are for redis://, not for files", "import");
   const manner: Manner = add ? "add" : ifAbsent ? "absent" : "set";
   return explainingErrors(parsed, terminal, `import ${file}`, async () => {
     const source = await opened(file);
