@@ -74,76 +74,88 @@ function sum(values: readonly number[]): number {
 
 /** These metrics have the same names and meanings as in etcd, apart from etcd's prefixes. */
 const AS_IN_ETCD: readonly NodeMetric[] = [
-  gauge("has_leader", "Whether this node knows a leader.", ({ status }) => bit(status.leader !== undefined)),
-  gauge("is_leader", "Whether this node leads.", ({ status }) => bit(status.role === "leader")),
-  gauge("is_learner", "Whether this node is a learner.", ({ status }) => bit(status.role === "learner")),
+  gauge("has_leader", "1 if this node knows the current leader, otherwise 0.", ({ status }) =>
+    bit(status.leader !== undefined),
+  ),
+  gauge("is_leader", "1 if this node is the leader, otherwise 0.", ({ status }) =>
+    bit(status.role === "leader"),
+  ),
+  gauge(
+    "is_learner",
+    "1 if this node is a learner (a member that does not vote), otherwise 0.",
+    ({ status }) => bit(status.role === "learner"),
+  ),
   counter(
     "proposals_committed",
-    "The index of the last entry that this node knows to be committed.",
+    "The index of the last log entry that this node knows to be committed.",
     ({ status }) => status.commit,
   ),
   counter(
     "proposals_applied",
-    "The index of the last entry that this node has applied.",
+    "The index of the last log entry that this node has applied.",
     ({ status }) => status.applied,
   ),
   gauge(
     "proposals_pending",
-    "Entries of this leader that are not committed yet.",
+    "The number of log entries that this node has proposed as leader and that are not committed yet.",
     ({ proposalsPending }) => proposalsPending,
   ),
 ];
 
 const RAFT: readonly NodeMetric[] = [
-  gauge("raft_term", "The term that this node is in.", ({ status }) => status.term),
+  gauge("raft_term", "This node's current Raft term.", ({ status }) => status.term),
   gauge(
     "raft_commit_index",
-    "The last entry that this node knows to be committed.",
+    "The index of the last log entry that this node knows to be committed.",
     ({ status }) => status.commit,
   ),
   gauge(
     "raft_applied_index",
-    "The last entry that is in this node's counters.",
+    "The index of the last log entry that this node has applied to its counters.",
     ({ status }) => status.applied,
   ),
-  gauge("raft_last_index", "The last entry of this node's log.", ({ status }) => status.last),
+  gauge("raft_last_index", "The index of the last entry in this node's log.", ({ status }) => status.last),
   gauge(
     "raft_first_index",
-    "The first entry that is still in this node's log.",
+    "The index of the oldest entry that is still in this node's log.",
     ({ status }) => status.first,
   ),
   gauge(
     "raft_snapshot_index",
-    "The entry that this node's latest snapshot was taken at; 0 if there is none.",
+    "The index of the last log entry in this node's latest snapshot, or 0 if the node has no snapshot.",
     ({ status }) => status.snapshot,
   ),
   gauge(
     "raft_follower_lag_entries",
-    "Entries of the log that a follower or learner is not known to hold. On the leader only.",
+    "The number of log entries that a follower or learner has not yet acknowledged. Only the leader reports it.",
     followerLag,
     ["peer"],
   ),
-  gauge("voters", "Voters of the configuration that is in force.", ({ status }) => allVoters(status).length),
+  gauge(
+    "voters",
+    "The number of voting members in the current configuration.",
+    ({ status }) => allVoters(status).length,
+  ),
   gauge(
     "voters_reachable",
-    "Voters that this node has a link to, itself included if it is one.",
+    "The number of voters that this node is connected to, including itself if it is a voter.",
     votersReachable,
   ),
   gauge(
     "learners",
-    "Learners of the configuration that is in force.",
+    "The number of learners in the current configuration.",
     ({ status }) => status.configuration.learners.length,
   ),
-  gauge("peer_reachable", "Whether this node has a link to a peer.", peerReachable, ["peer"]),
+  gauge("peer_reachable", "1 if this node is connected to the peer, otherwise 0.", peerReachable, ["peer"]),
   gauge(
     "peer_round_trip_seconds",
-    "The last round trip to a peer; absent while there is no link.",
+    "The latest round-trip time to the peer. Absent while the peer is disconnected.",
     peerRoundTrip,
     ["peer"],
   ),
   gauge(
     "clock_ahead_seconds",
-    "How far this node's clock is ahead of the time by which counters end; absent while that is unknown.",
+    "How far this node's clock is ahead of the cluster's time, which is used for expiry. Absent while the difference is unknown.",
     ({ status: { clockAheadMs } }) =>
       clockAheadMs === undefined ? [] : [{ labels: {}, value: clockAheadMs / 1_000 }],
   ),
@@ -153,17 +165,21 @@ const RAFT: readonly NodeMetric[] = [
 const TOKENS_MAX = 10;
 
 const COUNTERS: readonly NodeMetric[] = [
-  gauge("counters", "Counters that exist.", ({ status }) => status.counters),
-  gauge("revision", "The number of the last change of a counter.", ({ status }) => status.revision),
-  gauge("idempotency_keys", "Idempotency keys that are remembered.", ({ status }) => status.rememberedKeys),
+  gauge("counters", "The number of counters that this node stores.", ({ status }) => status.counters),
+  gauge("revision", "The revision of the latest change to any counter.", ({ status }) => status.revision),
+  gauge(
+    "idempotency_keys",
+    "The number of idempotency keys that the cluster remembers.",
+    ({ status }) => status.rememberedKeys,
+  ),
   gauge(
     "idempotency_window_seconds",
-    "How long an idempotency key is remembered at least.",
+    "The minimum time for which an idempotency key is remembered.",
     ({ status }) => status.idempotencyWindowMs / 1_000,
   ),
   gauge(
     "idempotency_keys_recent",
-    `New idempotency keys that clients sent to this node in the last ten minutes, for the ${TOKENS_MAX} tokens with the most. An empty name stands for anonymous clients. Only for callers who may read every counter.`,
+    `New idempotency keys that clients sent to this node in the last ten minutes, for the ${TOKENS_MAX} tokens with the most. An empty token name stands for anonymous clients. Shown only to callers who may read every counter.`,
     ({ recentKeys }) =>
       [...recentKeys].slice(0, TOKENS_MAX).map(([token, value]) => ({ labels: { token }, value })),
     ["token"],
@@ -177,18 +193,18 @@ const COUNTERS: readonly NodeMetric[] = [
 const TRAFFIC: readonly NodeMetric[] = [
   counter(
     "wal_writes",
-    "Writes of the log to this node's disk, each made durable once; what comes close together shares one.",
+    "Disk writes to this node's write-ahead log (WAL). Each write is synced once and can contain several log entries.",
     ({ traffic }) => traffic.log.appends,
   ),
   counter(
     "wal_entries",
-    "Entries in those writes, also those that were replaced later.",
+    "Log entries written to the write-ahead log, including entries that were later overwritten.",
     ({ traffic }) => traffic.log.entries,
   ),
-  counter("wal_written_bytes", "Bytes in those writes.", ({ traffic }) => traffic.log.bytes),
+  counter("wal_written_bytes", "Bytes written to the write-ahead log.", ({ traffic }) => traffic.log.bytes),
   counter(
     "peer_sent_bytes",
-    "Bytes that left over the link to a peer; snapshots go another way.",
+    "Bytes sent to the peer, excluding snapshots.",
     ({ traffic }) => [...traffic.peers].map(([peer, value]) => ({ labels: { peer }, value })),
     ["peer"],
   ),
@@ -198,18 +214,20 @@ const TRAFFIC: readonly NodeMetric[] = [
 const THREADS: readonly NodeMetric[] = [
   counter(
     "event_loop_active_seconds",
-    "Time that the thread of Raft has worked or waited for a core, but not for events, since the process started.",
+    "The time that the Raft thread has spent running or waiting for a CPU core. Idle time is not counted.",
     ({ thread }) => thread.activeSeconds,
   ),
   counter(
     "event_loop_cpu_seconds",
-    "CPU that the thread of Raft has used.",
+    "The CPU time that the Raft thread has used.",
     ({ thread }) => thread.cpuSeconds ?? [],
   ),
-  counter("http_thread_active_seconds", "The same time of the threads that serve HTTP.", ({ http }) =>
-    sum(http.map(({ thread }) => thread.activeSeconds)),
+  counter(
+    "http_thread_active_seconds",
+    "The time that the HTTP threads have spent running or waiting for a CPU core. Idle time is not counted.",
+    ({ http }) => sum(http.map(({ thread }) => thread.activeSeconds)),
   ),
-  counter("http_thread_cpu_seconds", "CPU that the threads that serve HTTP have used.", ({ http }) =>
+  counter("http_thread_cpu_seconds", "The CPU time that the HTTP threads have used.", ({ http }) =>
     http.every(({ thread }) => thread.cpuSeconds !== undefined)
       ? sum(http.map(({ thread }) => thread.cpuSeconds ?? 0))
       : [],
@@ -217,12 +235,12 @@ const THREADS: readonly NodeMetric[] = [
 ];
 
 const REDIS: readonly NodeMetric[] = [
-  gauge("redis_connections", "Open connections of Redis clients.", ({ http }) =>
+  gauge("redis_connections", "The number of open connections from Redis clients.", ({ http }) =>
     sum(http.map(({ redis }) => redis?.connections ?? 0)),
   ),
   counter(
     "redis_commands",
-    "Commands of Redis clients, by name.",
+    "Commands received from Redis clients, by command name.",
     ({ http }) => {
       const counts = new Map<string, number>();
       for (const [command, count] of http.flatMap(({ redis }) => [...(redis?.commands ?? [])]))
@@ -233,7 +251,7 @@ const REDIS: readonly NodeMetric[] = [
   ),
   counter(
     "redis_refusals",
-    "Unsupported Redis commands, failed scripts, non-integer values and refused SELECTs.",
+    "Redis commands that this node rejected as incompatible: unsupported commands, failed scripts, non-integer values and rejected SELECTs.",
     ({ status: { redisRefusals = [] } }) =>
       redisRefusals.map(({ kind, command, count }) => ({ labels: { kind, command }, value: count })),
     ["kind", "command"],
@@ -243,52 +261,56 @@ const REDIS: readonly NodeMetric[] = [
 const HEALTH: readonly NodeMetric[] = [
   gauge(
     "build_info",
-    "1, with what runs here.",
+    "Always 1. The labels identify the version, the node and the cluster.",
     ({ status }) => [
       { labels: { version: status.version, node: status.id, cluster: status.clusterId }, value: 1 },
     ],
     ["version", "node", "cluster"],
   ),
-  gauge(
-    "uptime_seconds",
-    "Time since this node began to take part.",
-    ({ status }) => status.uptimeMs / 1_000,
+  gauge("uptime_seconds", "The time since this node started.", ({ status }) => status.uptimeMs / 1_000),
+  gauge("ready", "1 if every readiness check of /readyz passes, otherwise 0.", ({ checks }) =>
+    bit(checks.every(({ ok }) => ok)),
   ),
-  gauge("ready", "Whether every check of /readyz passes.", ({ checks }) => bit(checks.every(({ ok }) => ok))),
   gauge(
     "check_ok",
-    "Whether one check of /readyz passes.",
+    "1 if the named readiness check of /readyz passes, otherwise 0.",
     ({ checks }) => checks.map(({ name, ok }) => ({ labels: { check: name }, value: bit(ok) })),
     ["check"],
   ),
-  gauge("state_alarm", "Whether the digests of replicas differ, as far as this node knows.", ({ status }) =>
-    bit(status.alarm !== undefined),
+  gauge(
+    "state_alarm",
+    "1 if this node has detected that the checksums of the nodes' data differ, otherwise 0.",
+    ({ status }) => bit(status.alarm !== undefined),
   ),
   counter(
     "log_lines_dropped",
-    "Log lines that were dropped because their reader was too slow.",
+    "Lines of log output that were dropped because the program that reads the node's output was too slow.",
     ({ droppedLogLines }) => droppedLogLines,
   ),
   gauge(
     "backup_due_timestamp_seconds",
-    "When the next backup of `raftally backup` with `--every` is due at the latest, in seconds since 1970; absent without it.",
+    "The Unix time by which the next scheduled backup is due. Absent until a backup job, such as `raftally backup` with `--every`, reports a schedule.",
     ({ backupDueMs }) => (backupDueMs === undefined ? [] : [{ labels: {}, value: backupDueMs / 1_000 }]),
   ),
   gauge(
     "certificate_expiry_timestamp_seconds",
-    "When the certificate for https ends, in seconds since 1970; absent without --tls-cert.",
+    "The Unix time at which the TLS certificate expires. Absent if the node runs without --tls-cert.",
     ({ certificateEndsMs }) =>
       certificateEndsMs === undefined ? [] : [{ labels: {}, value: certificateEndsMs / 1_000 }],
   ),
-  gauge("disk_used_bytes", "Log, state and snapshots of this node on disk.", ({ diskBytes }) => diskBytes),
+  gauge(
+    "disk_used_bytes",
+    "The disk space that this node's log, state database and snapshots use.",
+    ({ diskBytes }) => diskBytes,
+  ),
   gauge(
     "disk_free_bytes",
-    "Room on the file system of the data directory.",
+    "The free space on the file system that contains the data directory.",
     ({ diskSpace }) => diskSpace?.freeBytes ?? [],
   ),
   gauge(
     "disk_size_bytes",
-    "Size of the file system of the data directory.",
+    "The size of the file system that contains the data directory.",
     ({ diskSpace }) => diskSpace?.totalBytes ?? [],
   ),
 ];
@@ -341,7 +363,7 @@ function duration(name: string, help: string, of: keyof NodeMeasures["durations"
 
 export const HTTP_REQUESTS: HistogramMetric = {
   name: "http_request_duration_seconds",
-  help: "From a request's handler to its answer, by route; of a stream, to its beginning.",
+  help: "The time to handle an HTTP request, by route. For a stream, the time until the stream starts.",
   labels: ["route", "method", "status"],
   read: ({ http }) => mergeSeries(http.flatMap(({ requests }) => requests)),
 };
@@ -359,17 +381,25 @@ function mergeSeries(all: readonly HistogramSeries[]): Iterable<HistogramSeries>
 }
 
 export const NODE_DURATIONS: readonly HistogramMetric[] = [
-  duration("wal_fsync_duration", "From handing a batch to the log until it is on this node's disk.", "fsync"),
   duration(
-    "apply_duration",
-    "From handing committed entries to the counters until they are in them.",
-    "apply",
+    "wal_fsync_duration",
+    "The time to write a batch of log entries and sync it to this node's disk.",
+    "fsync",
   ),
-  duration("commit_duration", "From proposing an entry on this leader until a majority has it.", "commit"),
-  duration("election_duration", "From missing a leader until this node knows one again.", "election"),
+  duration("apply_duration", "The time to apply a batch of committed log entries to the counters.", "apply"),
+  duration(
+    "commit_duration",
+    "The time from when this node proposes a log entry as leader until a majority has stored the entry.",
+    "commit",
+  ),
+  duration(
+    "election_duration",
+    "The time from when this node notices that it has no leader until it knows a leader again.",
+    "election",
+  ),
   duration(
     "event_loop_delay",
-    "How much later than asked the thread of Raft gets to a timer, looked at every 2 ms.",
+    "The event loop delay of the Raft thread: how late its timers fire, sampled every 2 ms.",
     "loopDelay",
   ),
 ];

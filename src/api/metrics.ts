@@ -134,7 +134,9 @@ export class Metrics {
     const query = { kind: "list", prefix: "", after: undefined, limit: EXPORTED_MAX } as const;
     const result = await this.#service.read(query, "stale");
     const name = `${PREFIX}counter`;
-    const lines = [`\n# HELP ${name} The value of a counter, of the first ${EXPORTED_MAX} in order of key.`];
+    const lines = [
+      `\n# HELP ${name} The value of a counter. Only the first ${EXPORTED_MAX} counters in key order are exported.`,
+    ];
     lines.push(`# TYPE ${name} gauge`);
     if (result.kind === "answer") {
       assert(result.answer.kind === "list", "metrics: a list query returns a list");
@@ -144,7 +146,7 @@ export class Metrics {
       // or more if the list was truncated.
       const { counters } = await this.#service.status();
       const leftOut = more ? Math.max(1, counters - rows.length) : 0;
-      lines.push(`\n# HELP ${name}s_left_out Counters beyond those whose values are given.`);
+      lines.push(`\n# HELP ${name}s_left_out The number of counters that raftally_counter omits.`);
       lines.push(`# TYPE ${name}s_left_out gauge`, `${name}s_left_out ${leftOut}`);
       if (more) this.#onLeftOut?.(leftOut);
       if (more) this.#onLeftOut = undefined;

@@ -20,9 +20,10 @@ const LAST_DEFAULT = 30;
 const TIME_MS_MAX = Date.UTC(9000, 0);
 
 export const RANGE = {
-  per: z
-    .enum(PERIOD_UNITS, { error: `is required, and must be one of ${PERIOD_UNITS.join(", ")}` })
-    .meta({ example: "day", description: "The unit that the increments used." }),
+  per: z.enum(PERIOD_UNITS, { error: `is required, and must be one of ${PERIOD_UNITS.join(", ")}` }).meta({
+    example: "day",
+    description: "The length of the periods. Use the same `per` as in the increments.",
+  }),
   zone: periodParameters.zone,
   anchor: periodParameters.anchor,
   from: z
@@ -30,17 +31,20 @@ export const RANGE = {
     .optional()
     .meta({
       description:
-        "The range starts with the period that contains this time: a timestamp, or a date in `zone` such as `2026-12-01`, " +
-        "`2026-12` or `2026`. A plus sign is `%2B`.",
+        "The start of the range: a timestamp, or a date in `zone` such as `2026-12-01`, `2026-12` or `2026`. The " +
+        "range includes the whole period that contains this time. Write a plus sign as `%2B`.",
     }),
   to: z.string().optional().meta({
-    description: "The end of the range; now by default. A timestamp is exclusive, and a date is inclusive.",
+    description:
+      "The end of the range, by default the current time. A timestamp is exclusive, and a date is inclusive.",
   }),
   last: wholeNumber(1, PERIODS_MAX)
     .optional()
     .meta({
       example: 7,
-      description: `Instead of \`from\`: the number of periods, counted back from the end; ${LAST_DEFAULT} by default.`,
+      description:
+        "The number of periods, counted back from the end of the range. Use it instead of `from`. The default is " +
+        `${LAST_DEFAULT}.`,
     }),
 };
 

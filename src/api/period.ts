@@ -55,7 +55,8 @@ function describeZone(text: string): string {
 }
 
 const TIME_FORM = 'a timestamp with a time zone, such as "2026-01-31T09:30:00Z", in the years 1970 to 9998';
-const PER = "Use a separate counter for each period. The response has that counter's key.";
+const PER =
+  "Use a separate counter for each period of this length. The response contains that counter's key.";
 
 /** The fields of a request body. The schema that includes them must be refined with {@link checkPeriod}. */
 export const periodOptions = {
@@ -65,14 +66,22 @@ export const periodOptions = {
     describeZone,
   )
     .optional()
-    .meta({ description: "The time zone of the periods, such as `Europe/Berlin`. UTC by default." }),
-  anchor: parsedString(parseAnchor, `a date such as "2026-01-31", or ${TIME_FORM}`).optional().meta({
-    description:
-      "With `per` set to `month`: the start of a subscription, as a timestamp or a date. Months start on its day and time in `zone`.",
-  }),
-  at: parsedString(parseTime, TIME_FORM)
+    .meta({
+      type: "string",
+      description: "The time zone of the periods, such as `Europe/Berlin`. The default is UTC.",
+    }),
+  anchor: parsedString(parseAnchor, `a date such as "2026-01-31", or ${TIME_FORM}`)
     .optional()
-    .meta({ description: "Use the period that contains this timestamp instead of the current period." }),
+    .meta({
+      type: "string",
+      description:
+        "The start of a subscription, as a timestamp or a date. Each month then starts on that day and at that " +
+        "time, in `zone`. Requires `per` to be `month`.",
+    }),
+  at: parsedString(parseTime, TIME_FORM).optional().meta({
+    type: "string",
+    description: "Use the period that contains this timestamp instead of the current period.",
+  }),
 };
 
 /** The same options as query parameters. {@link periodQuery} checks their combination. */

@@ -28,8 +28,9 @@ export const FRESHNESS = {
     .default("linearizable")
     .meta({
       description:
-        "`linearizable` includes every write acknowledged before, at any node. `stale` returns what this node has, at once and " +
-        "without a majority; `Raftally-Age-Ms` says how old that may be.",
+        "A `linearizable` read includes every write that any node acknowledged before the read. A `stale` read " +
+        "returns this node's local data immediately, and works without a majority. Its `Raftally-Age-Ms` header " +
+        "shows how old the data may be.",
     }),
   minIndex: wholeNumber(0, Number.MAX_SAFE_INTEGER)
     .optional()
@@ -37,15 +38,19 @@ export const FRESHNESS = {
       maximum: undefined,
       example: 0,
       description:
-        "Wait until the node has applied this log entry. With the `index` of a write you can read that write from any node, " +
-        "even with `consistency=stale`.",
+        "Wait until the node has applied the log entry with this index. Pass the `index` of a write to be sure " +
+        "that the read includes that write, on any node and even with `consistency=stale`.",
     }),
 };
 
-export const PREFIX = limitedText(KEY_BYTES_MAX).optional().meta({
-  example: "items:",
-  description: "Only counters whose keys begin with this, up to 512 bytes of UTF-8. A plus sign is `%2B`.",
-});
+export const PREFIX = limitedText(KEY_BYTES_MAX)
+  .optional()
+  .meta({
+    example: "items:",
+    description:
+      "Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). Write a plus sign " +
+      "as `%2B`.",
+  });
 
 export interface Freshness {
   readonly consistency: Consistency;

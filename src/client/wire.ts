@@ -7,9 +7,9 @@ export interface CounterRow {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
-  /** The number of the latest change, and the ETag */
+  /** The revision of the counter's latest change. The `ETag` header has the same number */
   readonly revision: number;
-  /** When the counter ends; absent if it does not */
+  /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
 }
 export const CounterRow: Readers<CounterRow> = {
@@ -24,15 +24,15 @@ export interface Counter {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
-  /** The number of the latest change, and the ETag */
+  /** The revision of the counter's latest change. The `ETag` header has the same number */
   readonly revision: number;
-  /** When the counter ends; absent if it does not */
+  /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
-  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
   readonly ageMs?: number;
 }
 export const Counter: Readers<Counter> = {
@@ -61,13 +61,13 @@ export interface BatchResult {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
-  /** The number of the latest change, and the ETag */
+  /** The revision of the counter's latest change. The `ETag` header has the same number */
   readonly revision: number;
-  /** When the counter ends; absent if it does not */
+  /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
-  /** False if nothing changed, for example because the `once` member had counted before */
+  /** False if nothing changed, for example because the `once` ID was already counted */
   readonly changed: boolean;
-  /** With `"onLimit":"saturate"`: how much was added */
+  /** Only with `"onLimit":"saturate"`: the amount that was added */
   readonly applied?: bigint;
   readonly hold?: HeldAmount;
 }
@@ -83,9 +83,9 @@ export const BatchResult: Readers<BatchResult> = {
 
 export interface BatchDone {
   readonly results: readonly BatchResult[];
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
 }
 export const BatchDone: Readers<BatchDone> = {
@@ -95,11 +95,11 @@ export const BatchDone: Readers<BatchDone> = {
 };
 
 export interface Session {
-  /** The id, for `Raftally-Session` */
+  /** The session's ID, to send in the `Raftally-Session` header */
   readonly session: number;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
 }
 export const Session: Readers<Session> = {
@@ -109,11 +109,11 @@ export const Session: Readers<Session> = {
 };
 
 export interface CarriedOut {
-  /** In the form of the log, in base64 */
+  /** The result in the binary format of the Raft log, encoded as base64 */
   readonly outcome: string;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
 }
 export const CarriedOut: Readers<CarriedOut> = {
@@ -129,15 +129,15 @@ export interface Allocated {
   readonly from: bigint;
   /** The last number of the range */
   readonly to: bigint;
-  /** The size of the range */
+  /** How many numbers were allocated */
   readonly count: number;
-  /** The counter's value: the last allocated number */
+  /** The counter's value, which is the last allocated number */
   readonly value: bigint;
-  /** The number of the latest change, and the ETag */
+  /** The revision of the counter's latest change. The `ETag` header has the same number */
   readonly revision: number;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
 }
 export const Allocated: Readers<Allocated> = {
@@ -153,15 +153,15 @@ export const Allocated: Readers<Allocated> = {
 
 export interface Page {
   readonly counters: readonly CounterRow[];
-  /** The `cursor` of the next page; absent on the last */
+  /** The `cursor` for the next page. Absent on the last page */
   readonly next?: string;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
-  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
   readonly ageMs?: number;
-  /** If nothing was found: what may be wrong with the query */
+  /** Only if nothing was found: a possible mistake in the query */
   readonly hint?: string;
 }
 export const Page: Readers<Page> = {
@@ -174,13 +174,13 @@ export const Page: Readers<Page> = {
 };
 
 export interface GroupSum {
-  /** Ends with `:` unless it is the key of one counter */
+  /** The group's prefix, which ends with `:`. If the group is a single counter, this is the counter's key */
   readonly prefix: string;
-  /** Exact, of any size */
+  /** The exact sum of the group's counters, which may exceed 64 bits */
   readonly sum: bigint;
   /** The number of counters */
   readonly counters: number;
-  /** When the counter ends; absent if it does not */
+  /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
 }
 export const GroupSum: Readers<GroupSum> = {
@@ -192,20 +192,20 @@ export const GroupSum: Readers<GroupSum> = {
 
 export interface Sum {
   readonly prefix: string;
-  /** The sum of all values below the prefix; exact, of any size */
+  /** The exact sum of all counters with the prefix, which may exceed 64 bits */
   readonly sum: bigint;
   /** The number of counters */
   readonly counters: number;
   readonly groups: readonly GroupSum[];
-  /** Whether there are more than the answer has */
+  /** True if there are more results than this response contains */
   readonly more: boolean;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
-  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
   readonly ageMs?: number;
-  /** If nothing was found: what may be wrong with the query */
+  /** Only if nothing was found: a possible mistake in the query */
   readonly hint?: string;
 }
 export const Sum: Readers<Sum> = {
@@ -222,15 +222,15 @@ export const Sum: Readers<Sum> = {
 
 export interface Selection {
   readonly counters: readonly CounterRow[];
-  /** Whether there are more than the answer has */
+  /** True if there are more results than this response contains */
   readonly more?: boolean;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
-  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
   readonly ageMs?: number;
-  /** If nothing was found: what may be wrong with the query */
+  /** Only if nothing was found: a possible mistake in the query */
   readonly hint?: string;
 }
 export const Selection: Readers<Selection> = {
@@ -245,7 +245,7 @@ export const Selection: Readers<Selection> = {
 export interface ListedHold {
   /** The hold's ID */
   readonly once: string;
-  /** The amount that the hold has added */
+  /** The amount that the hold added to the counter */
   readonly by: bigint;
   /** When the hold expires */
   readonly expiresAt: string;
@@ -262,24 +262,24 @@ export const ListedHold: Readers<ListedHold> = {
 export interface Holds {
   /** The counter's key */
   readonly key: string;
-  /** The counter's value, which includes the holds; 0 if the counter does not exist */
+  /** The counter's value including the holds, or 0 if the counter does not exist */
   readonly value: bigint;
-  /** The counter's revision; 0 if the counter does not exist */
+  /** The counter's revision, or 0 if the counter does not exist */
   readonly revision: number;
-  /** When the counter ends; absent if it does not */
+  /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
-  /** The sum of `by` over the holds of all pages; exact, of any size */
+  /** The exact total amount of the holds on all pages, which may exceed 64 bits */
   readonly held: bigint;
   /** The number of holds on all pages */
   readonly count: number;
   readonly holds: readonly ListedHold[];
-  /** The `cursor` of the next page; absent on the last */
+  /** The `cursor` for the next page. Absent on the last page */
   readonly next?: string;
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
-  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
   readonly ageMs?: number;
 }
 export const Holds: Readers<Holds> = {
@@ -297,11 +297,11 @@ export const Holds: Readers<Holds> = {
 };
 
 export interface PeriodValue {
-  /** The period's name. Its counter has the key KEY:NAME */
+  /** The period's name. The period's counter has the key `KEY:NAME` */
   readonly period: string;
   /** The start of the period */
   readonly start: string;
-  /** 0 if the period has no counter */
+  /** The period's value, or 0 if the period has no counter */
   readonly value: bigint;
 }
 export const PeriodValue: Readers<PeriodValue> = {
@@ -317,14 +317,14 @@ export interface History {
   readonly from: string;
   /** The end of the last period */
   readonly to: string;
-  /** The sum of all periods; exact, of any size */
+  /** The exact sum of all periods, which may exceed 64 bits */
   readonly total: bigint;
   readonly periods: readonly PeriodValue[];
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
-  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
   readonly ageMs?: number;
 }
 export const History: Readers<History> = {
@@ -339,9 +339,9 @@ export const History: Readers<History> = {
 };
 
 export interface KeyTotal {
-  /** The key, without a period's name */
+  /** The key, without the period's name */
   readonly key: string;
-  /** The sum of the key's periods; exact, of any size */
+  /** The exact sum of the key's periods, which may exceed 64 bits */
   readonly total: bigint;
 }
 export const KeyTotal: Readers<KeyTotal> = {
@@ -355,16 +355,16 @@ export interface Top {
   readonly from: string;
   /** The end of the last period */
   readonly to: string;
-  /** The sum over all keys, including those beyond `limit`; exact, of any size */
+  /** The exact sum over all keys, including the keys that `limit` cut off. It may exceed 64 bits */
   readonly total: bigint;
   /** The number of keys that have a counter in the range */
   readonly count: number;
   readonly keys: readonly KeyTotal[];
-  /** The log entry that the answer belongs to; pass it as `minIndex` of a read */
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The term of that entry */
+  /** The Raft term of the log entry `index` */
   readonly term: number;
-  /** For stale reads: ms since this node last heard from a leader; absent if it never has */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
   readonly ageMs?: number;
 }
 export const Top: Readers<Top> = {
@@ -381,6 +381,7 @@ export const Top: Readers<Top> = {
 
 export interface Leader {
   readonly id: string;
+  /** The leader's URL for clients */
   readonly url: string;
 }
 export const Leader: Readers<Leader> = {
@@ -390,11 +391,11 @@ export const Leader: Readers<Leader> = {
 
 export interface Member {
   readonly id: string;
-  /** The random identity of its data directory: 32 hex digits */
+  /** The random ID of the member's data directory: 32 hex digits */
   readonly incarnation: string;
-  /** host:port for other nodes */
+  /** The address at which other nodes reach the member, as host:port */
   readonly peer: string;
-  /** The URL for clients */
+  /** The URL at which clients reach the member */
   readonly api: string;
 }
 export const Member: Readers<Member> = {
@@ -406,7 +407,7 @@ export const Member: Readers<Member> = {
 
 export interface RemovedMember {
   readonly id: string;
-  /** The random identity of its data directory: 32 hex digits */
+  /** The random ID of the member's data directory: 32 hex digits */
   readonly incarnation: string;
 }
 export const RemovedMember: Readers<RemovedMember> = {
@@ -415,13 +416,16 @@ export const RemovedMember: Readers<RemovedMember> = {
 };
 
 export interface Configuration {
+  /** The IDs of the members that vote */
   readonly voters: readonly string[];
-  /** The previous voters, while the set of voters is changing */
+  /** The previous voters, while a change of the voters is in progress */
   readonly outgoing: readonly string[];
+  /** The IDs of the members that receive the log but do not vote */
   readonly learners: readonly string[];
   readonly members: readonly Member[];
+  /** The former members, whose IDs cannot be used again */
   readonly removed: readonly RemovedMember[];
-  /** What every member understands, raised once all are upgraded; 2 if absent */
+  /** The cluster version, which every member supports. It increases after all members are upgraded. Absent means version 2 */
   readonly version?: number;
   /** True if the cluster was created with Redis databases enabled */
   readonly databases?: boolean;
@@ -437,7 +441,9 @@ export const Configuration: Readers<Configuration> = {
 };
 
 export interface CatchUp {
+  /** How much of the log the learner has, in percent */
   readonly percent: number;
+  /** The estimated remaining time, in ms */
   readonly msLeft?: number;
 }
 export const CatchUp: Readers<CatchUp> = {
@@ -447,17 +453,19 @@ export const CatchUp: Readers<CatchUp> = {
 
 export interface MemberStatus {
   readonly id: string;
-  /** The random identity of its data directory: 32 hex digits */
+  /** The random ID of the member's data directory: 32 hex digits */
   readonly incarnation: string;
-  /** host:port for other nodes */
+  /** The address at which other nodes reach the member, as host:port */
   readonly peer: string;
-  /** The URL for clients */
+  /** The URL at which clients reach the member */
   readonly api: string;
+  /** During a change of the voters, `joining` marks a new voter and `leaving` marks a voter that is being removed */
   readonly role: "voter" | "learner" | "joining" | "leaving";
+  /** Whether this member is the leader */
   readonly leads: boolean;
-  /** Whether the answering node is connected to it */
+  /** Whether the responding node is connected to this member */
   readonly reachable: boolean;
-  /** The last entry that it is known to have; only on the leader */
+  /** The index of the last log entry that this member is known to have. Only the leader reports it */
   readonly match?: number;
   readonly catchUp?: CatchUp;
 }
@@ -475,6 +483,7 @@ export const MemberStatus: Readers<MemberStatus> = {
 
 export interface Members {
   readonly members: readonly MemberStatus[];
+  /** The node whose view this is */
   readonly seenBy: string;
   readonly leader?: Leader;
 }
@@ -485,7 +494,7 @@ export const Members: Readers<Members> = {
 };
 
 export interface MembershipChange {
-  /** The log entry of the change */
+  /** The index of the log entry that contains the change */
   readonly index: number;
   readonly configuration: Configuration;
 }
@@ -495,11 +504,11 @@ export const MembershipChange: Readers<MembershipChange> = {
 };
 
 export interface FaultTolerance {
-  /** Voters */
+  /** The number of voters */
   readonly voters: number;
-  /** How many voters may fail when all are healthy */
+  /** How many voters can fail without stopping the cluster, if all voters are healthy */
   readonly mayFail: number;
-  /** Voters that are reachable now */
+  /** The number of voters that are reachable now */
   readonly reachable: number;
 }
 export const FaultTolerance: Readers<FaultTolerance> = {
@@ -511,7 +520,7 @@ export const FaultTolerance: Readers<FaultTolerance> = {
 export interface Refusal {
   readonly code: string;
   readonly detail: string;
-  /** Wait this long before a retry */
+  /** How long to wait before a retry, in ms */
   readonly retryAfterMs?: number;
 }
 export const Refusal: Readers<Refusal> = {
@@ -523,13 +532,25 @@ export const Refusal: Readers<Refusal> = {
 export interface MembershipPlan {
   readonly dryRun: true;
   readonly before: FaultTolerance;
-  readonly after: FaultTolerance;
+  /** The fault tolerance after the change */
+  readonly after: {
+    /** The number of voters */
+    readonly voters: number;
+    /** How many voters can fail without stopping the cluster, if all voters are healthy */
+    readonly mayFail: number;
+    /** The number of voters that are reachable now */
+    readonly reachable: number;
+  };
   readonly refusal?: Refusal;
 }
 export const MembershipPlan: Readers<MembershipPlan> = {
   dryRun: oneOf(true),
   before: object(FaultTolerance),
-  after: object(FaultTolerance),
+  after: object({
+    voters: number,
+    mayFail: number,
+    reachable: number,
+  }),
   refusal: optional(object(Refusal)),
 };
 
@@ -544,10 +565,13 @@ export interface Peer {
   readonly id: string;
   readonly api: string;
   readonly peer: string;
+  /** Whether this node is connected to the peer */
   readonly reachable: boolean;
+  /** The latest round-trip time to the peer, in ms */
   readonly roundTripMs?: number;
-  /** Only on the leader */
+  /** The index of the last log entry that this peer is known to have. Only the leader reports it */
   readonly match?: number;
+  /** How the leader is replicating its log to this peer. Only the leader reports it */
   readonly state?: "probe" | "replicate" | "snapshot";
 }
 export const Peer: Readers<Peer> = {
@@ -562,13 +586,13 @@ export const Peer: Readers<Peer> = {
 
 export interface RedisRefusal {
   readonly kind: "unsupported_command" | "failed_script" | "non_integer_value" | "refused_select";
-  /** In lower case; `other` for a command that Redis does not have either */
+  /** The command's name in lowercase, or `other` for a command that does not exist in Redis either */
   readonly command: string;
-  /** Since the node started */
+  /** How often the node has rejected the command since the node started */
   readonly count: number;
-  /** The time since the latest refusal */
+  /** The time since the latest rejection, in ms */
   readonly ageMs: number;
-  /** The name and address of the latest client. Only for callers who may read every counter */
+  /** The name and address of the latest client that sent the command. Shown only to callers who may read every counter */
   readonly client?: string;
 }
 export const RedisRefusal: Readers<RedisRefusal> = {
@@ -581,62 +605,69 @@ export const RedisRefusal: Readers<RedisRefusal> = {
 
 export interface NodeStatus {
   readonly id: string;
+  /** The random ID of the node's data directory. Empty until the directory is open */
   readonly incarnation: string;
-  /** Empty until the node knows its cluster */
+  /** The cluster's ID. Empty until the node knows its cluster */
   readonly clusterId: string;
+  /** The address at which other nodes reach this node, as host:port */
   readonly peerAddress: string;
+  /** The URL at which clients reach this node */
   readonly apiUrl: string;
+  /** `joining`: the node is asking a running cluster to add it. `forming`: the node is waiting for the other initial members. `running`: the node is a voter or a learner */
   readonly state: "joining" | "forming" | "running";
+  /** The version of Raftally that the node runs */
   readonly version: string;
+  /** The node's Raft role */
   readonly role: "follower" | "preCandidate" | "candidate" | "leader" | "learner";
-  /** The current term */
+  /** The current Raft term */
   readonly term: number;
   readonly leader?: Leader;
-  /** The commit index */
+  /** The index of the last committed log entry */
   readonly commit: number;
-  /** The last entry applied to the counters */
+  /** The index of the last log entry that is applied to the counters */
   readonly applied: number;
-  /** The last log entry */
+  /** The index of the last log entry */
   readonly last: number;
-  /** The first entry still in the log */
+  /** The index of the oldest entry that is still in the log */
   readonly first: number;
-  /** The last entry in the latest snapshot */
+  /** The index of the last log entry that the latest snapshot includes */
   readonly snapshot: number;
-  /** The number of the latest change */
+  /** The revision of the latest change to any counter */
   readonly revision: number;
   /** The number of counters */
   readonly counters: number;
-  /** Ends of counters and of holds that are to come */
+  /** The number of pending expiries of counters and holds */
   readonly ends: number;
-  /** The digest of the whole state; equal on all nodes with the same `applied`. Only for callers who may read every counter */
+  /** A checksum of all replicated data. It is equal on all nodes that have the same `applied`. Shown only to callers who may read every counter */
   readonly digest?: number;
   /** The number of remembered idempotency keys */
   readonly rememberedKeys: number;
-  /** How long a key is remembered, in ms of log time */
+  /** How long an idempotency key is remembered, in ms, measured by the timestamps in the log */
   readonly idempotencyWindowMs: number;
-  /** How often a setting of the cluster has changed */
+  /** How many times a cluster setting, such as a token, has changed */
   readonly settingsChanged: number;
   readonly configuration: Configuration;
-  /** The committed cluster version, which decides the features that can be used */
+  /** The committed cluster version, which determines the available features */
   readonly clusterVersion: number;
-  /** Members that are down or run an older version, and so keep the cluster from what this version adds; only on the leader */
+  /** The members that block this version's new features because they are down or run an older version. Only the leader reports them */
   readonly upgradeAwaits?: readonly string[];
+  /** The other members */
   readonly peers: readonly Peer[];
-  /** Present when the digests of the nodes differ */
+  /** Present if the nodes' checksums (`digest`) differ */
   readonly alarm?: string;
-  /** The value of `--election-timeout`, ms */
+  /** The value of `--election-timeout`, in ms */
   readonly electionTimeoutMs?: number;
-  /** Redis commands that this node has refused as incompatible; absent if there were none */
+  /** The Redis commands that this node has rejected as incompatible. Absent if there are none */
   readonly redisRefusals?: readonly RedisRefusal[];
-  /** The value of `--writes`: how the node handles a write when it is not the leader */
+  /** The value of `--writes`, which sets how the node handles a write when it is not the leader */
   readonly writes?: "redirect" | "forward";
-  /** How far this node's clock is ahead of the time by which counters end, ms */
+  /** How far this node's clock is ahead of the cluster's time, which is used for expiry, in ms */
   readonly clockAheadMs?: number;
-  /** This node has every write that was acknowledged that long ago; absent before it has heard from a leader, ms */
+  /** How stale this node's data may be, in ms: the node has every write that was acknowledged at least this long ago. Absent until the node has heard from a leader */
   readonly ageMs?: number;
-  /** Since the process started, ms */
+  /** The time since the process started, in ms */
   readonly uptimeMs: number;
-  /** Whether something needs a token; otherwise everybody may do everything. Absent in pictures of the event stream */
+  /** Whether authentication is on. If false, anonymous clients may do everything. Absent in the status snapshots of the event stream */
   readonly accessRequired?: boolean;
 }
 export const NodeStatus: Readers<NodeStatus> = {
@@ -707,6 +738,7 @@ export interface Token {
   readonly rateLimit?: TokenRateLimit;
   readonly created: string;
   readonly expiresAt?: string;
+  /** When the responding node last saw the token */
   readonly lastUsed?: string;
 }
 export const Token: Readers<Token> = {
@@ -721,6 +753,7 @@ export const Token: Readers<Token> = {
 
 export interface CreatedToken {
   readonly name: string;
+  /** The secret to send in `Authorization: Bearer` */
   readonly token: string;
   readonly may: Permissions;
   readonly tenant?: string;
@@ -737,33 +770,33 @@ export const CreatedToken: Readers<CreatedToken> = {
 };
 
 export interface Problem {
-  /** A link to the explanation of the code */
+  /** A link to the explanation of the error code */
   readonly type: string;
-  /** What the code means */
+  /** A short description of the error code */
   readonly title: string;
   /** The HTTP status */
   readonly status: number;
-  /** What was wrong with this request */
+  /** A description of what went wrong with this request */
   readonly detail: string;
-  /** The request id, which is also in the node's log */
+  /** The request ID, which also appears in the node's log */
   readonly instance: string;
-  /** For programs */
+  /** The error code, for programs to check */
   readonly code: string;
-  /** `not-applied`: nothing has changed and nothing will. `unknown`: the write may or may not count */
+  /** `not-applied` means that the request had no effect and never will. `unknown` means that the write may or may not have been applied */
   readonly outcome: "not-applied" | "unknown";
-  /** Wait this long before a retry; also in `Retry-After` */
+  /** How long to wait before a retry, in ms. The `Retry-After` header has the same time in seconds */
   readonly retryAfterMs?: number;
-  /** The operation of a batch that was refused, from 0 */
+  /** The zero-based index of the operation that made a batch fail */
   readonly position?: number;
-  /** The node that takes writes */
+  /** The leader, which accepts writes */
   readonly leader?: Leader;
-  /** With NOT_ALLOWED: how the keys begin that you may ask for */
+  /** Only with `NOT_ALLOWED`: the key prefixes for which the caller has the required permission */
   readonly prefixes?: readonly string[];
-  /** With LIMIT_REACHED: the counter's value */
+  /** Only with `LIMIT_REACHED`: the counter's value */
   readonly value?: bigint;
-  /** With LIMIT_REACHED: how much could still be added */
+  /** Only with `LIMIT_REACHED`: how much can still be added within the limit */
   readonly remaining?: bigint;
-  /** When the counter ends; absent if it does not */
+  /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
 }
 export const Problem: Readers<Problem> = {
@@ -784,14 +817,14 @@ export const Problem: Readers<Problem> = {
 };
 
 export interface WatchOpened {
-  /** The watch starts after this revision */
+  /** The stream contains the changes after this revision */
   readonly revision: number;
-  /** List the counters with this `minIndex` to get the state that the watch continues from */
+  /** Pass this as `minIndex` when you list the counters, to get values that include every change before the stream */
   readonly index: number;
   readonly term: number;
-  /** With `key=`: the current value, 0 if the counter does not exist */
+  /** Only with `key`: the counter's current value, or 0 if the counter does not exist */
   readonly value?: bigint;
-  /** With `key=`: whether the counter exists */
+  /** Only with `key`: whether the counter exists */
   readonly exists?: boolean;
 }
 export const WatchOpened: Readers<WatchOpened> = {
@@ -804,16 +837,17 @@ export const WatchOpened: Readers<WatchOpened> = {
 
 export interface WatchChange {
   readonly key: string;
-  /** The value after the latest change; 0 if the counter was deleted */
+  /** The value after the latest change, or 0 if the counter was deleted */
   readonly value: bigint;
-  /** The number of that change */
+  /** The revision of the counter's latest change */
   readonly revision: number;
-  /** The first revision that the event covers: the previous event's `to` plus 1 */
+  /** The first revision that the event covers, which is the previous event's `to` plus 1 */
   readonly from: number;
-  /** The last revision that the event covers, and the `id` of the event */
+  /** The last revision that the event covers. This is also the event's `id` */
   readonly to: number;
+  /** Whether the counter was deleted */
   readonly deleted: boolean;
-  /** Present if it was deleted because it has ended */
+  /** Present if the counter was deleted because it expired */
   readonly expired?: true;
 }
 export const WatchChange: Readers<WatchChange> = {
@@ -827,10 +861,11 @@ export const WatchChange: Readers<WatchChange> = {
 };
 
 export interface WatchResync {
-  /** Read the counters again, then continue after this revision */
+  /** Read the counters again, and then continue after this revision */
   readonly revision: number;
   readonly index: number;
   readonly term: number;
+  /** Why the stream could not resume */
   readonly reason: string;
 }
 export const WatchResync: Readers<WatchResync> = {
@@ -841,17 +876,17 @@ export const WatchResync: Readers<WatchResync> = {
 };
 
 export interface ClusterEvent {
-  /** Counts from 1 since the process started */
+  /** The event's sequence number, which starts at 1 when the process starts */
   readonly seq: number;
-  /** Unix time in ms, by the node's clock; only for display */
+  /** The Unix time in ms on the node's clock. Use it only for display */
   readonly atMs: number;
   readonly node: string;
-  /** election, role, leader, configuration, snapshot, link, disk, alarm, … */
+  /** The kind of event, such as election, role, leader, configuration, snapshot, link, disk or alarm */
   readonly kind: string;
   readonly term: number;
-  /** The other node, if any */
+  /** The other node that the event concerns, if any */
   readonly peer?: string;
-  /** One sentence */
+  /** A human-readable description of the event */
   readonly text: string;
 }
 export const ClusterEvent: Readers<ClusterEvent> = {
@@ -866,16 +901,16 @@ export const ClusterEvent: Readers<ClusterEvent> = {
 
 export interface NodePicture {
   readonly status: NodeStatus;
-  /** Unix time in ms, by the node's clock */
+  /** The Unix time in ms on the node's clock */
   readonly atMs: number;
-  /** With `node=*`: the node that serves the stream. Absent in that node's own snapshots */
+  /** Only with `node=*`: the node that serves the stream. Absent in that node's own status snapshots */
   readonly via?: string;
   readonly checks: readonly {
     readonly name: string;
     readonly ok: boolean;
     readonly detail: string;
   }[];
-  /** How long the node has not heard from a leader, and its election timeout */
+  /** The time since the node last heard from a leader, and the node's election timeout */
   readonly election?: {
     readonly elapsedMs: number;
     readonly timeoutMs: number;
@@ -886,30 +921,30 @@ export interface NodePicture {
     readonly term: number;
     readonly kind: "command" | "noop" | "configuration";
   }[];
-  /** The last entry on this node's disk */
+  /** The index of the last log entry on this node's disk */
   readonly stable: number;
-  /** ms */
+  /** Percentiles of the duration, in ms */
   readonly commitLatency?: {
     readonly count: number;
     readonly p50: number;
     readonly p99: number;
     readonly max: number;
   };
-  /** ms */
+  /** Percentiles of the duration, in ms */
   readonly fsync?: {
     readonly count: number;
     readonly p50: number;
     readonly p99: number;
     readonly max: number;
   };
-  /** ms */
+  /** Percentiles of the duration, in ms */
   readonly apply?: {
     readonly count: number;
     readonly p50: number;
     readonly p99: number;
     readonly max: number;
   };
-  /** ms */
+  /** Percentiles of the duration, in ms */
   readonly eventLoopDelay?: {
     readonly count: number;
     readonly p50: number;
@@ -925,21 +960,22 @@ export interface NodePicture {
     readonly index: number;
     readonly digest: number;
   }[];
+  /** The process's memory use, in bytes */
   readonly memoryBytes: number;
 }
 
 export interface Tally {
-  /** Writes that this node acknowledged */
+  /** The number of writes that this node acknowledged */
   readonly acknowledgedWrites: number;
-  /** The revisions that those writes created: one per counter and command, without replays */
+  /** The number of counter changes in the acknowledged writes: one for each counter in each command. Replayed writes are not included */
   readonly acknowledgedChanges: number;
-  /** Retries that got the result of the first attempt instead of being applied again */
+  /** The number of retries that got the result of the first attempt instead of being applied again */
   readonly replays: number;
   readonly reads: number;
-  /** Writes that were refused */
+  /** The number of writes that were rejected */
   readonly refused: number;
-  /** Writes whose outcome is unknown */
+  /** The number of writes whose outcome is unknown */
   readonly unknown: number;
-  /** The revision of this node's state when it started */
+  /** The revision of this node's data when the node started */
   readonly revisionAtStart: number;
 }

@@ -5,67 +5,78 @@ import { int64, ms, nodeId, whole } from "./fields.ts";
 import { RESPONSE_SCHEMAS } from "./responses.ts";
 
 const opened = z.object({
-  revision: whole.meta({ description: "The watch starts after this revision" }),
+  revision: whole.meta({ description: "The stream contains the changes after this revision" }),
   index: whole.meta({
-    description: "List the counters with this `minIndex` to get the state that the watch continues from",
+    description:
+      "Pass this as `minIndex` when you list the counters, to get values that include every change before the " +
+      "stream",
   }),
   term: whole,
   value: int64
-    .meta({ description: "With `key=`: the current value, 0 if the counter does not exist" })
+    .meta({ description: "Only with `key`: the counter's current value, or 0 if the counter does not exist" })
     .optional(),
-  exists: z.boolean().meta({ description: "With `key=`: whether the counter exists" }).optional(),
+  exists: z.boolean().meta({ description: "Only with `key`: whether the counter exists" }).optional(),
 });
 const change = z.object({
   key: z.string(),
-  value: int64.meta({ description: "The value after the latest change; 0 if the counter was deleted" }),
-  revision: whole.meta({ description: "The number of that change" }),
+  value: int64.meta({ description: "The value after the latest change, or 0 if the counter was deleted" }),
+  revision: whole.meta({ description: "The revision of the counter's latest change" }),
   from: whole.meta({
-    description: "The first revision that the event covers: the previous event's `to` plus 1",
+    description: "The first revision that the event covers, which is the previous event's `to` plus 1",
   }),
-  to: whole.meta({ description: "The last revision that the event covers, and the `id` of the event" }),
-  deleted: z.boolean(),
-  expired: z.literal(true).meta({ description: "Present if it was deleted because it has ended" }).optional(),
+  to: whole.meta({ description: "The last revision that the event covers. This is also the event's `id`" }),
+  deleted: z.boolean().describe("Whether the counter was deleted"),
+  expired: z
+    .literal(true)
+    .meta({ description: "Present if the counter was deleted because it expired" })
+    .optional(),
 });
 const resync = z.object({
-  revision: whole.meta({ description: "Read the counters again, then continue after this revision" }),
+  revision: whole.meta({ description: "Read the counters again, and then continue after this revision" }),
   index: whole,
   term: whole,
-  reason: z.string(),
+  reason: z.string().describe("Why the stream could not resume"),
 });
 
 const clusterEvent = z.object({
-  seq: whole.meta({ description: "Counts from 1 since the process started" }),
-  atMs: whole.meta({ description: "Unix time in ms, by the node's clock; only for display" }),
+  seq: whole.meta({ description: "The event's sequence number, which starts at 1 when the process starts" }),
+  atMs: whole.meta({ description: "The Unix time in ms on the node's clock. Use it only for display" }),
   node: nodeId,
-  kind: z
-    .string()
-    .meta({ description: "election, role, leader, configuration, snapshot, link, disk, alarm, …" }),
+  kind: z.string().meta({
+    description:
+      "The kind of event, such as election, role, leader, configuration, snapshot, link, disk or alarm",
+  }),
   term: whole,
-  peer: nodeId.meta({ description: "The other node, if any" }).optional(),
-  text: z.string().meta({ description: "One sentence" }),
+  peer: nodeId.meta({ description: "The other node that the event concerns, if any" }).optional(),
+  text: z.string().meta({ description: "A human-readable description of the event" }),
 });
-const clusterResync = z.object({ reason: z.string() });
+const clusterResync = z.object({ reason: z.string().describe("Why the stream could not resume") });
 
-const percentiles = z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ description: "ms" });
+const percentiles = z
+  .object({ count: whole, p50: ms, p99: ms, max: ms })
+  .meta({ description: "Percentiles of the duration, in ms" });
 const statusSnapshot = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
-  atMs: whole.meta({ description: "Unix time in ms, by the node's clock" }),
+  atMs: whole.meta({ description: "The Unix time in ms on the node's clock" }),
   via: nodeId
     .meta({
-      description: "With `node=*`: the node that serves the stream. Absent in that node's own snapshots",
+      description:
+        "Only with `node=*`: the node that serves the stream. Absent in that node's own status snapshots",
     })
     .optional(),
   /** The readiness checks. */
   checks: z.array(z.object({ name: z.string(), ok: z.boolean(), detail: z.string() })),
   election: z
     .object({ elapsedMs: ms, timeoutMs: ms })
-    .meta({ description: "How long the node has not heard from a leader, and its election timeout" })
+    .meta({
+      description: "The time since the node last heard from a leader, and the node's election timeout",
+    })
     .optional(),
   /** The tail of the log has at most 40 entries. */
   tail: z
     .array(z.object({ index: whole, term: whole, kind: z.enum(["command", "noop", "configuration"]) }))
     .meta({ description: "The last entries of the log, oldest first" }),
-  stable: whole.meta({ description: "The last entry on this node's disk" }),
+  stable: whole.meta({ description: "The index of the last log entry on this node's disk" }),
   // The percentiles and message counts cover the time since the previous status snapshot.
   commitLatency: percentiles.optional(),
   fsync: percentiles.optional(),
@@ -77,7 +88,7 @@ const statusSnapshot = z.looseObject({
    * last.
    */
   digests: z.array(z.object({ index: whole, digest: z.number() })),
-  memoryBytes: whole,
+  memoryBytes: whole.describe("The process's memory use, in bytes"),
 });
 
 /**
@@ -85,15 +96,18 @@ const statusSnapshot = z.looseObject({
  * not list this field.
  */
 export const tally = z.object({
-  acknowledgedWrites: whole.describe("Writes that this node acknowledged"),
+  acknowledgedWrites: whole.describe("The number of writes that this node acknowledged"),
   acknowledgedChanges: whole.describe(
-    "The revisions that those writes created: one per counter and command, without replays",
+    "The number of counter changes in the acknowledged writes: one for each counter in each command. " +
+      "Replayed writes are not included",
   ),
-  replays: whole.describe("Retries that got the result of the first attempt instead of being applied again"),
+  replays: whole.describe(
+    "The number of retries that got the result of the first attempt instead of being applied again",
+  ),
   reads: whole,
-  refused: whole.describe("Writes that were refused"),
-  unknown: whole.describe("Writes whose outcome is unknown"),
-  revisionAtStart: whole.describe("The revision of this node's state when it started"),
+  refused: whole.describe("The number of writes that were rejected"),
+  unknown: whole.describe("The number of writes whose outcome is unknown"),
+  revisionAtStart: whole.describe("The revision of this node's data when the node started"),
 });
 
 /** The keys are the names under components/schemas in the OpenAPI document. */

@@ -10,75 +10,98 @@ import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 
 const key = z.string().meta({ description: "The counter's key" });
 const value = int64.describe("The counter's value");
-const revision = whole.describe("The number of the latest change, and the ETag");
+const revision = whole.describe(
+  "The revision of the counter's latest change. The `ETag` header has the same number",
+);
 const position = {
-  index: whole.describe("The log entry that the answer belongs to; pass it as `minIndex` of a read"),
-  term: whole.describe("The term of that entry"),
+  index: whole.describe(
+    "The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read " +
+      "include that entry",
+  ),
+  term: whole.describe("The Raft term of the log entry `index`"),
 };
 const changed = z.boolean().meta({
-  description: "False if nothing changed, for example because the `once` member had counted before",
+  description: "False if nothing changed, for example because the `once` ID was already counted",
 });
-const applied = int64.describe('With `"onLimit":"saturate"`: how much was added').optional();
+const applied = int64.describe('Only with `"onLimit":"saturate"`: the amount that was added').optional();
 const hold = z
   .object({
     by: int64.describe("The amount that is held"),
     expiresAt: z.iso.datetime().meta({ description: "When the hold expires" }),
   })
   .describe(
-    "For an increment with `hold`, and for a resize: the hold that the `once` ID has now. Absent if the ID holds nothing",
+    "Only for an increment with `hold` and for a resize: the current hold of the `once` ID. Absent if the ID " +
+      "has no hold",
   )
   .optional();
 const age = {
   ageMs: whole
-    .describe("For stale reads: ms since this node last heard from a leader; absent if it never has")
+    .describe(
+      "Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never " +
+        "heard from one",
+    )
     .optional(),
 };
 
 const expiresAt = z.iso
   .datetime()
-  .meta({ description: "When the counter ends; absent if it does not" })
+  .meta({ description: "When the counter expires. Absent if the counter has no expiry" })
   .optional();
 const counterRow = z.object({ key, value, revision, expiresAt });
-const leader = z.object({ id: nodeId, url: z.string() });
+const leader = z.object({ id: nodeId, url: z.string().describe("The leader's URL for clients") });
 
 const counter = counterRow.extend({ ...position, ...age });
 const incremented = counterRow.extend({ changed, applied, hold, ...position });
 const changedCounter = counterRow.extend({ changed, ...position });
 const batchDone = z.object({ results: z.array(counterRow.extend({ changed, applied, hold })), ...position });
-const session = z.object({ session: whole.describe("The id, for `Raftally-Session`"), ...position });
+const session = z.object({
+  session: whole.describe("The session's ID, to send in the `Raftally-Session` header"),
+  ...position,
+});
 const forwarded = z.object({
-  outcome: z.string().meta({ description: "In the form of the log, in base64" }),
+  outcome: z
+    .string()
+    .meta({ description: "The result in the binary format of the Raft log, encoded as base64" }),
   ...position,
 });
 const allocated = z.object({
   key,
   from: int64.describe("The first number of the range"),
   to: int64.describe("The last number of the range"),
-  count: whole.describe("The size of the range"),
-  value: int64.describe("The counter's value: the last allocated number"),
+  count: whole.describe("How many numbers were allocated"),
+  value: int64.describe("The counter's value, which is the last allocated number"),
   revision,
   ...position,
 });
-const more = z.boolean().meta({ description: "Whether there are more than the answer has" });
+const more = z.boolean().meta({ description: "True if there are more results than this response contains" });
 const hint = {
-  hint: z.string().meta({ description: "If nothing was found: what may be wrong with the query" }).optional(),
+  hint: z
+    .string()
+    .meta({ description: "Only if nothing was found: a possible mistake in the query" })
+    .optional(),
 };
 const page = z.object({
   counters: z.array(counterRow),
-  next: z.string().meta({ description: "The `cursor` of the next page; absent on the last" }).optional(),
+  next: z
+    .string()
+    .meta({ description: "The `cursor` for the next page. Absent on the last page" })
+    .optional(),
   ...position,
   ...age,
   ...hint,
 });
 const group = z.object({
-  prefix: z.string().meta({ description: "Ends with `:` unless it is the key of one counter" }),
-  sum: bigInteger.describe("Exact, of any size"),
+  prefix: z.string().meta({
+    description:
+      "The group's prefix, which ends with `:`. If the group is a single counter, this is the counter's key",
+  }),
+  sum: bigInteger.describe("The exact sum of the group's counters, which may exceed 64 bits"),
   counters: whole.describe("The number of counters"),
   expiresAt,
 });
 const sum = z.object({
   prefix: z.string(),
-  sum: bigInteger.describe("The sum of all values below the prefix; exact, of any size"),
+  sum: bigInteger.describe("The exact sum of all counters with the prefix, which may exceed 64 bits"),
   counters: whole.describe("The number of counters"),
   groups: z.array(group),
   more,
@@ -95,15 +118,15 @@ const selection = z.object({
 });
 const holds = z.object({
   key,
-  value: int64.describe("The counter's value, which includes the holds; 0 if the counter does not exist"),
-  revision: whole.describe("The counter's revision; 0 if the counter does not exist"),
+  value: int64.describe("The counter's value including the holds, or 0 if the counter does not exist"),
+  revision: whole.describe("The counter's revision, or 0 if the counter does not exist"),
   expiresAt,
-  held: bigInteger.describe("The sum of `by` over the holds of all pages; exact, of any size"),
+  held: bigInteger.describe("The exact total amount of the holds on all pages, which may exceed 64 bits"),
   count: whole.describe("The number of holds on all pages"),
   holds: z.array(
     z.object({
       once: z.string().describe("The hold's ID"),
-      by: int64.describe("The amount that the hold has added"),
+      by: int64.describe("The amount that the hold added to the counter"),
       expiresAt: z.iso.datetime().describe("When the hold expires"),
       expired: z
         .boolean()
@@ -122,12 +145,12 @@ const range = {
 const history = z.object({
   key,
   ...range,
-  total: bigInteger.describe("The sum of all periods; exact, of any size"),
+  total: bigInteger.describe("The exact sum of all periods, which may exceed 64 bits"),
   periods: z.array(
     z.object({
-      period: z.string().describe("The period's name. Its counter has the key KEY:NAME"),
+      period: z.string().describe("The period's name. The period's counter has the key `KEY:NAME`"),
       start: z.iso.datetime().describe("The start of the period"),
-      value: int64.describe("0 if the period has no counter"),
+      value: int64.describe("The period's value, or 0 if the period has no counter"),
     }),
   ),
   ...position,
@@ -136,12 +159,14 @@ const history = z.object({
 const top = z.object({
   prefix: z.string(),
   ...range,
-  total: bigInteger.describe("The sum over all keys, including those beyond `limit`; exact, of any size"),
+  total: bigInteger.describe(
+    "The exact sum over all keys, including the keys that `limit` cut off. It may exceed 64 bits",
+  ),
   count: whole.describe("The number of keys that have a counter in the range"),
   keys: z.array(
     z.object({
-      key: z.string().describe("The key, without a period's name"),
-      total: bigInteger.describe("The sum of the key's periods; exact, of any size"),
+      key: z.string().describe("The key, without the period's name"),
+      total: bigInteger.describe("The exact sum of the key's periods, which may exceed 64 bits"),
     }),
   ),
   ...position,
@@ -150,52 +175,76 @@ const top = z.object({
 
 const member = z.object({
   id: nodeId,
-  incarnation: z.string().meta({ description: "The random identity of its data directory: 32 hex digits" }),
-  peer: z.string().meta({ description: "host:port for other nodes" }),
-  api: z.string().meta({ description: "The URL for clients" }),
+  incarnation: z
+    .string()
+    .meta({ description: "The random ID of the member's data directory: 32 hex digits" }),
+  peer: z.string().meta({ description: "The address at which other nodes reach the member, as host:port" }),
+  api: z.string().meta({ description: "The URL at which clients reach the member" }),
 });
 const ids = z.array(nodeId);
 const configuration = z.object({
-  voters: ids,
-  outgoing: ids.meta({ description: "The previous voters, while the set of voters is changing" }),
-  learners: ids,
+  voters: ids.describe("The IDs of the members that vote"),
+  outgoing: ids.meta({ description: "The previous voters, while a change of the voters is in progress" }),
+  learners: ids.describe("The IDs of the members that receive the log but do not vote"),
   members: z.array(member),
-  removed: z.array(member.pick({ id: true, incarnation: true })),
+  removed: z
+    .array(member.pick({ id: true, incarnation: true }))
+    .describe("The former members, whose IDs cannot be used again"),
   version: whole
-    .describe("What every member understands, raised once all are upgraded; 2 if absent")
+    .describe(
+      "The cluster version, which every member supports. It increases after all members are upgraded. Absent " +
+        "means version 2",
+    )
     .optional(),
   databases: z.boolean().describe("True if the cluster was created with Redis databases enabled").optional(),
 });
 const memberStatus = member.extend({
-  /** A `joining` or `leaving` member votes in only the new or only the old voter set of a Raft joint configuration. */
-  role: z.enum(["voter", "learner", "joining", "leaving"]),
-  leads: z.boolean(),
-  reachable: z.boolean().meta({ description: "Whether the answering node is connected to it" }),
-  match: whole.describe("The last entry that it is known to have; only on the leader").optional(),
+  role: z
+    .enum(["voter", "learner", "joining", "leaving"])
+    .describe(
+      "During a change of the voters, `joining` marks a new voter and `leaving` marks a voter that is being removed",
+    ),
+  leads: z.boolean().describe("Whether this member is the leader"),
+  reachable: z.boolean().meta({ description: "Whether the responding node is connected to this member" }),
+  match: whole
+    .describe("The index of the last log entry that this member is known to have. Only the leader reports it")
+    .optional(),
   catchUp: z
-    .object({ percent: z.number(), msLeft: z.number().optional() })
-    .meta({ description: "The progress of a learner, until it has caught up" })
+    .object({
+      percent: z.number().describe("How much of the log the learner has, in percent"),
+      msLeft: z.number().describe("The estimated remaining time, in ms").optional(),
+    })
+    .meta({ description: "The progress of a learner that is still catching up with the log" })
     .optional(),
 });
-const members = z.object({ members: z.array(memberStatus), seenBy: nodeId, leader: leader.optional() });
-const change = z.object({ index: whole.describe("The log entry of the change"), configuration });
+const members = z.object({
+  members: z.array(memberStatus),
+  seenBy: nodeId.describe("The node whose view this is"),
+  leader: leader.optional(),
+});
+const change = z.object({
+  index: whole.describe("The index of the log entry that contains the change"),
+  configuration,
+});
 const tolerance = z.object({
-  voters: whole.describe("Voters"),
-  mayFail: whole.describe("How many voters may fail when all are healthy"),
-  reachable: whole.describe("Voters that are reachable now"),
+  voters: whole.describe("The number of voters"),
+  mayFail: whole.describe("How many voters can fail without stopping the cluster, if all voters are healthy"),
+  reachable: whole.describe("The number of voters that are reachable now"),
 });
 const code = z.enum(Object.keys(ERRORS));
 const plan = z.object({
   dryRun: z.literal(true),
-  before: tolerance,
-  after: tolerance,
+  before: tolerance.describe("The fault tolerance before the change"),
+  after: tolerance.describe("The fault tolerance after the change"),
   refusal: z
     .object({
       code,
       detail: z.string(),
-      retryAfterMs: whole.describe("Wait this long before a retry").optional(),
+      retryAfterMs: whole.describe("How long to wait before a retry, in ms").optional(),
     })
-    .meta({ description: "Why the change would be refused now; absent if it would not" })
+    .meta({
+      description: "The reason why the change would be rejected now. Absent if the change would be accepted",
+    })
     .optional(),
 });
 const transferred = z.object({ leader });
@@ -204,152 +253,193 @@ const peer = z.object({
   id: nodeId,
   api: z.string(),
   peer: z.string(),
-  reachable: z.boolean(),
-  roundTripMs: z.number().optional(),
-  match: whole.describe("Only on the leader").optional(),
-  /** How the leader is replicating its log to this peer. Only the leader reports this field. */
-  state: z.enum(["probe", "replicate", "snapshot"]).optional(),
+  reachable: z.boolean().describe("Whether this node is connected to the peer"),
+  roundTripMs: z.number().describe("The latest round-trip time to the peer, in ms").optional(),
+  match: whole
+    .describe("The index of the last log entry that this peer is known to have. Only the leader reports it")
+    .optional(),
+  state: z
+    .enum(["probe", "replicate", "snapshot"])
+    .describe("How the leader is replicating its log to this peer. Only the leader reports it")
+    .optional(),
 });
 const redisRefusal = z.object({
   kind: z.enum(["unsupported_command", "failed_script", "non_integer_value", "refused_select"]),
-  command: z.string().describe("In lower case; `other` for a command that Redis does not have either"),
-  count: whole.describe("Since the node started"),
-  ageMs: whole.describe("The time since the latest refusal"),
+  command: z
+    .string()
+    .describe(
+      "The command's name in lowercase, or `other` for a command that does not exist in Redis either",
+    ),
+  count: whole.describe("How often the node has rejected the command since the node started"),
+  ageMs: whole.describe("The time since the latest rejection, in ms"),
   client: z
     .string()
-    .describe("The name and address of the latest client. Only for callers who may read every counter")
+    .describe(
+      "The name and address of the latest client that sent the command. Shown only to callers who may read " +
+        "every counter",
+    )
     .optional(),
 });
 const status = z.object({
   id: nodeId,
-  /** The random identity of the data directory. Empty until the directory is open. */
-  incarnation: z.string(),
-  clusterId: z.string().meta({ description: "Empty until the node knows its cluster" }),
-  /** The configured host:port for peers. */
-  peerAddress: z.string(),
-  /** The configured URL for clients. */
-  apiUrl: z.string(),
-  /**
-   * `joining`: the node is asking a running cluster to add it. `forming`: it is waiting for the other initial members.
-   * `running`: it takes part in the cluster, possibly as a learner.
-   */
-  state: z.enum(["joining", "forming", "running"]),
-  version: z.string(),
-  role: z.enum(["follower", "preCandidate", "candidate", "leader", "learner"]),
-  term: whole.describe("The current term"),
+  incarnation: z
+    .string()
+    .describe("The random ID of the node's data directory. Empty until the directory is open"),
+  clusterId: z.string().meta({ description: "The cluster's ID. Empty until the node knows its cluster" }),
+  peerAddress: z.string().describe("The address at which other nodes reach this node, as host:port"),
+  apiUrl: z.string().describe("The URL at which clients reach this node"),
+  state: z
+    .enum(["joining", "forming", "running"])
+    .describe(
+      "`joining`: the node is asking a running cluster to add it. `forming`: the node is waiting for the other initial members. `running`: the node is a voter or a learner",
+    ),
+  version: z.string().describe("The version of Raftally that the node runs"),
+  role: z
+    .enum(["follower", "preCandidate", "candidate", "leader", "learner"])
+    .describe("The node's Raft role"),
+  term: whole.describe("The current Raft term"),
   leader: leader.optional(),
-  commit: whole.describe("The commit index"),
-  applied: whole.describe("The last entry applied to the counters"),
-  last: whole.describe("The last log entry"),
-  first: whole.describe("The first entry still in the log"),
-  snapshot: whole.describe("The last entry in the latest snapshot"),
-  revision: whole.describe("The number of the latest change"),
+  commit: whole.describe("The index of the last committed log entry"),
+  applied: whole.describe("The index of the last log entry that is applied to the counters"),
+  last: whole.describe("The index of the last log entry"),
+  first: whole.describe("The index of the oldest entry that is still in the log"),
+  snapshot: whole.describe("The index of the last log entry that the latest snapshot includes"),
+  revision: whole.describe("The revision of the latest change to any counter"),
   counters: whole.describe("The number of counters"),
-  ends: whole.describe("Ends of counters and of holds that are to come"),
+  ends: whole.describe("The number of pending expiries of counters and holds"),
   digest: z
     .number()
     .meta({
       description:
-        "The digest of the whole state; equal on all nodes with the same `applied`. Only for callers who may read every counter",
+        "A checksum of all replicated data. It is equal on all nodes that have the same `applied`. Shown only to " +
+        "callers who may read every counter",
     })
     .optional(),
   rememberedKeys: whole.describe("The number of remembered idempotency keys"),
-  idempotencyWindowMs: whole.describe("How long a key is remembered, in ms of log time"),
+  idempotencyWindowMs: whole.describe(
+    "How long an idempotency key is remembered, in ms, measured by the timestamps in the log",
+  ),
   /** The node's cache of tokens and other settings stays valid while this number is unchanged. */
-  settingsChanged: whole.describe("How often a setting of the cluster has changed"),
+  settingsChanged: whole.describe("How many times a cluster setting, such as a token, has changed"),
   configuration,
   /** 0 until the node is running. */
-  clusterVersion: whole.describe(
-    "The committed cluster version, which decides the features that can be used",
-  ),
+  clusterVersion: whole.describe("The committed cluster version, which determines the available features"),
   upgradeAwaits: ids
     .meta({
       description:
-        "Members that are down or run an older version, and so keep the cluster from what this version adds; only on the leader",
+        "The members that block this version's new features because they are down or run an older version. Only " +
+        "the leader reports them",
     })
     .optional(),
-  peers: z.array(peer),
-  alarm: z.string().meta({ description: "Present when the digests of the nodes differ" }).optional(),
-  electionTimeoutMs: whole.describe("The value of `--election-timeout`, ms").optional(),
+  peers: z.array(peer).describe("The other members"),
+  alarm: z.string().meta({ description: "Present if the nodes' checksums (`digest`) differ" }).optional(),
+  electionTimeoutMs: whole.describe("The value of `--election-timeout`, in ms").optional(),
   redisRefusals: z
     .array(redisRefusal)
-    .describe("Redis commands that this node has refused as incompatible; absent if there were none")
+    .describe("The Redis commands that this node has rejected as incompatible. Absent if there are none")
     .optional(),
   writes: z
     .enum(["redirect", "forward"])
-    .meta({ description: "The value of `--writes`: how the node handles a write when it is not the leader" })
+    .meta({
+      description:
+        "The value of `--writes`, which sets how the node handles a write when it is not the leader",
+    })
     .optional(),
   clockAheadMs: z
     .int()
-    .meta({ description: "How far this node's clock is ahead of the time by which counters end, ms" })
+    .meta({
+      description:
+        "How far this node's clock is ahead of the cluster's time, which is used for expiry, in ms",
+    })
     .optional(),
   ageMs: ms
     .describe(
-      "This node has every write that was acknowledged that long ago; absent before it has heard from a leader, ms",
+      "How stale this node's data may be, in ms: the node has every write that was acknowledged at least this " +
+        "long ago. Absent until the node has heard from a leader",
     )
     .optional(),
-  uptimeMs: ms.describe("Since the process started, ms"),
+  uptimeMs: ms.describe("The time since the process started, in ms"),
   accessRequired: z
     .boolean()
     .meta({
       description:
-        "Whether something needs a token; otherwise everybody may do everything. Absent in pictures of the event stream",
+        "Whether authentication is on. If false, anonymous clients may do everything. Absent in the status " +
+        "snapshots of the event stream",
     })
     .optional(),
 });
 
 const problem = z
   .object({
-    type: z.string().meta({ format: "uri-reference", description: "A link to the explanation of the code" }),
-    title: z.string().meta({ description: "What the code means" }),
+    type: z
+      .string()
+      .meta({ format: "uri-reference", description: "A link to the explanation of the error code" }),
+    title: z.string().meta({ description: "A short description of the error code" }),
     status: z.int().meta({ description: "The HTTP status", maximum: 599, minimum: 300 }),
-    detail: z.string().meta({ description: "What was wrong with this request" }),
-    instance: z.string().meta({ description: "The request id, which is also in the node's log" }),
-    code: code.meta({ description: "For programs" }),
+    detail: z.string().meta({ description: "A description of what went wrong with this request" }),
+    instance: z.string().meta({ description: "The request ID, which also appears in the node's log" }),
+    code: code.meta({ description: "The error code, for programs to check" }),
     outcome: z.enum(["not-applied", "unknown"]).meta({
       description:
-        "`not-applied`: nothing has changed and nothing will. `unknown`: the write may or may not count",
+        "`not-applied` means that the request had no effect and never will. `unknown` means that the write may " +
+        "or may not have been applied",
     }),
-    retryAfterMs: whole.describe("Wait this long before a retry; also in `Retry-After`").optional(),
-    position: whole.describe("The operation of a batch that was refused, from 0").optional(),
-    leader: leader.meta({ description: "The node that takes writes" }).optional(),
+    retryAfterMs: whole
+      .describe(
+        "How long to wait before a retry, in ms. The `Retry-After` header has the same time in seconds",
+      )
+      .optional(),
+    position: whole.describe("The zero-based index of the operation that made a batch fail").optional(),
+    leader: leader.meta({ description: "The leader, which accepts writes" }).optional(),
     prefixes: z
       .array(z.string())
-      .meta({ description: "With NOT_ALLOWED: how the keys begin that you may ask for" })
+      .meta({
+        description:
+          "Only with `NOT_ALLOWED`: the key prefixes for which the caller has the required permission",
+      })
       .optional(),
-    value: int64.describe("With LIMIT_REACHED: the counter's value").optional(),
-    remaining: int64.describe("With LIMIT_REACHED: how much could still be added").optional(),
+    value: int64.describe("Only with `LIMIT_REACHED`: the counter's value").optional(),
+    remaining: int64
+      .describe("Only with `LIMIT_REACHED`: how much can still be added within the limit")
+      .optional(),
     expiresAt,
   })
-  .meta({ description: "A problem document (RFC 9457)" });
+  .meta({ description: "An error response, in the problem details format of RFC 9457" });
 
 const control = z.object({
-  beyondLoopback: z.boolean().meta({ description: "Whether other machines may reach the node" }),
+  beyondLoopback: z
+    .boolean()
+    .meta({ description: "Whether the node listens on an address that other machines may reach" }),
   local: z.object({ url: z.string(), token: z.string() }).optional().meta({
-    description: "The control server that breaks nodes and links; only for requests from this machine",
+    description:
+      "The control server that injects faults into nodes and links. Shown only for requests from this machine",
   }),
 });
 
 const compatibility = {
   DataValue: z.object({ data: z.object({ value }) }),
   ItemsCounted: z.object({
-    received: whole.describe("Items in the request"),
-    counted: whole.describe("Items that had not been counted before"),
+    received: whole.describe("The number of items in the request"),
+    counted: whole.describe("The number of items that were not counted before"),
     counts: z.record(z.string(), value).meta({ description: "Each tenant's count" }),
     index: position.index.optional(),
     term: position.term.optional(),
   }),
   ItemCount: z.object({ count: value }),
-  LabelValues: z.record(z.string(), value).meta({ description: "Each label's value" }),
+  LabelValues: z
+    .record(z.string(), value)
+    .meta({ description: "An object that maps each label to its counter's value" }),
   ErrorSentence: z.object({
     error: z.string(),
     code: code.optional(),
     outcome: z.enum(["not-applied", "unknown"]).optional(),
-    position: whole.describe("The item or label that was refused, from 0").optional(),
+    position: whole
+      .describe("The zero-based index of the item or label that made the request fail")
+      .optional(),
   }),
   ErrorsByField: z.object({
     errors: z.record(z.string(), z.union([z.string(), z.array(z.string())])).meta({
-      description: "Sentences by field; `detail` if no field is the reason",
+      description: "The error messages by field name. An error that concerns no field is under `detail`",
     }),
     code: code.optional(),
     outcome: z.enum(["not-applied", "unknown"]).optional(),
@@ -358,17 +448,21 @@ const compatibility = {
 
 const timestamp = z.iso.datetime();
 const prefixes = z.array(z.string()).optional();
-const permissions = z.object({
-  read: prefixes,
-  increment: prefixes,
-  count: prefixes,
-  write: prefixes,
-  operate: prefixes,
-});
+const permissions = z
+  .object({
+    read: prefixes,
+    increment: prefixes,
+    count: prefixes,
+    write: prefixes,
+    operate: prefixes,
+  })
+  .describe("The key prefixes for which each permission is granted");
 const rateLimit = z.object({ requests: whole, seconds: whole });
-const anyone = z.union([z.literal("everything"), permissions]);
+const anyone = z
+  .union([z.literal("everything"), permissions])
+  .describe("The permissions of anonymous clients");
 
-const backupDue = z.object({ due: timestamp });
+const backupDue = z.object({ due: timestamp.describe("When the next backup is due") });
 
 const access = {
   Tokens: z.object({
@@ -380,14 +474,14 @@ const access = {
         rateLimit: rateLimit.optional(),
         created: timestamp,
         expiresAt: timestamp.optional(),
-        lastUsed: timestamp.optional(),
+        lastUsed: timestamp.describe("When the responding node last saw the token").optional(),
       }),
     ),
     anyone,
   }),
   CreatedToken: z.object({
     name: z.string(),
-    token: z.string(),
+    token: z.string().describe("The secret to send in `Authorization: Bearer`"),
     may: permissions,
     tenant: z.string().optional(),
     rateLimit: rateLimit.optional(),

@@ -64,9 +64,9 @@ export interface CountMetric {
 
 const WRITES = {
   name: "writes",
-  help: "Writes that this node answered: done, refused (nothing changed), or of unknown outcome.",
+  help: "Writes that this node responded to, by outcome: done, refused (nothing changed) or unknown.",
 };
-const READS = { name: "reads", help: "Reads that this node answered: done or refused." };
+const READS = { name: "reads", help: "Reads that this node responded to, by outcome: done or refused." };
 
 /**
  * Everything that a node counts since its process started. The type {@link Counts}, the zero values and the metrics
@@ -75,15 +75,15 @@ const READS = { name: "reads", help: "Reads that this node answered: done or ref
 export const COUNTS = {
   leaderChanges: {
     name: "leader_changes_seen",
-    help: "How often this node learnt of another leader or of a new term of the same.",
+    help: "The number of leader changes that this node has seen, including re-elections of the same leader.",
   },
   writesFailed: {
     name: "proposals_failed",
-    help: "Writes that this node refused or could not tell the outcome of, other than by the rules of counters.",
+    help: "Writes that failed on this node or have an unknown outcome. Excludes writes rejected by a counter's own rules, such as a limit.",
   },
   /** Counts real elections only. A pre-vote that fails does not start an election. */
-  elections: { name: "raft_elections", help: "Elections that this node stood for." },
-  messagesSent: { name: "raft_messages_sent", help: "Messages that this node sent to its peers." },
+  elections: { name: "raft_elections", help: "Elections in which this node was a candidate." },
+  messagesSent: { name: "raft_messages_sent", help: "Raft messages that this node sent to its peers." },
   writesDone: { ...WRITES, outcome: "done" },
   writesRefused: { ...WRITES, outcome: "refused" },
   writesUnknown: { ...WRITES, outcome: "unknown" },
@@ -91,7 +91,7 @@ export const COUNTS = {
   readsRefused: { ...READS, outcome: "refused" },
   changesAcknowledged: {
     name: "changes_acknowledged",
-    help: "Changes of counters in the writes that this node acknowledged, without replays.",
+    help: "Counter changes in the writes that this node acknowledged. Retries that got a stored response are not counted.",
   },
   /**
    * Like `changesAcknowledged`, but a counter that one command changes several times counts once. The value is
@@ -100,20 +100,23 @@ export const COUNTS = {
   revisionsAcknowledged: undefined,
   replays: {
     name: "idempotency_replays",
-    help: "Writes that were answered from an earlier attempt: duplicates that did not count twice.",
+    help: "Retried writes that got the stored response of an earlier attempt instead of being applied again.",
   },
   snapshotsTaken: { name: "snapshots_taken", help: "Snapshots that this node took of its state." },
   snapshotsInstalled: {
     name: "snapshots_installed",
-    help: "Snapshots of other nodes that replaced this node's state.",
+    help: "Snapshots that this node received from another node and installed in place of its own state.",
   },
-  snapshotsSent: { name: "snapshots_sent", help: "Snapshots that a peer has received from this node." },
+  snapshotsSent: { name: "snapshots_sent", help: "Snapshots that this node sent to a peer successfully." },
   snapshotsFailed: {
     name: "snapshots_failed",
-    help: "Snapshots of this node that a peer did not get whole or could not use.",
+    help: "Snapshots sent by this node that a peer did not receive completely or could not use.",
   },
   /** Counts the log writes that took longer than {@link SLOW_WRITE_MS}. */
-  slowWrites: { name: "slow_disk_writes", help: "Writes to the log that took longer than half a second." },
+  slowWrites: {
+    name: "slow_disk_writes",
+    help: "Disk writes to the write-ahead log that took longer than 0.5 s.",
+  },
 } satisfies Record<string, CountMetric | undefined>;
 
 export type CountName = keyof typeof COUNTS;

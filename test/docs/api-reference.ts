@@ -17,7 +17,7 @@ export function apiReference(document: OpenApiDocument): string {
       "`/openapi.json`.",
     markUnrunnable(withGitHubAnchors(apiMarkdown(document, BASE))).trimEnd(),
     "## Errors",
-    "Each node explains these at `/docs/errors`.",
+    "Every node also serves these explanations at `/docs/errors`, with an example of each error.",
     errorTable(),
   ];
   return `${parts.join("\n\n")}\n`;
@@ -35,7 +35,8 @@ function withGitHubAnchors(markdown: string): string {
   );
   return text
     .replace(/\]\(#([^)]+)\)/g, (_, id: string) => `](#${anchors.get(id) ?? id})`)
-    .replace(/\[(`\w+`)\]\(\/docs\/errors#[^)]+\)/g, "$1");
+    .replace(/\[(`\w+`)\]\(\/docs\/errors#[^)]+\)/g, "$1")
+    .replaceAll("](/docs/errors)", "](#errors)");
 }
 
 /** Keeps the test of the code blocks from running requests that never end, or that name another machine. */
@@ -50,7 +51,7 @@ function errorTable(): string {
     const { when, todo } = EXPLANATIONS[code];
     return `| \`${code}\` | ${info.status} | ${info.outcome} | ${retryText(info)} | ${cell(when)} | ${cell(todo)} |`;
   });
-  const head = "| code | status | outcome | send it again? | when | what to do |\n|---|---:|---|---|---|---|";
+  const head = "| code | status | outcome | retry? | cause | what to do |\n|---|---:|---|---|---|---|";
   return `${head}\n${rows.join("\n")}`;
 }
 

@@ -21,6 +21,11 @@ import {
 import type { JsonSchema, OpenApiDocument, ParameterObject } from "./openapi-document.ts";
 import { ANY_HEADERS } from "./response-headers.ts";
 
+/** Headings that differ from their OpenAPI tag. The tags stay as they are, because generated clients use their names. */
+const CHAPTER_TITLES: Readonly<Record<string, string>> = {
+  "Forms of other services": "Compatibility routes",
+};
+
 /**
  * The API reference without its title. Both /docs/reference/api and docs/reference/api.md are made from it.
  * @param base - the URL of the node in the example commands.
@@ -32,15 +37,18 @@ export function apiMarkdown(document: OpenApiDocument, base: string): string {
     const entries = listRoutes(document, name);
     if (entries.length === 0) continue;
     parts.push(
-      `## ${name} {#chapter-${name.toLowerCase().replaceAll(" ", "-")}}`,
+      `## ${CHAPTER_TITLES[name] ?? name} {#chapter-${name.toLowerCase().replaceAll(" ", "-")}}`,
       description,
       ...entries.flatMap((entry) => operationParts(document, entry, base)),
     );
   }
-  parts.push("## Parameters", "Several routes take these.");
+  parts.push("## Parameters", "Several routes accept the following parameters.");
   parts.push([...sharedParameters(document).values()].map(parameterLine).join("\n"));
-  parts.push(`Every response may have the headers ${codeList(ANY_HEADERS)}.`);
-  parts.push("## Schemas {#forms}", "A question mark marks optional fields.");
+  parts.push(`Any response can have the headers ${codeList(ANY_HEADERS)}.`);
+  parts.push(
+    "## Schemas {#forms}",
+    "This section lists the fields of each request and response body. A question mark after a name marks an optional field.",
+  );
   for (const [name, schema] of Object.entries(components.schemas)) parts.push(...schemaParts(name, schema));
   return `${parts.filter((part) => part !== "").join("\n\n")}\n`;
 }
@@ -65,8 +73,10 @@ function operationParts(
   if (parameters.length > 0) parts.push(parameters.join("\n"));
   const media = operation.requestBody?.content["application/json"];
   if (media?.schema?.$ref !== undefined) {
-    const optional = operation.requestBody?.required === true ? "" : ", optional";
-    parts.push(`Body${optional}: ${schemaLink(referenceName({ $ref: media.schema.$ref }))}, such as`);
+    const optional = operation.requestBody?.required === true ? "" : " (optional)";
+    parts.push(
+      `Request body${optional}: ${schemaLink(referenceName({ $ref: media.schema.$ref }))}. For example:`,
+    );
     parts.push(...formatExamples(document, media).map(jsonBlock));
   }
   for (const [status, { description, headers, content = {} }] of listResponses(document, operation)) {
@@ -77,10 +87,9 @@ function operationParts(
     );
     const first = description.split("\n\n", 1)[0] ?? "";
     const ownHeaders = Object.keys(headers).filter((name) => !ANY_HEADERS.includes(name));
-    const headerNote = ownHeaders.length === 0 ? "" : `(headers: ${codeList(ownHeaders)})`;
-    parts.push(
-      [`**${status}**`, first, types.join(", "), headerNote].filter((part) => part !== "").join(" "),
-    );
+    const headerNote = ownHeaders.length === 0 ? "" : `Headers: ${codeList(ownHeaders)}.`;
+    const bodyNote = types.length === 0 ? "" : `Body: ${types.join(" or ")}.`;
+    parts.push([`**${status}**`, first, bodyNote, headerNote].filter((part) => part !== "").join(" "));
     for (const [type, answer] of answers) {
       const events = Object.entries(answer["x-events"] ?? {});
       if (events.length > 0) {
@@ -97,7 +106,7 @@ function operationParts(
   const refusals = listErrorCodes(document, operation).map(
     ({ status, code }) => `${status} [\`${code}\`](${problemType(code as ErrorCode)})`,
   );
-  parts.push(`Refused with: ${refusals.join(", ")}.`);
+  parts.push(`Errors: ${refusals.join(", ")}.`);
   return parts;
 }
 
@@ -132,26 +141,44 @@ function textBlock({ text }: ExampleText): string {
 }
 
 function schemaParts(name: string, schema: JsonSchema): readonly string[] {
-  const fields = listFields(schema).map((field) => {
-    const words = schemaDescription(field.schema);
-    const about = words === "" ? "" : `: ${words}`;
-    return `- \`${field.name}${field.required ? "" : "?"}\` (${typeText(field.schema)})${about}`;
-  });
-  const body = fields.length > 0 ? fields.join("\n") : typeText(schema);
+  const fields = fieldLines(schema);
+  const body = fields.length > 0 ? fields.join("\n") : `Type: ${typeText(schema)}`;
   return [`### ${name} {#form-${name}}`, schema.description ?? "", body];
 }
 
+/** Lists the fields of an object. A nested object gets a nested list if one of its fields needs explaining. */
+function fieldLines(schema: JsonSchema): readonly string[] {
+  return listFields(schema).flatMap(({ name, required, schema: field }) => {
+    const words = schemaDescription(field);
+    const line = (type: string): string =>
+      `- \`${name}${required ? "" : "?"}\` (${type})${words === "" ? "" : `: ${words}`}`;
+    const inner = field.items ?? field;
+    const variants = field.items?.oneOf ?? field.items?.anyOf;
+    if (variants !== undefined)
+      return [
+        line("list; each item has one of the following forms"),
+        ...variants.map((one) => `  - ${typeText(one)}`),
+      ];
+    if (listFields(inner).every((one) => schemaDescription(one.schema) === ""))
+      return [line(typeText(field))];
+    return [
+      line(inner === field ? "object" : "list of objects"),
+      ...fieldLines(inner).map((nested) => `  ${nested}`),
+    ];
+  });
+}
+
 const OUTCOMES: Readonly<Record<ErrorInfo["outcome"], string>> = {
-  "not-applied": "Nothing has changed, and nothing will.",
-  unknown: "It may or may not count.",
+  "not-applied": "The request had no effect, and never will.",
+  unknown: "The request may or may not have taken effect.",
 };
 
 /** Returns a sentence that says whether a request may be retried after this error. */
 export function retryText({ retry, outcome }: ErrorInfo): string {
   if (!retry && outcome === "unknown") return "Only with the same idempotency key.";
-  if (!retry) return "No: the same request gets the same answer until something else changes.";
+  if (!retry) return "No. The same request fails again until the cause is fixed.";
   if (outcome === "unknown") return "Yes, with the same idempotency key.";
-  return "Yes, unchanged.";
+  return "Yes.";
 }
 
 /** The page /docs/errors. The `type` of every problem document links to one of its headings. */
@@ -162,14 +189,15 @@ export function errorsMarkdown({ info, components }: OpenApiDocument): string {
     EXPLANATIONS[code].when,
     [
       `- **Status:** ${error.status}`,
-      `- **Outcome:** \`${error.outcome}\`: ${OUTCOMES[error.outcome]}`,
-      `- **Send it again?** ${retryText(error)}`,
+      `- **Outcome:** \`${error.outcome}\`. ${OUTCOMES[error.outcome]}`,
+      `- **Retry?** ${retryText(error)}`,
       `- **What to do:** ${EXPLANATIONS[code].todo}`,
     ].join("\n"),
     jsonBlock({ text: JSON.stringify(components.examples[code]?.value, null, 2) }),
   ]);
   const intro =
-    "Every refusal is a problem document (RFC 9457). Its `type` leads to a section of this page, `code` is for programs, " +
-    "`detail` says what was wrong with this request, and `outcome` whether anything may have changed.";
-  return [`# ${info.title}: the errors`, intro, ...sections].join("\n\n");
+    "Error responses use the problem details format of RFC 9457. Programs should check `code`. `detail` describes what " +
+    "went wrong with the request, `outcome` shows whether the request may have taken effect, and `type` links to a " +
+    "section of this page.";
+  return [`# ${info.title} error codes`, intro, ...sections].join("\n\n");
 }

@@ -1,6 +1,7 @@
 /** Reads the OpenAPI document and formats parts of it for the Markdown reference. */
 
 import { defined } from "../../base/index.ts";
+import { ERRORS_PATH } from "../problem.ts";
 import type {
   ExampleObject,
   JsonSchema,
@@ -32,7 +33,7 @@ export function listRoutes(document: OpenApiDocument, tag: string): readonly Rou
  */
 const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] = [
   ["For clients", ["Counting", "Reading", "Watching"]],
-  ["For operators", ["Cluster", "Health and metrics", "Pages"]],
+  ["For operators", ["Cluster", "Access", "Health and metrics", "Pages"]],
   ["For scripts written for other counter services", ["Forms of other services"]],
 ];
 
@@ -52,7 +53,7 @@ export function openingOf(document: OpenApiDocument): string {
 
 function summaryOf({ operation }: RouteEntry): string {
   const needs = operation["x-needs"];
-  return needs === undefined ? operation.summary : `${operation.summary}, with \`${needs}\``;
+  return needs === undefined ? operation.summary : `${operation.summary} (requires \`${needs}\`)`;
 }
 
 /** A property of an object schema. */
@@ -84,6 +85,7 @@ export function schemaLink(name: string): string {
 export function typeText(schema: JsonSchema): string {
   if (schema.$ref !== undefined) return schemaLink(referenceName({ $ref: schema.$ref }));
   if (schema.const !== undefined) return JSON.stringify(schema.const);
+  if (schema.enum?.includes("INTERNAL")) return `[error code](${ERRORS_PATH})`;
   if (schema.enum !== undefined) return schema.enum.map((value) => JSON.stringify(value)).join(" or ");
   const choice = schema.oneOf ?? schema.anyOf;
   if (choice !== undefined) return choice.map((one) => typeText(one)).join(" or ");
@@ -96,22 +98,21 @@ export function typeText(schema: JsonSchema): string {
     );
     return `{ ${fields.join(", ")} }`;
   }
-  return [schema.type ?? "any", ...describeLimits(schema)].join(", ");
+  const type = schema.format === "int64" ? "64-bit integer" : (schema.type ?? "any");
+  return [type, ...describeLimits(schema)].join(", ");
 }
 
-function describeLimits({ format, minimum, maximum, default: initial }: JsonSchema): readonly string[] {
+function describeLimits({ minimum, maximum, default: initial }: JsonSchema): readonly string[] {
   const safe = maximum !== undefined && maximum < Number.MAX_SAFE_INTEGER;
   const range =
     minimum !== undefined && safe
       ? `${minimum} to ${maximum}`
-      : minimum === undefined || minimum < -Number.MAX_SAFE_INTEGER
+      : minimum === undefined || minimum <= -Number.MAX_SAFE_INTEGER
         ? undefined
         : `at least ${minimum}`;
-  return [
-    format === "int64" ? "64 bits" : undefined,
-    range,
-    initial === undefined ? undefined : `default ${String(initial)}`,
-  ].filter((part) => part !== undefined);
+  return [range, initial === undefined ? undefined : `default ${String(initial)}`].filter(
+    (part) => part !== undefined,
+  );
 }
 
 /** Returns the description of a schema, or of its items if it is an array without a description. */

@@ -29,65 +29,74 @@ import { ANY_HEADERS, HEADERS } from "./response-headers.ts";
 
 const TAGS: Readonly<Record<Tag, string>> = {
   Counting:
-    "Every answer says what happened: the write is done, or it was refused and nothing changed, or its outcome is " +
-    "unknown and a retry with the same key is safe.",
-  Reading: "Every node answers. Reads are linearizable by default.",
-  Watching: "Changes as they happen, without gaps.",
-  Cluster: "For operators.",
-  Access: "Tokens of clients, and what is allowed without one.",
-  "Health and metrics": "For load balancers, Kubernetes and Prometheus.",
+    "A write has one of three results: it was applied, it was rejected and changed nothing, or its outcome is " +
+    "unknown. If the outcome is unknown, it is safe to retry with the same idempotency key.",
+  Reading:
+    "Every node serves reads. By default, reads are linearizable, which means that they include every write that was " +
+    "acknowledged before the read.",
+  Watching: "A client can subscribe to changes instead of polling for them.",
+  Cluster: "Operators use these routes to inspect the cluster, change its members and make backups.",
+  Access: "These routes manage authentication: API tokens, and the permissions of anonymous clients.",
+  "Health and metrics": "Load balancers, Kubernetes and Prometheus use these routes to monitor a node.",
   "Forms of other services":
-    "The requests of other counter services, so that scripts written for them run unchanged. Followers forward these to " +
-    "the leader.",
-  Pages: "For people.",
+    "These routes accept the request formats of other counter services, so that scripts written for those services " +
+    "run unchanged. Followers forward writes on these routes to the leader instead of redirecting them.",
+  Pages: "These routes serve the dashboard, this manual and the OpenAPI document.",
 };
 
-const DESCRIPTION = `**Redirects.** Every node takes every request, and writes go to the leader. Other nodes answer 307 with the
-leader's URL, which \`curl -L\` follows. They forward the request instead if it has the header \`Prefer: forward\`, or if
-they run with \`--writes forward\`. \`Raftally-Forwarded-By\` in the response names the forwarding node.
-While there is no leader, a node holds the request for up to
-3 s. A starting node answers 503 at once, and so do all nodes while a new cluster forms.
+const DESCRIPTION = `**Redirects.** You can send any request to any node, but only the leader applies writes. Other nodes respond to a
+write with status 307 and the leader's URL, which \`curl -L\` follows. A node forwards the write to the leader instead
+if the request has the header \`Prefer: forward\`, or if the node runs with \`--writes forward\`. The response header
+\`Raftally-Forwarded-By\` then names the forwarding node. If the cluster has no leader, a node waits up to 3 s for one
+before it returns an error. A node responds with 503 immediately while it is starting, or while a new cluster is
+forming.
 
-**Retries.** \`curl\` does not retry when the node that it asks dies. Send the request again, to another node and with the
-same \`Idempotency-Key\`: it counts once. A retry gets the first attempt's answer, except for \`index\` and \`term\`, which
-are those of the retry's own log entry.
+**Retries.** If a node fails during a write, send the request to another node with the same \`Idempotency-Key\`
+header. The write is then applied only once. \`curl\` does not retry automatically. A retry gets the same response as
+the first attempt, except that \`index\` and \`term\` refer to the retry's own log entry.
 
-**Pipelining.** The requests of one connection run in order: each starts when the previous response has been sent. Pipelined
-writes therefore do not share a disk sync; for throughput, use a batch or several connections. A client that closes its sending
-side (a half-close) still gets the responses to its complete requests, but an event stream ends.
+**Pipelining.** A node handles the requests on one connection in order, and starts each request after it has sent
+the previous response. Pipelined writes therefore do not share a disk sync. For higher throughput, use a batch or
+several connections. A client that closes only its sending side of the connection (a half-close) still gets the
+responses to its complete requests, but a half-close ends an event stream.
 
-**Integers** are plain JSON integers, exact over the signed 64-bit range; sums may be longer. Parsers that read them as
-doubles round beyond 2^53. The TypeScript client does not.
+**Integers.** Counter values are plain JSON integers in the signed 64-bit range, and sums can be larger. JSON
+parsers that use floating-point numbers round integers beyond 2^53. The TypeScript client keeps them exact.
 
-**Keys** are 1 to 512 bytes of UTF-8 without control characters, percent-encoded as one segment of the path: a slash is
-\`%2F\`. In a query \`+\` means a space, and a plus sign is \`%2B\`. Keys are equal if their bytes are: \`visits\` with an
-invisible character after it is another counter, which the dashboard and \`raftally list\` on a terminal show as
-\`visits<U+00A0>\`.
+**Keys.** A key is 1 to 512 bytes of UTF-8 without control characters. In a path, percent-encode the key as one
+segment, with a slash as \`%2F\`. In a query string, \`+\` means a space, so write a plus sign as \`%2B\`. Keys are
+compared byte by byte. For example, \`visits\` followed by a no-break space is a different counter from \`visits\`. The
+dashboard, and \`raftally list\` in a terminal, show that key as \`visits<U+00A0>\`.
 
-**Answers.** \`revision\` is the number of the counter's latest change, and its \`ETag\`. \`index\` and \`term\` say where in
-the log the answer belongs; with the \`index\` of a write as \`minIndex\`, any node lets you read that write. The \`ageMs\` of a
-stale read is the time since the node last heard from a leader. JSON ends without a line break; \`curl -w '\\n'\` adds one.
-Later versions may add fields: ignore those that you do not know. Every GET route also takes HEAD, except for streams and
-backups.
+**Responses.** \`revision\` is a number that identifies the counter's latest change, and the \`ETag\` header has the
+same number. \`index\` and \`term\` identify the Raft log entry that the response reflects. To read your own write from
+any node, pass the write's \`index\` as \`minIndex\`. In a stale read, \`ageMs\` is the time since the node last heard
+from a leader. JSON responses do not end with a newline; \`curl -w '\\n'\` adds one. Later versions may add fields, so
+ignore fields that you do not know. Every GET route also accepts HEAD, except for event streams and backups.
 
-**Errors** are problem documents (RFC 9457) with a \`code\`, an \`outcome\` (\`not-applied\` or \`unknown\`) and, where a retry
-makes sense, \`Retry-After\`. Their \`type\`, such as \`/docs/errors#limit-reached\`, leads to a page on the node that says what
-to do. Unknown query parameters and body fields are refused, so that no typo goes unnoticed.
+**Errors.** Error responses use the problem details format of RFC 9457. Each error has a \`code\` and an \`outcome\`,
+which is \`not-applied\` if nothing changed, or \`unknown\` if the write may have been applied. An error that is worth
+retrying has a \`Retry-After\` header. The \`type\` field, such as \`/docs/errors#limit-reached\`, links to a page on the
+node that explains what to do. Nodes reject unknown query parameters and body fields so that you notice typos.
 
-**Browsers.** Pages that a node of the cluster has served may read and change everything, and so may pages of the origins
-that \`--allow-origin\` names. Followers forward their requests, because a browser cannot follow a redirect to a third
-origin. Such pages see \`Access-Control-Allow-Origin\`, and a preflight
-(OPTIONS) on any route is answered with 204 and the methods and headers that they may use. Pages of all other origins get
-403 FOREIGN_ORIGIN for OPTIONS and for every change, and can read no answer. No page may send credentials, so a beacon has
-to send its JSON as text, \`navigator.sendBeacon(url, '{"by":5}')\`: for a Blob of type application/json the browser
-demands that credentials are allowed.
+**Browsers (CORS).** A web page may use the whole API if a node of the cluster served it, or if its origin is listed
+in \`--allow-origin\`. Responses to these pages have the header \`Access-Control-Allow-Origin\`. A preflight request
+(OPTIONS) to any route gets status 204 with the allowed methods and headers. Followers forward the writes of these
+pages to the leader, because a browser cannot follow a redirect to a third origin. Pages from other origins cannot
+read any response, and get 403 \`FOREIGN_ORIGIN\` for preflight requests and writes.
 
-**Tokens.** Everybody may do everything until an operator requires access. Then send \`Authorization: Bearer TOKEN\`. Nodes
-that do not lead forward such requests, because curl and browsers do not send a token on when they are redirected; with
-\`Prefer: redirect\` they redirect.
+Nodes never allow cross-origin requests with credentials (cookies). A beacon must therefore send its JSON as a
+string, as in \`navigator.sendBeacon(url, '{"by":5}')\`. A \`Blob\` of type \`application/json\` does not work, because
+the browser sends it only if credentials are allowed.
 
-**Rate limits.** With \`--rate-limit\` each valid token has its own limit. Requests without a valid token share the limit of their address.
-A token that was created with \`rateLimit\` has that limit instead, even on nodes without \`--rate-limit\`.`;
+**Authentication.** By default, authentication is off, and every client may read and write. After an operator turns
+authentication on, send an API token in the header \`Authorization: Bearer TOKEN\`. A follower forwards a write that
+has a token instead of redirecting it, because curl and browsers drop the token when they follow a redirect. To get
+the redirect anyway, send \`Prefer: redirect\`.
+
+**Rate limits.** If a node runs with \`--rate-limit\`, the limit applies to each valid token separately. Requests
+without a valid token are limited by client address. A token that was created with \`rateLimit\` uses that limit
+instead, even on nodes that run without \`--rate-limit\`.`;
 
 const json = "application/json";
 const PROBLEM = "application/problem+json";
@@ -105,7 +114,7 @@ export function openApiDocument(version: string, routes: readonly RouteDeclarati
       description: DESCRIPTION,
       license: { name: "Apache License 2.0", identifier: "Apache-2.0" },
     },
-    servers: [{ url: "/", description: "The node that this came from" }],
+    servers: [{ url: "/", description: "The node that served this document" }],
     tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
     paths,
     components: { schemas: schemas(operations), responses, headers: HEADERS, examples: problemExamples() },
@@ -132,7 +141,9 @@ function describe(operation: RouteOperation): WholeOperation {
     tags: [operation.tag],
     summary: operation.summary,
     description:
-      needs === undefined ? operation.description : `${operation.description}\n\nOnly with \`${needs}\`.`,
+      needs === undefined
+        ? operation.description
+        : `${operation.description}\n\nThis route exists only on nodes that run with \`${needs}\`.`,
     ...(operation.deprecated ? { deprecated: true } : {}),
     parameters: operation.parameters.map(describeParameter),
     ...(body === undefined
@@ -333,7 +344,9 @@ function problemExamples(): Readonly<Record<string, ExampleObject>> {
   );
 }
 
-const documentSchema = z.looseObject({ openapi: z.literal("3.1.0") }).meta({ description: "This document" });
+const documentSchema = z
+  .looseObject({ openapi: z.literal("3.1.0") })
+  .meta({ description: "The OpenAPI 3.1 document of this API" });
 
 const CONVERSION = { io: "input", unrepresentable: "any" } as const;
 

@@ -14,15 +14,16 @@ export interface RouteOperation extends Omit<RouteDeclaration, "body" | "errors"
 
 const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   nothing: "",
-  known: "Once access is required, this needs any token.",
-  operator: "Needs a token with the right to `operate`, also while access is not required.",
-  read: "Once access is required, this needs the right to `read`.",
+  known: "If authentication is on, this route requires a token, but no particular permission.",
+  operator:
+    "This route always requires a token with the `operate` permission, even if authentication is off.",
+  read: "If authentication is on, this route requires the `read` permission.",
   increment:
-    "Once access is required, this needs the right to `count`. The right to `increment` is enough to add a total of " +
-    `1 to ${INCREMENT_MAX}, with no option except \`per\` and \`zone\`.`,
-  count: "Once access is required, this needs the right to `count`.",
-  write: "Once access is required, this needs the right to `write`.",
-  operate: "Once access is required, this needs the right to `operate`.",
+    "If authentication is on, this route requires the `count` permission. The `increment` permission is enough if the " +
+    `request adds a total of 1 to ${INCREMENT_MAX} and uses no options other than \`per\` and \`zone\`.`,
+  count: "If authentication is on, this route requires the `count` permission.",
+  write: "If authentication is on, this route requires the `write` permission.",
+  operate: "If authentication is on, this route requires the `operate` permission.",
 };
 
 /** The errors of every route whose method is not GET. */
@@ -40,7 +41,7 @@ const CHANGE_ERRORS: readonly ErrorCode[] = [
 export function describeRoute(route: RouteDeclaration): RouteOperation {
   return {
     ...route,
-    description: `${route.description} ${PERMISSION_TEXTS[route.permission]}`.trimEnd(),
+    description: `${route.description}\n\n${PERMISSION_TEXTS[route.permission]}`.trimEnd(),
     parameters: listParameters(route),
     body: route.body?.description,
     errors: listErrors(route),

@@ -68,10 +68,11 @@ export function oneOf<const Word extends string>(words: readonly Word[]): z.ZodT
 }
 
 export const counterKey = checkedString(keyProblem, "INVALID_KEY").meta({
-  description: "1 to 512 bytes of UTF-8",
+  description: "The counter's key: 1 to 512 bytes of UTF-8",
 });
 export const onceId = checkedString(idProblem, "INVALID_BODY").meta({
-  description: "1 to 512 bytes of UTF-8",
+  description:
+    "An ID that is counted only once for this counter, and that identifies a hold: 1 to 512 bytes of UTF-8",
 });
 
 /**
@@ -80,12 +81,16 @@ export const onceId = checkedString(idProblem, "INVALID_BODY").meta({
  */
 export function expiry<const Word extends string = never>(
   word?: Word,
-  what = "When the counter ends",
+  what = "When the counter expires",
 ): z.ZodType<Expiry | Word> {
   const wanted = word === undefined ? EXPIRY_FORM : `${EXPIRY_FORM}, or ${JSON.stringify(word)}`;
   const read = (text: string): Expiry | Word | undefined => (text === word ? word : parseExpiry(text));
   const describe = (text: string): string => (isAmbiguousDuration(text) ? UNAMBIGUOUS_FORM : wanted);
-  return parsedString(read, describe).meta({ description: `${what}: ${wanted}` });
+  const keyword = word === undefined ? "" : `. "${word}" is also accepted`;
+  const description =
+    `${what}, as a duration such as "90s" or "1h30m" (at most 100 years), or as a timestamp such as ` +
+    `"2030-01-31T00:00:00Z"${keyword}`;
+  return parsedString(read, describe).meta({ description });
 }
 
 /**

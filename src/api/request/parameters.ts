@@ -14,8 +14,9 @@ const KEY_PARAMETER: Parameter = {
   schema: z.string().meta({ minLength: 1 }),
   example: "visits",
   description:
-    "The counter: 1 to 512 bytes of UTF-8 without control characters, not `.` or `..`, percent-encoded as one segment of " +
-    "the path (`%2F` is part of the key). `:` groups keys, as in `items:acme`.",
+    "The counter's key: 1 to 512 bytes of UTF-8 without control characters. The keys `.` and `..` are not " +
+    "allowed. Percent-encode the key as one path segment, with a slash as `%2F`. Use `:` to group keys, as " +
+    "in `items:acme`.",
 };
 
 /** The counter key, which is the path segment after `/v1/counters/`. */
@@ -31,9 +32,11 @@ const IDEMPOTENCY_KEY: Parameter = {
   schema: z.string(),
   example: '"order-17"',
   description:
-    "A text of your choice for this request: 1 to 255 ASCII characters, in quotes (RFC 8941) or bare. A request counts " +
-    "once, however often it is sent with the same key. Retries get the first answer, with `Idempotency-Replayed: true`. " +
-    "Keys are remembered for at least 10 minutes, or at full capacity for at least one.",
+    "A unique string that you choose for this request: 1 to 255 ASCII characters, with or without double " +
+    "quotes (RFC 8941). The request is applied only once, no matter how often you send it with the same " +
+    "idempotency key. A retry gets the first response, with the header `Idempotency-Replayed: true`. The " +
+    "cluster remembers each key for at least 10 minutes, or for at least 1 minute when its storage for keys " +
+    "is full.",
 };
 
 const SESSION: Parameter = {
@@ -42,8 +45,9 @@ const SESSION: Parameter = {
   schema: z.string(),
   example: "id=12, seq=3, first=3",
   description:
-    "Replaces the idempotency key for clients that write a lot: the id of a session, the number of this request in it, and " +
-    "the lowest number without an answer.",
+    "An alternative to `Idempotency-Key` for clients with a high write rate. Example: `id=12, seq=3, first=3`. " +
+    "`id` is the session's ID from `POST /v1/sessions`, and `seq` is the sequence number of this request. " +
+    "`first` is the lowest sequence number for which the client has not received a response.",
 };
 
 const IF_MATCH: Parameter = {
@@ -52,15 +56,16 @@ const IF_MATCH: Parameter = {
   schema: z.string(),
   example: '"12"',
   description:
-    "Write only if the counter still has this revision (one strong entity tag), or with `*` only if it exists. Otherwise " +
-    "the answer is 412.",
+    "Write only if the counter still has this revision. Send one `ETag` value (not a weak one), or `*` to " +
+    "require only that the counter exists. If the condition is false, the status is 412.",
 };
 
 const IF_NONE_MATCH_ANY: Parameter = {
   name: "If-None-Match",
   in: "header",
   schema: z.enum(["*"]),
-  description: "With `*`: only if the counter does not exist. Otherwise 412.",
+  description:
+    "Send `*` to write only if the counter does not exist. If the counter exists, the status is 412.",
 };
 
 const KEY_ERRORS: readonly ErrorCode[] = ["IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY"];

@@ -21,12 +21,13 @@ const takeBackup = route({
   tag: "Cluster",
   summary: "Download a backup of all counters",
   description:
-    "A consistent copy of the state of the node that you ask, which keeps serving. `raftally backup` verifies the file; " +
-    "`raftally restore` makes a new cluster from it.",
-  help: "a file with all counters",
+    "Returns a consistent copy of the data of the node that receives the request. The node keeps serving " +
+    "requests during the download. `raftally backup` downloads and verifies the file, and `raftally restore` " +
+    "creates a new cluster from it.",
+  help: "download a backup of all counters",
   responses: {
     200: {
-      description: "The file. An interrupted download is shorter than `Content-Length`.",
+      description: "The backup file. If the download is shorter than `Content-Length`, it was interrupted.",
       headers: [
         "Content-Length",
         "Content-Disposition",
@@ -85,21 +86,22 @@ const expectBackup = route({
   permission: "operate",
   id: "expectBackup",
   tag: "Cluster",
-  summary: "Say when the next backup is due",
+  summary: "Set the time by which the next backup is due",
   description:
-    "For programs that make backups: `raftally_backup_due_timestamp_seconds` shows the moment on every node, and an alert tells when " +
-    "it has passed.",
+    "Backup jobs call this route so that a missed backup is noticed. Every node reports the time in the " +
+    "metric `raftally_backup_due_timestamp_seconds`, and the alert `RaftallyBackupMissing` fires after that " +
+    "time has passed.",
   help: false,
   headers: NOT_IDEMPOTENT,
   body: jsonBody({
     name: "BackupBody",
-    schema: z.strictObject({ next: expiry<never>(undefined, "When the next backup has to be there") }),
+    schema: z.strictObject({ next: expiry<never>(undefined, "When the next backup is due") }),
     missing: 'this takes a body such as {"next":"7h"}',
     examples: { sevenHours: { next: "7h" } },
   }),
   responses: {
     200: {
-      description: "The moment.",
+      description: "The due time is set.",
       content: jsonContent("BackupDue", { due: { due: "2026-01-31T09:00:00.000Z" } }),
     },
   },

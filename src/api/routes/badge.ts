@@ -38,10 +38,10 @@ export const hitBadge = route({
   permission: "increment",
   id: "hitBadge",
   tag: "Counting",
-  summary: "Count a visit and show the number as a picture",
+  summary: "Count a visit and show the count as an image",
   description:
-    "For pages without JavaScript: loading the picture adds 1. HEAD and a browser's prefetch do not count. This is the only " +
-    "GET that changes anything.",
+    "Counts visits to pages that have no JavaScript. Each load of the image adds 1 to the counter. HEAD " +
+    "requests and browser prefetches are not counted. This is the only GET route that changes data.",
   help: false,
   param: { ...KEY, parse: (call) => parseBadgeKey(pathOf(call.target)) },
   query: query({
@@ -65,15 +65,15 @@ export const hitBadge = route({
       .default("blue")
       .meta({
         example: "green",
-        description: "3 or 6 hex digits, or blue, green, grey, orange, purple or red.",
+        description: "The badge's color: 3 or 6 hex digits, or blue, green, grey, orange, purple or red.",
       }),
   }),
   headers: IDEMPOTENT,
   responses: {
     200: {
-      description: "The picture.",
+      description: "The badge.",
       headers: ["Idempotency-Replayed"],
-      content: { "image/svg+xml": { schema: z.string().meta({ description: "A picture" }) } },
+      content: { "image/svg+xml": { schema: z.string().meta({ description: "An SVG image" }) } },
     },
   },
   errors: [

@@ -36,7 +36,9 @@ const revisionSchema: z.ZodType<ExpectedRevision> = z
   })
   .meta({
     oneOf: [{ type: "integer", minimum: 0 }, { const: "any" }],
-    description: 'A revision; 0: the counter must not exist; "any": it must exist',
+    description:
+      'The revision that the counter must have. 0 requires that the counter does not exist, and "any" requires ' +
+      "that it exists",
   });
 
 const ifRevision = revisionSchema.optional();
@@ -172,12 +174,16 @@ export const writeBatch = route({
   permission: "increment",
   id: "writeBatch",
   tag: "Counting",
-  summary: "Apply up to 1,000 operations, all or none",
+  summary: "Apply up to 1,000 operations atomically",
   description:
-    "1 to 1,000 operations, applied in order and atomically. `op` is `increment` (the default), `set`, `delete`, `expire`, " +
-    "`confirm`, `release` or `resize`. `set`, `delete` and `expire` take `ifRevision`: the revision that the counter must have, 0 if it must not exist, or " +
-    '`"any"` if it must exist. If the batch is refused, `position` says which operation was the reason. If several quotas are used up, ' +
-    "the refusal describes the quota that resets last, so that `Retry-After` is long enough for all of them.",
+    "Applies 1 to 1,000 operations in order. If one operation fails, none is applied, and `position` in the " +
+    "error is the index of the failed operation.\n\n" +
+    "`op` is `increment` (the default), `set`, `delete`, `expire`, `confirm`, `release` or `resize`. Each " +
+    "operation has a `key` and the fields of the corresponding route. `set`, `delete` and `expire` also " +
+    "accept `ifRevision`, which is the revision that the counter must have. Use 0 if the counter must not " +
+    'exist, or `"any"` if it must exist.\n\n' +
+    "If the batch exceeds several quotas, the error describes the quota that resets last, so that " +
+    "`Retry-After` is long enough for all of them.",
   help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
   headers: IDEMPOTENT,
   body: customBody(

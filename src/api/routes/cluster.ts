@@ -62,7 +62,7 @@ const MEMBER_ID: PathInput<NodeId> = {
       required: true,
       schema: z.string(),
       example: "n4",
-      description: "A member of the cluster, such as `n4`.",
+      description: "The ID of a member of the cluster, such as `n4`.",
     },
   ],
   afterHeaders: true,
@@ -81,7 +81,11 @@ const MEMBER_ID: PathInput<NodeId> = {
 const DRY_RUN = query({
   dryRun: choice(["true", "false"])
     .default("false")
-    .meta({ description: "With `true` nothing changes, and the answer says what the change would mean." }),
+    .meta({
+      description:
+        "If `true`, the request changes nothing, and the response describes the effect that the change would " +
+        "have.",
+    }),
 });
 
 /**
@@ -117,7 +121,9 @@ const leader = { id: "n1", url: "http://127.0.0.1:4000" };
 
 const changed: RouteDeclaration["responses"] = {
   200: {
-    description: "The change is in force. With `dryRun=true`: what it would mean.",
+    description:
+      "The change has taken effect. With `dryRun=true`, the response describes the effect that the change " +
+      "would have.",
     content: {
       "application/json": {
         schema: "MembershipAnswer",
@@ -135,8 +141,8 @@ const changed: RouteDeclaration["responses"] = {
 };
 
 const IN_FORCE =
-  "Like a write, this goes to the leader. The answer comes when the change is in force. `dryRun=true` only says what it " +
-  "would mean.";
+  "The leader handles this request, and responds when the change has taken effect. Use `dryRun=true` to " +
+  "preview the change.";
 
 const readCluster = route({
   method: "GET",
@@ -144,14 +150,15 @@ const readCluster = route({
   permission: "known",
   id: "readCluster",
   tag: "Cluster",
-  summary: "Read the state of this node",
+  summary: "Read the status of a node",
   description:
-    "The state of the node that you ask, and what it knows of the others. Unknown fields are left out.",
-  help: "this node and its cluster; ?node=n2",
+    "Returns the status of the node that receives the request, and its view of the other members. The node " +
+    "omits fields whose values it does not know.",
+  help: "the status of this node and its cluster; ?node=n2",
   query: query({ node: NODE }),
   responses: {
     200: {
-      description: "The node's state.",
+      description: "The node's status.",
       content: jsonContent("NodeStatus", {
         leader: {
           id: "n1",
@@ -209,10 +216,14 @@ const listMembers = route({
   id: "listMembers",
   tag: "Cluster",
   summary: "List the members and the progress of learners",
-  description: "As the node that you ask sees them. Only the leader sees progress.",
+  description:
+    "Returns the members as the node that receives the request sees them. Only the leader knows how far each " +
+    "member has replicated the log.",
   help: '?from=leader; POST a new one: {"id","incarnation","peer","api"}',
   query: query({
-    from: choice(["leader"]).optional().meta({ description: "Ask the leader, if one is known." }),
+    from: choice(["leader"])
+      .optional()
+      .meta({ description: "Get the list from the leader, if the node knows a leader." }),
   }),
   responses: {
     200: {
@@ -250,13 +261,20 @@ const addMember = route({
   id: "addMember",
   tag: "Cluster",
   summary: "Add a node as a learner",
-  description: `The node receives the log, and has no vote until it is promoted. ${IN_FORCE}`,
+  description: `A learner receives the log, but does not vote until it is promoted. ${IN_FORCE}`,
   help: false,
   query: DRY_RUN,
   headers: NO_RETRY_HEADERS,
   body: jsonBody({
     name: "AddMemberBody",
-    schema: z.strictObject({ id: nodeName, incarnation, peer: peerAddress, api: apiUrl }),
+    schema: z.strictObject({
+      id: nodeName.describe("The new node's ID"),
+      incarnation: incarnation.describe(
+        "The random ID of the new node's data directory, from the node's `GET /v1/cluster`",
+      ),
+      peer: peerAddress.describe("The address at which other nodes reach the member, as host:port"),
+      api: apiUrl.describe("The URL at which clients reach the member"),
+    }),
     missing:
       'a body such as {"id":"n4","incarnation":"<32 hex digits>","peer":"10.0.0.4:4100","api":"http://10.0.0.4:4000"} is needed',
     examples: {
@@ -287,8 +305,10 @@ const promoteMember = route({
   permission: "operate",
   id: "promoteMember",
   tag: "Cluster",
-  summary: "Give a learner a vote",
-  description: `Refused until the learner has caught up with the log. Takes no body. ${IN_FORCE}`,
+  summary: "Promote a learner to a voter",
+  description:
+    "The request fails with `NOT_CAUGHT_UP` until the learner has caught up with the log. It has no body. " +
+    `${IN_FORCE}`,
   help: false,
   param: MEMBER_ID,
   query: DRY_RUN,
@@ -306,8 +326,8 @@ const removeMember = route({
   permission: "operate",
   id: "removeMember",
   tag: "Cluster",
-  summary: "Remove a member for good",
-  description: `Its id and its data directory cannot be used again. ${IN_FORCE}`,
+  summary: "Remove a member permanently",
+  description: `The member's ID and data directory cannot be used again. ${IN_FORCE}`,
   help: {
     request:
       'DELETE, PATCH /v1/cluster/members/{id}, POST /v1/cluster/members/{id}/promote, /replace {"by":"n4"};',
@@ -329,15 +349,17 @@ const replaceMember = route({
   permission: "operate",
   id: "replaceMember",
   tag: "Cluster",
-  summary: "Replace a member with a learner, in one change",
-  description: `In one change the learner \`by\` gets a vote and the member leaves for good. ${IN_FORCE}`,
+  summary: "Replace a member with a learner",
+  description:
+    "Promotes the learner named in `by` and permanently removes the member `id`, in a single membership " +
+    `change. ${IN_FORCE}`,
   help: false,
   param: MEMBER_ID,
   query: DRY_RUN,
   headers: NO_RETRY_HEADERS,
   body: jsonBody({
     name: "ReplaceMemberBody",
-    schema: z.strictObject({ by: nodeName }),
+    schema: z.strictObject({ by: nodeName.describe("The ID of the learner that replaces the member") }),
     missing: 'a body such as {"by":"n4"} is needed',
     examples: { by: { by: "n4" } },
   }),
@@ -355,7 +377,9 @@ const moveMember = route({
   id: "moveMember",
   tag: "Cluster",
   summary: "Change the addresses of a member that is down",
-  description: `Only for a member that is down: a running node announces its own addresses, and these win. Give \`peer\`, \`api\` or both. ${IN_FORCE}`,
+  description:
+    "Send `peer`, `api` or both. Use this route only for a member that is down, because a running node " +
+    `announces its own addresses, which override the addresses set here. ${IN_FORCE}`,
   help: false,
   param: MEMBER_ID,
   query: DRY_RUN,
@@ -363,7 +387,12 @@ const moveMember = route({
   body: jsonBody({
     name: "MoveMemberBody",
     schema: z
-      .strictObject({ peer: peerAddress.optional(), api: apiUrl.optional() })
+      .strictObject({
+        peer: peerAddress
+          .describe("The address at which other nodes reach the member, as host:port")
+          .optional(),
+        api: apiUrl.describe("The URL at which clients reach the member").optional(),
+      })
       .refine(
         ({ peer, api }) => peer !== undefined || api !== undefined,
         "must name a new peer address, a new api URL, or both",
@@ -392,15 +421,22 @@ const transferLeadership = route({
   tag: "Cluster",
   summary: "Transfer leadership",
   description:
-    "`to` names the new leader; by default it is the voter whose log reaches furthest. With `from` nothing happens unless " +
-    "that node leads, so that a retry is safe. The answer comes when the new leader leads. If the successor was told to " +
-    "take over and has not done so within the write timeout, the answer is `OUTCOME_UNKNOWN`: it may still take over.",
-  help: 'transfer leadership, {"to":"n2"}, or {"from":"n1"} if n1 leads',
+    "Makes the voter named in `to` the leader. By default, the voter with the most up-to-date log is chosen. " +
+    "If you send `from`, the transfer happens only if that node is the leader, which makes a retry safe. The " +
+    "response is sent when the new leader has taken over. If the chosen node was told to take over but has " +
+    "not done so within the write timeout, the request fails with `OUTCOME_UNKNOWN`, and the node may still " +
+    "take over later.",
+  help: 'transfer leadership: {"to":"n2"}, or {"from":"n1"} only if n1 is the leader',
   headers: NO_RETRY_HEADERS,
   body: jsonBody({
     name: "TransferBody",
     schema: z
-      .strictObject({ to: nodeName.optional(), from: nodeName.optional() })
+      .strictObject({
+        to: nodeName
+          .describe("The ID of the voter that should become leader. Cannot be combined with `from`")
+          .optional(),
+        from: nodeName.describe("Transfer leadership only if the node with this ID is the leader").optional(),
+      })
       .refine(({ to, from }) => to === undefined || from === undefined, {
         path: ["from"],
         error: "does not go together with to; leave one out",
@@ -410,7 +446,7 @@ const transferLeadership = route({
   }),
   responses: {
     200: {
-      description: "This node leads.",
+      description: "The response names the current leader.",
       content: jsonContent("Transferred", { transferred: { leader } }),
     },
   },

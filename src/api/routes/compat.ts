@@ -67,7 +67,7 @@ const FIXED: ErrorFormat = {
  */
 const WRITE_HEADERS: Input<void> = { ...IDEMPOTENT, parse: refuseConditions };
 
-const keyValueBody = z.object({ key: counterKey, value: int64 });
+const keyValueBody = z.object({ key: counterKey, value: int64.describe("The amount to add") });
 const KEY_VALUE = {
   name: "KeyValueBody",
   schema: keyValueBody,
@@ -83,7 +83,7 @@ const incrementElsewhere = route({
   id: "incrementElsewhere",
   tag: TAG,
   summary: "Add `value` to `key`",
-  description: "The body needs no Content-Type. Unknown fields are ignored.",
+  description: "The request does not need a `Content-Type` header. Unknown fields in the body are ignored.",
   help: false,
   headers: WRITE_HEADERS,
   body: jsonBody(KEY_VALUE),
@@ -112,8 +112,9 @@ const incrementData = route({
   permission: "increment",
   id: "incrementData",
   tag: TAG,
-  summary: "Add `value` to `key`, answered as `data`",
-  description: "An invalid field is answered with 422 and an explanation under its name.",
+  summary: "Add `value` to `key`, and return the result in `data`",
+  description:
+    "If a field is invalid, the status is 422, and `errors` has an explanation under the field's name.",
   help: false,
   headers: WRITE_HEADERS,
   body: customBody(KEY_VALUE, parseJson),
@@ -125,7 +126,7 @@ const incrementData = route({
       content: jsonContent("DataValue", { one: { data: { value: 5 } } }),
     },
     422: {
-      description: "A field is missing or of the wrong type.",
+      description: "A field is missing or has the wrong type.",
       content: jsonContent("ErrorsByField", {
         wrong: { errors: { value: ["must be an integer; got null"] } },
       }),
@@ -151,8 +152,8 @@ const readData = route({
   permission: "read",
   id: "readData",
   tag: TAG,
-  summary: "Read a counter as `data`",
-  description: "0 for a counter that was never written.",
+  summary: "Read a counter, and return its value in `data`",
+  description: "The value is 0 if the counter does not exist.",
   help: false,
   param: { ...KEY, parse: (call) => parseKey(pathOf(call.target), "/api/v1/increment/") },
   query: query(FRESHNESS),
@@ -210,13 +211,18 @@ const itemId: z.ZodType<string> = z
     context.issues.push({ code: "custom", input: value, message: message ?? got });
     return z.NEVER;
   })
-  .meta({ oneOf: [{ type: "string" }, { type: "integer" }], description: "1 to 512 bytes of UTF-8" });
+  .meta({
+    oneOf: [{ type: "string" }, { type: "integer" }],
+    description: "The item's ID: 1 to 512 bytes of UTF-8",
+  });
 
 const tenantName = checkedString((text) => {
   if (text === "") return "must not be empty";
   const problem = keyProblem(itemsKey(text));
   return problem === undefined ? undefined : `cannot be counted as ${itemsKey("…")}: a key ${problem}`;
-}, "INVALID_BODY").meta({ description: `1 to ${KEY_BYTES_MAX - itemsKey("").length} bytes of UTF-8` });
+}, "INVALID_BODY").meta({
+  description: `The tenant's name: 1 to ${KEY_BYTES_MAX - itemsKey("").length} bytes of UTF-8`,
+});
 
 const itemsBody = z.array(z.object({ id: itemId, tenant: tenantName })).meta({ maxItems: BATCH_MAX });
 
@@ -238,10 +244,10 @@ const countItems = route({
   permission: "count",
   id: "countItems",
   tag: TAG,
-  summary: "Count items, each once for its tenant",
+  summary: "Count distinct items per tenant",
   description:
-    "Takes up to 1,000 items, all or none. Each item counts only once for its tenant. The counts are the counters " +
-    "`items:{tenant}`.",
+    "Counts up to 1,000 items atomically. Each item ID is counted only once per tenant. A tenant's count is " +
+    "stored in the counter `items:{tenant}`.",
   help: false,
   headers: WRITE_HEADERS,
   body: customBody(
@@ -297,7 +303,7 @@ const readItemCount = route({
   id: "readItemCount",
   tag: TAG,
   summary: "Read how many items a tenant has",
-  description: "The counter `items:{tenant}`, or 0.",
+  description: "Returns the value of the counter `items:{tenant}`, or 0 if that counter does not exist.",
   help: false,
   param: {
     parameters: [
@@ -307,7 +313,7 @@ const readItemCount = route({
         required: true,
         schema: z.string(),
         example: "acme",
-        description: "The tenant, percent-encoded as one segment.",
+        description: "The tenant's name, percent-encoded as one path segment.",
       },
     ],
     errors: ["INVALID_KEY"],
@@ -341,14 +347,15 @@ const incrementLabels = route({
   tag: TAG,
   summary: "Add to several counters at once",
   description:
-    "Each label is the key of a counter. All are changed or none. A label that is given twice counts twice.",
+    "Adds `increment` to each counter in `labels`, atomically. A label is the key of a counter. A label that " +
+    "is listed twice is incremented twice.",
   help: false,
   headers: WRITE_HEADERS,
   body: jsonBody({
     name: "LabelsBody",
     schema: z.object({
       labels: z.array(counterKey).min(1, "must not be empty").max(BATCH_MAX, `must be at most ${BATCH_MAX}`),
-      increment: int64,
+      increment: int64.describe("The amount to add to each counter"),
     }),
     untyped: true,
     missing: 'this takes a body such as {"labels":["a","b"],"increment":1}',
@@ -357,7 +364,7 @@ const incrementLabels = route({
   errorFormat: FIXED,
   responses: {
     200: {
-      description: "Their values.",
+      description: "The values of the counters.",
       headers: REPLAYED,
       content: jsonContent("LabelValues", { two: { a: 5, b: 7 } }),
     },
@@ -379,23 +386,24 @@ const queryLabels = route({
   id: "queryLabels",
   tag: TAG,
   summary: "Read several counters",
-  description: "Returns those that exist, in the order of the request.",
+  description: "Returns the requested counters that exist, in the order of the request.",
   help: false,
   query: query({
-    expression: z
-      .string("is missing")
-      .meta({ example: "a,b", description: "Comma-separated labels. Here a label cannot contain a comma." }),
+    expression: z.string("is missing").meta({
+      example: "a,b",
+      description: "Comma-separated labels (counter keys). On this route, a label cannot contain a comma.",
+    }),
     ...FRESHNESS,
   }),
   errorFormat: FIXED,
   responses: {
     200: {
-      description: "Their values.",
+      description: "The values of the counters.",
       headers: AGE,
       content: jsonContent("LabelValues", { one: { a: 5 } }),
     },
     404: {
-      description: "None of them exists.",
+      description: "None of the counters exists.",
       headers: AGE,
       content: jsonContent("ErrorSentence", { none: { error: "not found" } }),
     },
@@ -435,17 +443,18 @@ const readMetrics = route({
   permission: "known",
   id: "readMetrics",
   tag: "Health and metrics",
-  summary: "Metrics for Prometheus",
+  summary: "Get Prometheus metrics",
   description:
-    "In Prometheus' text format. With `Accept: application/json` it returns the first 1,000 counters by key instead, as " +
-    "other services do, and takes `consistency` and `minIndex` instead of `node`.",
-  help: "for Prometheus",
+    "Returns the node's metrics in the Prometheus text format. With `Accept: application/json`, the route " +
+    "instead returns the first 1,000 counters in key order, for scripts written for other counter services. " +
+    "The JSON variant accepts `consistency` and `minIndex`, but not `node`.",
+  help: "Prometheus metrics",
   unlimited: true,
   query: {
     get parameters() {
       const json = (METRICS_QUERY.parameters ?? []).map((parameter) => ({
         ...parameter,
-        description: `With \`Accept: application/json\`. ${parameter.description}`,
+        description: `Only with \`Accept: application/json\`. ${parameter.description}`,
       }));
       return [...json, ...(PROMETHEUS_QUERY.parameters ?? [])];
     },
@@ -455,11 +464,11 @@ const readMetrics = route({
   errorFormat: FIXED,
   responses: {
     200: {
-      description: "Metrics, or counters.",
+      description: "The metrics, or the counters as JSON.",
       headers: ["Link", "Raftally-Age-Ms"],
       content: {
         "text/plain": {
-          schema: z.string().meta({ description: "Prometheus' text format, version 0.0.4" }),
+          schema: z.string().meta({ description: "The Prometheus text format, version 0.0.4" }),
           examples: { some: "# TYPE raftally_has_leader gauge\nraftally_has_leader 1\n" },
         },
         ...jsonContent("LabelValues", { two: { a: 5, b: 7 } }),

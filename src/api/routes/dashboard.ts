@@ -19,14 +19,15 @@ const home = route({
   permission: "nothing",
   id: "home",
   tag: "Pages",
-  summary: "The dashboard, or help in plain text",
+  summary: "Show the dashboard, or a list of routes in plain text",
   description:
-    "Browsers, which accept `text/html`, get the dashboard if it was built. Other clients get a list of the routes.",
+    "A client that accepts `text/html`, such as a browser, gets the dashboard if the dashboard was built. " +
+    "Other clients get a list of the routes.",
   help: false,
   query: ANY_QUERY,
   responses: {
     200: {
-      description: "Help or the dashboard.",
+      description: "The dashboard or the list of routes.",
       headers: ["ETag"],
       content: {
         ...textContent("Raftally: counters that do not lose a count.\n"),
@@ -75,7 +76,7 @@ function viewRoute(path: string, id: string, summary: string): RouteDeclaration 
     id,
     tag: "Pages",
     summary,
-    description: "The same page as at `/`. The page reads its data from the API, with the user's token.",
+    description: "Returns the same HTML as `/`. The page loads its data from the API, with the user's token.",
     help: false,
     query: ANY_QUERY,
     responses: {
@@ -95,8 +96,8 @@ const readAsset = route({
   permission: "nothing",
   id: "readAsset",
   tag: "Pages",
-  summary: "A file of the dashboard",
-  description: "The name contains a hash of the content, so the file may be cached forever.",
+  summary: "Get a script, style sheet or image of the dashboard",
+  description: "The file name contains a hash of the content, so clients can cache the file indefinitely.",
   help: false,
   param: {
     parameters: [
@@ -106,7 +107,7 @@ const readAsset = route({
         required: true,
         schema: TEXT,
         example: "index-4f2a.js",
-        description: "The name that the dashboard uses.",
+        description: "The file name that the dashboard requests.",
       },
     ],
     parse: (call) => pathOf(call.target).slice("/assets/".length),
@@ -146,13 +147,14 @@ const readControl = route({
   permission: "operate",
   id: "readControl",
   tag: "Pages",
-  summary: "What the dashboard of an operator needs",
+  summary: "Read the settings of the dashboard's operator controls",
   description:
-    "The dashboard asks for this. Only a local cluster that was started with `--chaos` has `local`.",
+    "The dashboard uses this route internally. The response contains `local` only on a local cluster that " +
+    "was started with `--chaos`.",
   help: false,
   responses: {
     200: {
-      description: "What the dashboard may offer.",
+      description: "The settings.",
       content: jsonContent("Control", { alone: { beyondLoopback: false } }),
     },
   },
@@ -166,8 +168,8 @@ const readControl = route({
 
 export const DASHBOARD_ROUTES = [
   home,
-  viewRoute("/counters", "countersView", "The dashboard's view of the counters"),
-  viewRoute("/operations", "operationsView", "The dashboard's view for operators"),
+  viewRoute("/counters", "countersView", "Show the dashboard's counters view"),
+  viewRoute("/operations", "operationsView", "Show the dashboard's operations view"),
   readAsset,
   readControl,
 ];

@@ -23,8 +23,9 @@ export const enableDatabases = route({
   tag: "Cluster",
   summary: "Enable the Redis databases 1 to 15",
   description:
-    "A new cluster already has them. In an upgraded cluster, Redis clients that select one of these databases switch to " +
-    "it when they reconnect. The databases cannot be disabled again. Repeating the request changes nothing.",
+    "Only a cluster that was upgraded from an earlier release needs this request; a new cluster has the " +
+    "databases from the start. Redis clients that select one of these databases switch to it when they " +
+    "reconnect. The databases cannot be disabled again. Repeating the request changes nothing.",
   help: "for operators: enables the Redis databases 1 to 15 after an upgrade",
   headers: NOT_IDEMPOTENT,
   body: noBody("enabling the databases"),

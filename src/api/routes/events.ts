@@ -29,10 +29,12 @@ export const watchCluster = route({
   tag: "Cluster",
   summary: "Stream elections, snapshots, link changes and faults",
   description:
-    "Server-sent events of the node that you ask, each with a sentence for people. The stream starts with the events that " +
-    "the node remembers. `Last-Event-ID` resumes after that event. After a restart of the node it cannot, and the stream " +
-    "starts with `resync`. If `node` names a member, the stream ends when the connection to that member breaks.",
-  help: "elections, links and faults of this node as they happen; ?pictures=250",
+    "Streams the events of the node that receives the request, as server-sent events. Each event includes a " +
+    "human-readable sentence. The stream starts with the recent events that the node has in memory. To " +
+    "resume, send the last event's ID in `Last-Event-ID`. If the node has restarted since that event, the " +
+    "stream starts with a `resync` event instead. If `node` names another member, the stream closes when the " +
+    "connection to that member breaks.",
+  help: "stream this node's elections, link changes and faults; ?pictures=250",
   query: query({
     pictures: wholeNumber(
       SNAPSHOT_INTERVAL_MS.min,
@@ -43,32 +45,34 @@ export const watchCluster = route({
       .meta({
         example: 250,
         description:
-          "Also send the full state of the node (`event: picture`) at this interval in ms, and at once when its role or leader " +
-          "changes.",
+          "Also send a status snapshot of the node (`event: picture`) at this interval in ms, and immediately when " +
+          "the node's role or leader changes.",
       }),
-    after: z
-      .string()
-      .optional()
-      .meta({ example: "3f2a-17", description: "The same, for pages that cannot set the header." }),
+    after: z.string().optional().meta({
+      example: "3f2a-17",
+      description:
+        "Resume after the event with this ID. Use it if you cannot set the `Last-Event-ID` header.",
+    }),
     node: z
       .string()
       .refine((text) => text === ALL_MEMBERS || isNodeId(text), `must be * or ${NODE_ID_FORM}`)
       .optional()
       .meta({
         description:
-          "The ID of the member to report on, or `*` for all members in one stream. `*` leaves out a member while it is " +
-          "unreachable or runs an older release. Events of other members then have no ID, and a new stream repeats them.",
+          "The ID of the member to report on, or `*` for all members in one stream. With `*`, the stream omits " +
+          "members that are unreachable or run an older release. Also with `*`, the events of other members have " +
+          "no ID, so a resumed stream repeats them.",
       }),
   }),
   headers: header({
     name: "Last-Event-ID",
     example: "3f2a-17",
-    description: "Resume after this event.",
+    description: "Resume after the event with this ID.",
     before: "after",
   }),
   responses: {
     200: {
-      description: "An endless stream of events.",
+      description: "A stream of events that stays open.",
       content: {
         "text/event-stream": {
           schema: EVENTS_TEXT,

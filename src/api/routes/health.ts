@@ -11,7 +11,7 @@ import { textContent } from "./content.ts";
 import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
 import { uncached } from "./respond.ts";
 
-const VERBOSE = flag("Show a line for each check even if all pass.");
+const VERBOSE = flag("List every check in the response, even if all checks pass.");
 const VERBOSE_TEXT = "[+]leader ok\n[+]applied ok: 0 entries behind\nreadyz check passed\n";
 
 const checkLive = route({
@@ -22,8 +22,12 @@ const checkLive = route({
   tag: "Health and metrics",
   summary: "Check whether the process is alive",
   description:
-    "Does not depend on a majority. Otherwise a partition would make Kubernetes restart healthy nodes.",
-  help: { request: "GET  /livez, /readyz", text: "?verbose; /readyz?leader: whether this node leads" },
+    "Use this route as a liveness probe. It succeeds even if the cluster has no majority, so that Kubernetes " +
+    "does not restart healthy nodes during a network partition.",
+  help: {
+    request: "GET  /livez, /readyz",
+    text: "?verbose; /readyz?leader: whether this node is the leader",
+  },
   unlimited: true,
   query: query({ verbose: VERBOSE }),
   responses: { 200: { description: "The process is alive.", content: textContent("ok\n") } },
@@ -42,16 +46,21 @@ const checkReady = route({
   tag: "Health and metrics",
   summary: "Check whether the node can serve requests",
   description:
-    "For load balancers and Kubernetes. Answers 503 with a line for each check while the node should not get requests. Use " +
-    "`leader` for load balancers that send all requests to one node. With `node`, the request needs the same token as " +
-    "`GET /v1/cluster`.",
+    "Use this route as a readiness probe or as a load balancer's health check. While the node should not " +
+    "receive requests, the status is 503, and the body has one line for each check. Add `leader` if your " +
+    "load balancer should send all requests to the leader. With `node`, the request needs the same " +
+    "authentication as `GET /v1/cluster`.",
   help: false,
   unlimited: true,
-  query: query({ verbose: VERBOSE, leader: flag("Only the leader is ready."), node: NODE }),
+  query: query({
+    verbose: VERBOSE,
+    leader: flag("Report the node as ready only if it is the leader."),
+    node: NODE,
+  }),
   responses: {
-    200: { description: "The node can serve.", content: textContent(VERBOSE_TEXT) },
+    200: { description: "The node is ready.", content: textContent(VERBOSE_TEXT) },
     503: {
-      description: "The node cannot serve at the moment.",
+      description: "The node is not ready.",
       content: textContent("[-]leader failed: no leader is known\nreadyz check failed\n"),
     },
   },

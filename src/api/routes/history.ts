@@ -11,7 +11,7 @@ import { jsonContent, POSITION } from "./content.ts";
 
 const TOP_DEFAULT = 10;
 
-const RANGE_RULE = `A range has at most ${PERIODS_MAX.toLocaleString("en")} periods.`;
+const RANGE_RULE = `A range can have at most ${PERIODS_MAX.toLocaleString("en")} periods.`;
 const TWO_DAYS = { from: "2026-12-23T00:00:00.000Z", to: "2026-12-25T00:00:00.000Z" };
 
 const readHistory = route({
@@ -22,8 +22,9 @@ const readHistory = route({
   tag: "Reading",
   summary: "Read a counter over a range of periods",
   description:
-    "Returns the value of each period that overlaps the range, oldest first, and their total, all from the same instant. " +
-    `A period without a counter has the value 0. ${RANGE_RULE}`,
+    "Reads a counter that is incremented with `per`. Returns the value of each period that overlaps the " +
+    "range, oldest first, and the total. All values are read from one consistent snapshot. A period without " +
+    `a counter has the value 0. ${RANGE_RULE}`,
   help: "?per=day&from=&to=&last=",
   param: KEY,
   query: query({ ...RANGE, ...FRESHNESS }),
@@ -64,16 +65,18 @@ const rankKeys = route({
   tag: "Reading",
   summary: "Rank keys over a range of periods",
   description:
-    "Adds up the periods of each key below a prefix, at one instant, and returns the keys with the highest totals. Ties " +
-    `are sorted by key. Only the counters of the unit \`per\` are added. ${RANGE_RULE}\n\n` +
-    "The request scans all counters below the prefix. A scan that takes too long is refused with QUERY_TOO_LARGE.",
+    "Ranks the keys that start with `prefix` and are incremented with `per`. The request adds up each key's " +
+    "periods in the range, from one consistent snapshot, and returns the keys with the highest totals. Ties " +
+    "are sorted by key. Only periods of the unit `per` are included, so `per=day` ignores hourly counters. " +
+    `${RANGE_RULE}\n\n` +
+    "The request scans all counters with the prefix. A scan that takes too long fails with `QUERY_TOO_LARGE`.",
   help: "?prefix=&per=day&from=&to=&last=&limit=",
   query: query({
     prefix: PREFIX,
     ...RANGE,
     limit: wholeNumber(1, PAGE_MAX)
       .default(TOP_DEFAULT)
-      .meta({ example: 10, description: "Maximum number of keys." }),
+      .meta({ example: 10, description: "The maximum number of keys to return." }),
     ...FRESHNESS,
   }),
   responses: {

@@ -10,15 +10,21 @@ import { route } from "../route.ts";
 import { CHANGE_RESPONDER, performWrite, toCommand } from "../write.ts";
 import { counterDone, POSITION, ROW } from "./content.ts";
 
-export const releaseOptions = z.strictObject({ once: onceId, ...periodOptions });
+export const releaseOptions = z.strictObject({
+  once: onceId.describe("The `once` ID that the hold was created with"),
+  ...periodOptions,
+});
 
-export const confirmOptions = z.strictObject({ ...releaseOptions.shape, by: int64.optional() });
+export const confirmOptions = z.strictObject({
+  ...releaseOptions.shape,
+  by: int64.describe("The part of the hold to keep; by default, all of it").optional(),
+});
 
 export const resizeOptions = z.strictObject({
   ...releaseOptions.shape,
-  by: int64,
-  min: int64.optional(),
-  max: int64.optional(),
+  by: int64.describe("The new amount of the hold"),
+  min: int64.describe("The lowest value that the counter may reach").optional(),
+  max: int64.describe("The highest value that the counter may reach").optional(),
   hold: expiry<never>(undefined, "The new expiry of the hold").optional(),
 });
 
@@ -66,8 +72,9 @@ export function toResizeHold(
 
 const MISSING = 'a hold is named by a body such as {"once":"order-17"}';
 const IN_PERIOD =
-  "For a hold that was made with `per`, send the same `per`, `zone` and `anchor`. The current and the previous period are " +
-  "searched. For an older hold, add `at` or use the full key from the hold's response.";
+  "If the hold was created with `per`, send the same `per`, `zone` and `anchor`. The cluster looks for the " +
+  "hold in the current and the previous period. For an older hold, also send `at`, or use the full key " +
+  "from the response that created the hold.";
 
 export const confirmHold = route({
   method: "POST",
@@ -77,12 +84,13 @@ export const confirmHold = route({
   tag: "Counting",
   summary: "Confirm a hold, or a part of it",
   description:
-    "Makes an increment with `hold` permanent. With `by`, only that part stays and the rest is released; `by` has the same " +
-    "sign as the hold. Repeating a confirmation changes nothing. An expired hold is refused with HOLD_NOT_FOUND.\n\n" +
+    "Makes a hold (an increment that was sent with `hold`) permanent. To keep only a part of the held " +
+    "amount, send that part as `by`, with the same sign as the hold. The rest is released. Repeating a " +
+    "confirmation changes nothing. If the hold has expired, the request fails with `HOLD_NOT_FOUND`.\n\n" +
     IN_PERIOD,
   help:
-    '{"once":"order-17"}: keep what {"by":-2,"min":0,"once":"order-17","hold":"15m"} took;\n' +
-    "POST /v1/counters/{key}/release undoes the hold, and /v1/counters/{key}/resize changes its amount",
+    '{"once":"order-17"} makes the hold {"by":-2,"min":0,"once":"order-17","hold":"15m"} permanent;\nPOST ' +
+    "/v1/counters/{key}/release undoes the hold, and /v1/counters/{key}/resize changes its amount",
   param: KEY,
   headers: IDEMPOTENT,
   body: jsonBody({
@@ -110,8 +118,10 @@ export const releaseHold = route({
   tag: "Counting",
   summary: "Release a hold",
   description:
-    "Undoes an increment with `hold` before the hold expires. Its `once` ID can then count again. `changed` is false if " +
-    `there is no such hold, for example because it was released before.\n\n${IN_PERIOD}`,
+    "Undoes a hold (an increment that was sent with `hold`) before it expires. The hold's `once` ID can then " +
+    "be counted again. `changed` is false if the hold does not exist, for example because it was already " +
+    "released.\n\n" +
+    `${IN_PERIOD}`,
   help: false,
   param: KEY,
   headers: IDEMPOTENT,
@@ -140,9 +150,11 @@ export const resizeHold = route({
   tag: "Counting",
   summary: "Change the amount of a hold",
   description:
-    "Sets the amount of a hold to `by`, and adds the difference to the counter. If the difference would pass `min` or `max`, " +
-    "the request is refused with LIMIT_REACHED and the hold stays as it was. The hold keeps its expiry unless `hold` is given. " +
-    `An expired or confirmed hold is refused with HOLD_NOT_FOUND.\n\n${IN_PERIOD}`,
+    "Sets the amount of a hold to `by`, and adds the difference between the new and the old amount to the " +
+    "counter. If that would take the counter below `min` or above `max`, the request fails with " +
+    "`LIMIT_REACHED` and the hold is unchanged. The hold keeps its expiry unless you send `hold`. If the " +
+    "hold has expired or was confirmed, the request fails with `HOLD_NOT_FOUND`.\n\n" +
+    `${IN_PERIOD}`,
   help: false,
   param: KEY,
   headers: IDEMPOTENT,

@@ -13,14 +13,21 @@ import { counterDone, POSITION, ROW } from "./content.ts";
 
 /** The options of an increment, alone or in a batch. */
 export const incrementOptions = z.strictObject({
-  by: int64.optional(),
-  min: int64.optional(),
-  max: int64.optional(),
-  onLimit: oneOf(["reject", "saturate"]).optional(),
+  by: int64.describe("The amount to add, 1 by default. A negative amount decrements").optional(),
+  min: int64.describe("The lowest value that the counter may reach").optional(),
+  max: int64.describe("The highest value that the counter may reach").optional(),
+  onLimit: oneOf(["reject", "saturate"])
+    .describe(
+      "What to do if the result would pass `min` or `max`: `reject` (the default) fails, and `saturate` adds as much as fits",
+    )
+    .optional(),
   once: onceId.optional(),
   expires: expiry().optional(),
-  hold: expiry<never>(undefined, "When the member goes, and what it added is taken back").optional(),
-  renew: z.boolean().optional(),
+  hold: expiry<never>(
+    undefined,
+    "Makes the increment a hold, and requires `once`. Sets when the hold expires",
+  ).optional(),
+  renew: z.boolean().describe("Reset an existing expiry to the time in `expires` or `hold`").optional(),
   ...periodOptions,
 });
 
@@ -102,28 +109,43 @@ export const incrementCounter = route({
   permission: "increment",
   id: "incrementCounter",
   tag: "Counting",
-  summary: "Add to a counter, optionally within bounds",
+  summary: "Increment or decrement a counter",
   description:
-    "Adds 1, or `by`, which may be negative. A counter that was never written starts at 0. The answer has the value that " +
-    "exactly this increment produced.\n\n" +
-    "`min` and `max` bound the result. An increment that would pass them is refused with LIMIT_REACHED; one that moves " +
-    'towards a bound is not. With `"onLimit":"saturate"` it adds as much as fits instead, and `applied` says how much. ' +
-    "An increment by 0 with a bound tests the value. `once` names a member, such as a " +
-    "visitor or an item: each member counts only once for this key, for as long as the counter exists.\n\n" +
-    "With `expires` the counter ends after a duration or at a moment, and the next increment begins a new one at 0. A counter that " +
-    "has an end keeps it, so a window begins with its first count; with `renew` each increment that changes it moves the end. Together with " +
-    "`max` this is a quota or a rate limit in one request: the refusal has `value`, `remaining`, `expiresAt` and `Retry-After`.\n\n" +
-    "With `hold` the `once` member goes after that time, and what it added is taken back, whatever the bounds: a reservation, a " +
-    "running job, a user who is online. `renew` moves the end of a member that is there; an increment without `hold` makes it stay. " +
-    "Repeating a hold does not change its amount: the `hold` of the response has the amount and expiry that are in effect. " +
-    "A timestamp in `expires` or `hold` that has already passed is refused with EXPIRY_PASSED.\n\n" +
-    "With `per`, each period of a time zone (`zone`, or else UTC) has a separate counter: `visits:2026-12-24T1504` for a minute, " +
-    "`…:2026-12-24T15`, `…:2026-12-24`, `…:2026-W52` (ISO weeks), `…:2026-12` or `…:2026`. The cluster's time decides, and the response has " +
-    "the key. When clocks go back, the repeated hour is `…T02b`. `expires` then counts from the end of the period, and a refusal by `max` " +
-    "names that end.\n\n" +
-    "With `anchor`, months start on a subscription's day and time, and have names such as `…:2026-12@31T093000`. With `at`, an event's " +
-    "own timestamp selects the period. The event is refused with EVENT_TOO_LATE if the period's end plus `expires` has passed.",
-  help: 'add 1, or {"by":5,"min":0,"max":100,"onLimit":"saturate","once":"member"}',
+    "Adds `by` to the counter, or 1 if `by` is absent. A negative `by` decrements. A counter that does not " +
+    "exist starts at 0. The response contains the value right after this increment.\n\n" +
+    "**Limits.** An increment that would take the value below `min` or above `max` fails with " +
+    "`LIMIT_REACHED`. If the value is already outside a limit, an increment that moves it toward that limit " +
+    'succeeds. With `"onLimit":"saturate"`, the increment adds as much as fits instead of failing, and ' +
+    "`applied` in the response is the amount added. To check the value against a limit without changing it, " +
+    'send `"by":0`.\n\n' +
+    "**Count once.** `once` is an ID of your choice, such as a visitor ID or an order number. Each ID is " +
+    "counted only once for this key, for as long as the counter exists.\n\n" +
+    "**Expiry (TTL).** With `expires`, the counter expires after a duration or at a timestamp. The next " +
+    "increment then starts a new counter at 0. A counter that already has an expiry keeps it, so a time " +
+    'window starts with its first increment. With `"renew":true`, every increment that changes the counter ' +
+    "also resets the expiry. Combine `expires` with `max` to enforce a quota or a rate limit in one request. " +
+    "The `LIMIT_REACHED` error then contains `value`, `remaining` and `expiresAt`, and has a `Retry-After` " +
+    "header.\n\n" +
+    "**Holds.** A hold is a temporary increment, for example for a reservation, a running job or an online " +
+    "user. To create a hold, send `hold` (a duration or a timestamp) together with a `once` ID. When the " +
+    "hold expires, the cluster undoes the increment, regardless of `min` and `max`, and forgets the ID. " +
+    'Sending the same ID again does not change the amount. With `"renew":true`, the repeated request resets ' +
+    "the hold's expiry. Without `hold`, the repeated request makes the hold permanent. `hold` in the " +
+    "response shows the amount and expiry that are in effect. If `expires` or `hold` is a timestamp in the " +
+    "past, the increment fails with `EXPIRY_PASSED`.\n\n" +
+    "**Periods.** With `per`, each calendar period has its own counter, whose key is your key followed by " +
+    "the period's name. For the key `visits`, the counters are named like `visits:2026-12-24T1504` (minute), " +
+    "`visits:2026-12-24T15` (hour), `visits:2026-12-24` (day), `visits:2026-W52` (ISO week), " +
+    "`visits:2026-12` (month) and `visits:2026` (year). The cluster's time selects the period, in the time " +
+    "zone `zone` (UTC by default). The response contains the full key. When daylight saving time ends, the " +
+    "name of the repeated hour has the suffix `b`, as in `T02b`. With `per`, a duration in `expires` is " +
+    "measured from the end of the period, and a `LIMIT_REACHED` error for `max` reports the end of the " +
+    "period.\n\n" +
+    "**Billing periods and late events.** With `anchor`, each month starts on the day and at the time that a " +
+    "subscription started. These months have keys like `visits:2026-12@31T093000`. With `at`, the event's " +
+    "own timestamp selects the period. If that period ended longer ago than `expires`, the increment fails " +
+    "with `EVENT_TOO_LATE`.",
+  help: 'add 1, or {"by":5,"min":0,"max":100,"onLimit":"saturate","once":"visitor-7"}',
   param: KEY,
   headers: IDEMPOTENT,
   body: customBody(
@@ -151,7 +173,7 @@ export const incrementCounter = route({
     parseIncrement,
   ),
   responses: {
-    200: counterDone("The increment is on the disks of a majority.", "Incremented", {
+    200: counterDone("The increment is on disk on a majority of the nodes.", "Incremented", {
       counted: { ...ROW, changed: true, ...POSITION },
       saturated: { key: "quota", value: 100, revision: 31, changed: true, applied: 2, ...POSITION },
       ending: { ...ROW, expiresAt: "2030-01-31T12:00:00.000Z", changed: true, ...POSITION },

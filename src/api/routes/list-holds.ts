@@ -21,22 +21,24 @@ export const listHolds = route({
   tag: "Reading",
   summary: "List a counter's holds",
   description:
-    "Returns the counter's value and revision, the total of all its holds, and one page of holds sorted by ID, all from " +
-    "the same instant. `value - held` is the value without the holds. An expired hold is included until it has been undone. " +
-    "A counter that does not exist has the value 0 and the revision 0.",
+    "Returns the counter's value and revision, the total of all its holds, and one page of holds sorted by " +
+    "ID. All of these are read from one consistent snapshot. `value - held` is the value without the holds. " +
+    "An expired hold is listed until the cluster has undone it. A counter that does not exist has the value " +
+    "0 and the revision 0.",
   help: "?limit=&cursor=",
   param: KEY,
   query: query({
     ...periodParameters,
-    limit: wholeNumber(0, PAGE_MAX)
-      .default(PAGE_DEFAULT)
-      .meta({ example: 100, description: "Maximum number of holds. 0 returns only the totals." }),
-    cursor: z.string().optional().meta({ description: "`next` of the previous page." }),
+    limit: wholeNumber(0, PAGE_MAX).default(PAGE_DEFAULT).meta({
+      example: 100,
+      description: "The maximum number of holds to return. 0 returns only the totals.",
+    }),
+    cursor: z.string().optional().meta({ description: "The `next` value of the previous page." }),
     ...FRESHNESS,
   }),
   responses: {
     200: {
-      description: "One page.",
+      description: "One page of holds.",
       headers: ["Raftally-Age-Ms"],
       content: jsonContent("Holds", {
         one: {

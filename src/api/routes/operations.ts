@@ -30,23 +30,26 @@ export const carryOutOperation = route({
   tag: "Counting",
   summary: "Apply operations that another node forwards",
   description:
-    "**Deprecated.** Nodes forward the commands of their Redis clients through this route only while the cluster has a member " +
-    "of release 0.2.0. Applications use the routes above, because the format of `operation` changes between versions. " +
-    "A request holds at most 10,000 operations with 700 KB of keys; each add of a batch counts.",
+    "This internal route is deprecated. While the cluster has a member that runs release 0.2.0, nodes use " +
+    "this route to forward the commands of their Redis clients. Applications must not use it, because the " +
+    "format of `operation` changes between versions. A request can contain at most 10,000 operations and 700 " +
+    "KB of keys. Each increment in a batch counts as one operation.",
   deprecated: true,
   help: false,
   headers: IDEMPOTENT,
   body: jsonBody({
     name: "OperationBody",
     schema: z.strictObject({
-      operation: z.string().meta({ description: "In the form of the log, in base64" }),
+      operation: z
+        .string()
+        .meta({ description: "The operation in the binary format of the Raft log, encoded as base64" }),
     }),
     missing: "operation is missing",
     examples: { increment: { operation: "kguRkwCmdmlzaXRzAQ==" } },
   }),
   responses: {
     200: {
-      description: "What became of it.",
+      description: "The result of the operation.",
       headers: ["Idempotency-Replayed"],
       content: jsonContent("CarriedOut", {
         counted: { outcome: "lAECkZMBAJMBAcPLQnm0iBbAAAA=", ...POSITION },

@@ -14,10 +14,15 @@ import { NODE_ID_FORM } from "../address.ts";
 import type { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
 
-export const NODE = z.string().refine(isNodeId, `must be ${NODE_ID_FORM}`).optional().meta({
-  description:
-    "The ID of the member to report on. The node that you ask queries that member over its peer connection.",
-});
+export const NODE = z
+  .string()
+  .refine(isNodeId, `must be ${NODE_ID_FORM}`)
+  .optional()
+  .meta({
+    description:
+      "The ID of the member to report on. The node that receives the request queries that member over its " +
+      "peer connection.",
+  });
 
 export const NODE_ERRORS: readonly ErrorCode[] = [
   "MEMBER_NOT_FOUND",

@@ -11,10 +11,11 @@ export const readPermissions = route({
   permission: "nothing",
   id: "readPermissions",
   tag: "Access",
-  summary: "Read the permissions of this client",
+  summary: "Read the caller's permissions",
   description:
-    "Returns the key prefixes for which the caller has each permission, including the permissions of anonymous clients. " +
-    "`write` includes `count`, and `count` includes `increment`. `token` is absent for an anonymous caller.",
+    "Returns the key prefixes for which the caller has each permission. A token also has the permissions of " +
+    "anonymous clients. The `write` permission includes `count`, and `count` includes `increment`. `token` " +
+    "is absent if the caller is anonymous.",
   help: "the permissions of your token",
   responses: {
     200: {

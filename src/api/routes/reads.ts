@@ -40,10 +40,12 @@ const readCounter = route({
   tag: "Reading",
   summary: "Read a counter",
   description:
-    "By default the answer includes every acknowledged write. With `Accept: text/plain` it is the bare number. With " +
-    "`If-None-Match` and the `ETag` of an earlier answer, it is 304 while the counter has not changed.\n\n" +
-    "With `per` it is the counter that an increment with the same `per`, `zone`, `anchor` and `at` would change.",
-  help: "?consistency=linearizable|stale&minIndex=, as all that read",
+    "By default, the value includes every acknowledged write. With `Accept: text/plain`, the response is " +
+    "only the number. If you send the `ETag` of an earlier response in `If-None-Match`, the status is 304 as " +
+    "long as the counter has not changed.\n\n" +
+    "With `per`, the request reads the counter that an increment with the same `per`, `zone`, `anchor` and " +
+    "`at` would change.",
+  help: "?consistency=linearizable|stale&minIndex= (all reads accept these)",
   param: KEY,
   query: query({
     ...periodParameters,
@@ -52,7 +54,7 @@ const readCounter = route({
   headers: header({
     name: "If-None-Match",
     example: '"12"',
-    description: "Entity tags of earlier answers, or `*`.",
+    description: "The `ETag` values of earlier responses, or `*`.",
   }),
   responses: {
     200: {
@@ -99,33 +101,38 @@ const listCounters = route({
   tag: "Reading",
   summary: "List counters by prefix or glob, sorted by key or value",
   description:
-    "Returns a page of counters; `next` is the `cursor` of the next page. They are sorted by the UTF-8 bytes of their keys, " +
-    "or by value: `order=-value` starts with the greatest. `match` is a glob: `*` any text, `?` one character, `[a-z]` one of " +
-    "these, `[^a]` none of these, `\\` escapes the next character.\n\n" +
-    "`match` and sorting by value scan all counters below the prefix. A scan that takes too long is refused with " +
-    "QUERY_TOO_LARGE.",
+    "Returns one page of counters. To get the next page, send the response's `next` as `cursor`. By default, " +
+    "counters are sorted by the UTF-8 bytes of their keys. `order=value` sorts by ascending value, and " +
+    "`order=-value` by descending value.\n\n" +
+    "`match` is a glob pattern. `*` matches any text, `?` matches one character, `[a-z]` matches one " +
+    "character in the range, and `[^a]` matches any character except `a`. `\\` escapes the next character.\n\n" +
+    "A request that uses `match` or sorts by value scans all counters with the prefix. A scan that takes too " +
+    "long fails with `QUERY_TOO_LARGE`.",
   help: "?prefix=&match=&order=key|value|-value&limit=&cursor=",
   query: query({
     prefix: PREFIX,
     match: limitedText(GLOB_BYTES_MAX)
       .refine((glob) => glob !== "", "must not be empty: no key is")
       .optional()
-      .meta({ example: "items:*", description: "A glob. A plus sign is `%2B`." }),
+      .meta({
+        example: "items:*",
+        description: "Return only keys that match this glob pattern. Write a plus sign as `%2B`.",
+      }),
     order: choice(["key", "value", "-value"], "key, value or -value")
       .default("key")
       .meta({ description: "The sort order." }),
     limit: wholeNumber(1, PAGE_MAX)
       .default(PAGE_DEFAULT)
-      .meta({ example: 100, description: "Maximum number of counters." }),
-    cursor: z
-      .string()
-      .optional()
-      .meta({ description: "`next` of the previous page. Prefix, match and order must be the same." }),
+      .meta({ example: 100, description: "The maximum number of counters to return." }),
+    cursor: z.string().optional().meta({
+      description:
+        "The `next` value of the previous page. `prefix`, `match` and `order` must be the same as for that page.",
+    }),
     ...FRESHNESS,
   }),
   responses: {
     200: {
-      description: "One page.",
+      description: "One page of counters.",
       headers: ["Raftally-Age-Ms"],
       content: jsonContent("Page", { last: { counters: [ROW], ...POSITION } }),
     },
@@ -160,15 +167,18 @@ const sumCounters = route({
   tag: "Reading",
   summary: "Sum counters by prefix",
   description:
-    "Returns the sum and the number of all counters below a prefix, at one instant. Sums are exact, however large. `depth` " +
-    "adds a sum for each group of the next 1 to 8 segments, which `:` separates: `prefix=items:&depth=1` has a group " +
-    "`items:acme:`, or `items:acme` if that is a counter.",
+    "Returns the sum and the number of all counters whose keys start with `prefix`, read from one consistent " +
+    "snapshot. The sum is exact even if it exceeds 64 bits.\n\n" +
+    "`depth` (1 to 8) adds subtotals. Colons split a key into segments, and the counters are grouped by the " +
+    "first `depth` segments after the prefix. For example, with `prefix=items:&depth=1`, the counters " +
+    "`items:acme:a` and `items:acme:b` form the group `items:acme:`. A counter named `items:acme` forms the " +
+    "separate group `items:acme`.",
   help: "?prefix=&depth=",
   query: query({
     prefix: PREFIX,
     depth: wholeNumber(0, DEPTH_MAX).default(0).meta({
       example: 1,
-      description: "How many segments below the prefix make a group. 0 means no groups.",
+      description: "The number of key segments after the prefix to group by. 0 returns no groups.",
     }),
     ...FRESHNESS,
   }),
@@ -209,14 +219,16 @@ const queryCounters = route({
   tag: "Reading",
   summary: "Read several counters at once",
   description:
-    "Reads a comma-separated list of keys and globs at one instant. A percent-encoded comma (`%2C`) belongs to the key. A " +
-    "name with `*`, `?` or `[` is a glob; `\\` escapes the next character. Missing counters are left out. Takes up to 100 " +
-    "names and returns up to 1,000 counters; `more` says whether there are more.",
+    "Reads a comma-separated list of keys and glob patterns from one consistent snapshot. An entry that " +
+    "contains `*`, `?` or `[` is a glob pattern, and `\\` escapes the next character. Write a comma inside a " +
+    "key as `%2C`. The response omits counters that do not exist. The list can have up to 100 entries, and " +
+    "the response has up to 1,000 counters. `more` is true if more counters match.",
   help: "?expression=a,b,items:*",
   query: query({
-    expression: z
-      .string(EXPRESSION_MISSING)
-      .meta({ example: "visits,items:*", description: "Keys and globs. A plus sign is `%2B`." }),
+    expression: z.string(EXPRESSION_MISSING).meta({
+      example: "visits,items:*",
+      description: "Comma-separated keys and glob patterns. Write a plus sign as `%2B`.",
+    }),
     ...FRESHNESS,
   }),
   responses: {

@@ -43,16 +43,23 @@ const PREFIXES_MAX = 100;
 
 const prefixes = z
   .array(z.string().refine((prefix) => Buffer.byteLength(prefix) <= KEY_BYTES_MAX, "is longer than any key"))
-  .max(PREFIXES_MAX, `must hold at most ${PREFIXES_MAX} prefixes`)
-  .meta({ description: 'How the keys begin that it is for; "" is all of them' });
+  .max(PREFIXES_MAX, `must hold at most ${PREFIXES_MAX} prefixes`);
 
 const permissions = z
   .strictObject({
-    read: prefixes.optional(),
-    increment: prefixes.optional(),
-    count: prefixes.optional(),
-    write: prefixes.optional(),
-    operate: prefixes.meta({ description: 'Must be [""], because it covers the whole cluster' }).optional(),
+    read: prefixes.describe("The key prefixes for which reads are allowed").optional(),
+    increment: prefixes
+      .describe("The key prefixes for which only small increments are allowed, for untrusted clients")
+      .optional(),
+    count: prefixes
+      .describe("The key prefixes for which all increments and decrements are allowed")
+      .optional(),
+    write: prefixes
+      .describe("The key prefixes for which all writes are allowed, including set and delete")
+      .optional(),
+    operate: prefixes
+      .meta({ description: 'Must be [""], because this permission applies to the whole cluster' })
+      .optional(),
   })
   .transform(
     (given): Permissions =>
@@ -67,7 +74,8 @@ const ownRateLimit = z
   .strictObject({ requests: positiveUpTo(RATE_REQUESTS_MAX), seconds: positiveUpTo(RATE_SECONDS_MAX) })
   .meta({
     description:
-      "Each node allows the token `requests` HTTP requests and Redis commands in `seconds`. Replaces `--rate-limit` for this token",
+      "The token's own rate limit, which replaces `--rate-limit`. Each node accepts up to `requests` HTTP " +
+      "requests and Redis commands from this token every `seconds` seconds",
   });
 
 async function readAccessList(service: NodeService): Promise<AccessList> {
@@ -81,8 +89,10 @@ const listTokens = route({
   permission: "operator",
   id: "listTokens",
   tag: "Access",
-  summary: "List the tokens, and what is allowed without one",
-  description: `Never the tokens themselves. \`lastUsed\` is what the node that you ask knows: nobody writes it down.`,
+  summary: "List the API tokens and the permissions of anonymous clients",
+  description:
+    "Returns the name and permissions of each token, but never the secret token itself. `lastUsed` covers " +
+    "only requests to the node that responds, and is not stored on disk.",
   help: 'for operators; POST {"name":"shop","may":{"count":["stock:"]}}, DELETE /v1/tokens/{name}',
   responses: {
     200: {
@@ -144,24 +154,28 @@ const createToken = route({
   permission: "operator",
   id: "createToken",
   tag: "Access",
-  summary: "Make a token",
+  summary: "Create an API token",
   description:
-    "The answer is the only place where the token is shown: the cluster keeps a hash. Every node knows it at once. It takes no " +
-    `idempotency key: if the answer is lost, revoke the token and make another.`,
+    "Save the token from the response. It cannot be shown again, because the cluster stores only its hash. " +
+    "The token works on every node immediately. This route does not accept an idempotency key. If the " +
+    "response is lost, revoke the token and create another.",
   help: false,
   headers: NOT_IDEMPOTENT,
   body: jsonBody({
     name: "TokenBody",
     schema: z.strictObject({
       name: checkedString(tokenNameProblem, "INVALID_BODY").meta({
-        description: "1 to 64 of a-z, 0-9, dot, _ and -",
+        description: "The token's name: 1 to 64 lowercase letters, digits, dots, underscores or hyphens",
       }),
-      may: permissions,
-      expires: expiry<never>(undefined, "When the token ends").optional(),
+      may: permissions.describe(
+        "The token's permissions, each with a list of key prefixes. An empty prefix matches all keys",
+      ),
+      expires: expiry<never>(undefined, "When the token expires").optional(),
       tenant: checkedString(tenantProblem, "INVALID_BODY")
         .meta({
           description:
-            "Makes the token's idempotency keys and sessions private to the tokens of this tenant. Same characters as `name`",
+            "The tenant that the token belongs to. Only tokens of the same tenant can use the token's idempotency " +
+            "keys and sessions. The same characters are allowed as in `name`",
         })
         .optional(),
       rateLimit: ownRateLimit.optional(),
@@ -171,7 +185,7 @@ const createToken = route({
   }),
   responses: {
     201: {
-      description: "The token.",
+      description: "The token is created.",
       headers: ["Location"],
       content: jsonContent("CreatedToken", { shop: { ...SHOP, token: `raftally_${"0".repeat(43)}` } }),
     },
@@ -237,8 +251,8 @@ const revokeToken = route({
   permission: "operator",
   id: "revokeToken",
   tag: "Access",
-  summary: "Revoke a token",
-  description: `Within a second no node that hears from a leader takes it any more.`,
+  summary: "Revoke an API token",
+  description: "Every node that is in contact with the leader rejects the token within one second.",
   help: false,
   param: {
     parameters: [
@@ -257,7 +271,7 @@ const revokeToken = route({
   body: noBody("revoking a token"),
   responses: {
     200: {
-      description: "It is revoked.",
+      description: "The token is revoked.",
       content: jsonContent("RevokedToken", { shop: { revoked: "shop" } }),
     },
   },
@@ -284,11 +298,13 @@ const setAccess = route({
   permission: "operator",
   id: "setAccess",
   tag: "Access",
-  summary: "Say what is allowed without a token",
+  summary: "Set the permissions of anonymous clients",
   description:
-    '`{"anyone":{}}` requires a token for everything, `{"anyone":{"increment":["views:"]}}` for all but small increments there, and ' +
-    `\`{"anyone":"everything"}\` for nothing.`,
-  help: 'what is allowed without a token: {"anyone":{}}',
+    "Turns authentication on or off by setting what clients may do without a token.\n\n" +
+    '- `{"anyone":{}}` requires a token for everything.\n- `{"anyone":{"increment":["views:"]}}` requires a ' +
+    "token for everything except small increments of keys that start with `views:`.\n- " +
+    '`{"anyone":"everything"}` turns authentication off.',
+  help: 'set the permissions of anonymous clients: {"anyone":{}}',
   headers: NOT_IDEMPOTENT,
   body: jsonBody({
     name: "AccessBody",
@@ -306,7 +322,7 @@ const setAccess = route({
   }),
   responses: {
     200: {
-      description: "It holds on every node.",
+      description: "The permissions apply on every node.",
       content: jsonContent("Access", { required: { anyone: {} } }),
     },
   },

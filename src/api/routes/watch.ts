@@ -25,27 +25,32 @@ export const watchCounters = route({
   permission: "read",
   id: "watchCounters",
   tag: "Watching",
-  summary: "Stream changes as they happen",
+  summary: "Stream changes to counters",
   description:
-    "Sends server-sent events in the order of the changes. The first is `open`, with the current `revision`. Then one " +
-    "`change` follows for each counter that changed, at most every 50 ms. Several changes of a counter within that time " +
-    "become one event with its latest value. `from` and `to` are the revisions that an event covers; the ranges of a " +
-    "connection have no gaps and do not overlap.\n\n" +
-    "To resume at any node, send the last `id` as `Last-Event-ID` (a browser's EventSource does this by itself) or as " +
-    "`after`. If the node's history does not reach back that far, it sends `resync`: read the counters again, and continue " +
-    "from its revision. To get the current state as well, open the watch first, then list the counters with the `index` of " +
-    "`open` as `minIndex`. The node disconnects readers that are too slow; they can resume. An idle stream gets a comment " +
-    "every 10 s.",
-  help: "changes as they happen; ?key=|prefix=&after=",
+    "Streams changes in order, as server-sent events. The first event is `open`, which contains the current " +
+    "`revision`. After that, the node sends a `change` event for each counter that changed, at most every 50 " +
+    "ms. If a counter changes several times within 50 ms, you get one event with the latest value. Each " +
+    "event covers the revisions from `from` to `to`. On one connection, these ranges have no gaps and do not " +
+    "overlap.\n\n" +
+    "To resume on any node, send the `id` of the last event in the `Last-Event-ID` header or as `after`. A " +
+    "browser's `EventSource` does this automatically. If the node no longer has the changes since that " +
+    "revision, it sends a `resync` event. In that case, read the counters again, and continue from the " +
+    "revision in the `resync` event.\n\n" +
+    "To get the current values as well as the changes, open the stream first. Then list the counters, with " +
+    "the `index` of the `open` event as `minIndex`.\n\n" +
+    "The node disconnects a client that reads too slowly. The client can then resume. On an idle stream, the " +
+    "node sends a comment line every 10 s.",
+  help: "stream changes; ?key=|prefix=&after=",
   query: query({
     key: z
       .string()
       .optional()
-      .meta({ example: "visits", description: "Watch only this counter. A plus sign is `%2B`." }),
+      .meta({ example: "visits", description: "Watch only this counter. Write a plus sign as `%2B`." }),
     prefix: PREFIX.meta({
       example: "items:",
       description:
-        "Watch only counters whose keys begin with this. Without key and prefix, watch all. A plus sign is `%2B`.",
+        "Watch only counters whose keys start with this prefix. Without `key` and `prefix`, all counters are " +
+        "watched. Write a plus sign as `%2B`.",
     }),
     // `after` is declared as a string, because it is parsed as a number only if there is no Last-Event-ID header.
     after: z.string().optional().meta({
@@ -64,7 +69,7 @@ export const watchCounters = route({
   }),
   responses: {
     200: {
-      description: "An endless stream of events.",
+      description: "A stream of events that stays open.",
       content: {
         "text/event-stream": {
           schema: EVENTS_TEXT,

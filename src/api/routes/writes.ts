@@ -26,7 +26,10 @@ export function revisionCondition(operation: { readonly ifRevision?: ExpectedRev
   return operation.ifRevision === undefined ? {} : { ifRevision: operation.ifRevision };
 }
 
-export const setBody = z.strictObject({ value: int64, expires: expiry("keep").optional() });
+export const setBody = z.strictObject({
+  value: int64.describe("The new value"),
+  expires: expiry("keep").optional(),
+});
 
 export function toSet(key: string, { value, expires }: z.output<typeof setBody>): SetValue {
   const set = { kind: "set", key, value } as const;
@@ -42,9 +45,11 @@ const setCounter = route({
   tag: "Counting",
   summary: "Set a counter, optionally only at a known revision",
   description:
-    "With `If-Match` and the `ETag` of a read this is a compare-and-set. With `If-None-Match: *` it only creates.\n\n" +
-    'Takes the end of the counter away, unless `expires` gives it a new one or is `"keep"`.',
-  help: '{"value":5}; If-Match: "12" sets only that revision; DELETE likewise',
+    "Sets the counter to `value`. For a compare-and-set, send the `ETag` of an earlier read in `If-Match`. " +
+    "To create the counter only if it does not exist, send `If-None-Match: *`.\n\n" +
+    'Setting a counter removes its expiry. Send `expires` to set a new expiry, or `"expires":"keep"` to keep ' +
+    "the current expiry.",
+  help: '{"value":5}; If-Match: "12" writes only at that revision; the same for DELETE',
   param: KEY,
   headers: conditional({ creates: true }),
   body: jsonBody({
@@ -76,13 +81,14 @@ const expireCounter = route({
   permission: "write",
   id: "expireCounter",
   tag: "Counting",
-  summary: "Say when a counter ends",
+  summary: "Set or remove a counter's expiry (TTL)",
   description:
-    'The counter ends after a duration or at a moment, or with `"never"` not at all. Its value stays. This is a change with a ' +
-    "revision. A moment that has passed ends it at once.\n\n" +
-    "Ends follow the time of the cluster, on which a majority of the nodes agrees; no single wrong clock can end a counter. " +
-    "They come up to 100 ms late, or when the next leader is there.",
-  help: '{"expires":"1h"}: when it ends; increments take expires, too, as in {"max":100,"expires":"1m"}',
+    'Makes the counter expire after a duration or at a timestamp. `"never"` removes the expiry. The counter ' +
+    "keeps its value and gets a new revision. A timestamp in the past makes the counter expire immediately.\n\n" +
+    "Expiry uses the cluster's time, which a majority of the nodes agree on, so one wrong clock cannot make " +
+    "a counter expire early. A counter can expire up to 100 ms late. While the cluster has no leader, " +
+    "counters do not expire until a leader is elected.",
+  help: '{"expires":"1h"} sets a TTL; increments also accept it: {"max":100,"expires":"1m"}',
   param: KEY,
   headers: conditional({ creates: false }),
   body: jsonBody({
@@ -96,7 +102,7 @@ const expireCounter = route({
     },
   }),
   responses: {
-    200: counterDone("The counter has this end.", "Changed", {
+    200: counterDone("The expiry is set or removed.", "Changed", {
       ending: { ...ROW, expiresAt: "2030-01-31T12:00:00.000Z", changed: true, ...POSITION },
     }),
   },
@@ -119,15 +125,15 @@ const deleteCounter = route({
   tag: "Counting",
   summary: "Delete a counter",
   description:
-    "Deletes the counter and its `once` members. Deleting a counter that does not exist is no error; `changed` says " +
-    "whether it existed.",
+    "Deletes the counter and its `once` IDs. The request also succeeds if the counter does not exist; " +
+    "`changed` is then false.",
   help: false,
   param: KEY,
   headers: conditional({ creates: false }),
   body: noBody("deleting a counter"),
   responses: {
     200: {
-      description: "The counter does not exist.",
+      description: "The counter is deleted, or did not exist.",
       headers: ["Idempotency-Replayed"],
       content: jsonContent("Changed", {
         deleted: { key: "visits", value: 0, revision: 13, changed: true, ...POSITION },
@@ -156,10 +162,13 @@ const allocateNumbers = route({
   tag: "Counting",
   summary: "Reserve a range of unique numbers",
   description:
-    "Allocates `count` consecutive numbers, `from` to `to`, starting at 1 for a new counter. No other request gets any of " +
-    "them. A retry with the same idempotency key gets the same numbers. `max` is the last number to allocate. A client that " +
-    "dies leaves a gap. Numbers stay unique as long as nobody decreases or deletes the counter.\n\n" +
-    "With `per`, the numbers restart at 1 in each period, and `key` in the response names the period, such as `invoices:2026`.",
+    "Allocates `count` consecutive numbers, and returns the first as `from` and the last as `to`. A new " +
+    "counter starts with the number 1. No other request gets any of these numbers, as long as the counter is " +
+    "never decreased or deleted. A retry with the same idempotency key gets the same numbers. `max` is the " +
+    "highest number that may be allocated. If a client crashes before it uses its numbers, the sequence has " +
+    "a gap.\n\n" +
+    "With `per`, the numbers restart at 1 in each period, and `key` in the response includes the period, as " +
+    "in `invoices:2026`.",
   help: '{"count":100}: a range of unique numbers',
   param: KEY,
   headers: IDEMPOTENT,
@@ -167,8 +176,13 @@ const allocateNumbers = route({
     name: "AllocateBody",
     schema: z
       .strictObject({
-        count: integer(1n, BigInt(ALLOCATE_MAX)).meta({ type: "integer", minimum: 1, maximum: ALLOCATE_MAX }),
-        max: int64.optional(),
+        count: integer(1n, BigInt(ALLOCATE_MAX)).meta({
+          type: "integer",
+          minimum: 1,
+          maximum: ALLOCATE_MAX,
+          description: "How many numbers to allocate",
+        }),
+        max: int64.describe("The highest number that may be allocated").optional(),
         ...periodOptions,
       })
       .superRefine(checkPeriod),
@@ -181,7 +195,7 @@ const allocateNumbers = route({
   }),
   responses: {
     200: {
-      description: "These numbers are yours.",
+      description: "The numbers are allocated.",
       headers: ["ETag", "Idempotency-Replayed"],
       content: jsonContent("Allocated", {
         hundred: { key: "orders", from: 1, to: 100, count: 100, value: 100, revision: 3, ...POSITION },
