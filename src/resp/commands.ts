@@ -55,128 +55,216 @@ const free = [FREE, NO_KEYS] as const;
 
 export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
   counting: [
-    row("incr", 2, increment, "adds 1", counting.incr),
-    row("decr", 2, count, "takes 1", counting.decr),
-    row("incrby", 3, increment, "adds; less than 1 or more than 100 needs `count`", counting.incrby),
-    row("decrby", 3, count, "takes", counting.decrby),
+    row("incr", 2, increment, "Adds 1.", counting.incr),
+    row("decr", 2, count, "Subtracts 1.", counting.decr),
+    row(
+      "incrby",
+      3,
+      increment,
+      "Adds an amount. An amount outside 1 to 100 needs the `count` permission.",
+      counting.incrby,
+    ),
+    row("decrby", 3, count, "Subtracts an amount.", counting.decrby),
     row(
       "increx",
       -2,
       increment,
-      "adds like `INCRBY`; with bounds or a TTL, it needs `count`",
+      "Adds an amount, and returns the new value and the amount added. Options: `BYINT LBOUND UBOUND SATURATE EX PX EXAT PXAT PERSIST ENX IDMP`. Bounds, a TTL or an amount outside 1 to 100 need the `count` permission.",
       counting.increx,
     ),
-    row("get", 2, read, "reads", counting.get),
-    row("set", -3, write, "sets: `NX XX GET EX PX EXAT PXAT KEEPTTL`", counting.set),
-    row("setnx", 3, write, "sets if absent", counting.setnx),
-    row("setex", 4, write, "sets, with an end in seconds", counting.setex),
-    row("psetex", 4, write, "the same in ms", counting.psetex),
-    row("getset", 3, exchange, "sets, and tells the value before", counting.getset),
-    row("getdel", 2, exchange, "deletes, and tells the value before", counting.getdel),
+    row("get", 2, read, "Returns the value.", counting.get),
+    row("set", -3, write, "Sets the value. Options: `NX XX GET EX PX EXAT PXAT KEEPTTL`.", counting.set),
+    row("setnx", 3, write, "Sets the value if the key does not exist.", counting.setnx),
+    row("setex", 4, write, "Sets the value and a TTL in seconds.", counting.setex),
+    row("psetex", 4, write, "Sets the value and a TTL in milliseconds.", counting.psetex),
+    row("getset", 3, exchange, "Sets the value, and returns the old value.", counting.getset),
+    row("getdel", 2, exchange, "Deletes the key, and returns its value.", counting.getdel),
     row(
       "getex",
       -2,
       [WRITE, ONE_KEY, "read"],
-      "reads; to give or take an end, it needs `write` too",
+      "Returns the value. Setting or removing the TTL also needs the `write` permission.",
       counting.getex,
     ),
-    row("mget", -2, [READ, ALL_KEYS, "read"], "reads several at one moment", counting.mget),
-    row("mset", -3, [WRITE, PAIRS, "write"], "sets several at once", counting.mset),
-    row("msetnx", -3, [WRITE, PAIRS, "write"], "sets all if none of them exists", counting.msetnx),
-    row("strlen", 2, read, "the number of digits, with the sign", counting.strlen),
+    row("mget", -2, [READ, ALL_KEYS, "read"], "Reads several keys atomically.", counting.mget),
+    row("mset", -3, [WRITE, PAIRS, "write"], "Sets several keys atomically.", counting.mset),
+    row("msetnx", -3, [WRITE, PAIRS, "write"], "Sets several keys if none of them exists.", counting.msetnx),
+    row(
+      "strlen",
+      2,
+      read,
+      "Returns the number of characters in the value, including a minus sign.",
+      counting.strlen,
+    ),
   ],
   keys: [
-    row("del", -2, [["write"], ALL_KEYS, "write"], "deletes", counting.del),
-    row("unlink", -2, [["write", "fast"], ALL_KEYS, "write"], "deletes", counting.del),
-    row("exists", -2, [READ, ALL_KEYS, "read"], "how many exist", counting.existing),
-    row("touch", -2, [READ, ALL_KEYS, "read"], "how many exist", counting.existing),
-    row("type", 2, read, "`string` or `none`", counting.type),
-    row("expire", -3, write, "ends a counter in seconds: `NX XX GT LT`", counting.expire("EX", "expire")),
-    row("pexpire", -3, write, "the same in ms", counting.expire("PX", "pexpire")),
-    row("expireat", -3, write, "ends it at a moment", counting.expire("EXAT", "expireat")),
-    row("pexpireat", -3, write, "the same in ms", counting.expire("PXAT", "pexpireat")),
-    row("persist", 2, write, "takes the end away", counting.persist),
-    row("ttl", 2, read, "seconds left", counting.ttl),
-    row("pttl", 2, read, "ms left", counting.pttl),
-    row("expiretime", 2, read, "when it ends", counting.expiretime),
-    row("pexpiretime", 2, read, "the same in ms", counting.pexpiretime),
+    row("del", -2, [["write"], ALL_KEYS, "write"], "Deletes keys.", counting.del),
+    row("unlink", -2, [["write", "fast"], ALL_KEYS, "write"], "Deletes keys, like `DEL`.", counting.del),
+    row("exists", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
+    row("touch", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
+    row("type", 2, read, "Returns `string`, or `none` if the key does not exist.", counting.type),
+    row(
+      "expire",
+      -3,
+      write,
+      "Sets the TTL in seconds. Options: `NX XX GT LT`.",
+      counting.expire("EX", "expire"),
+    ),
+    row("pexpire", -3, write, "Sets the TTL in milliseconds.", counting.expire("PX", "pexpire")),
+    row(
+      "expireat",
+      -3,
+      write,
+      "Sets the expiry as a Unix time in seconds.",
+      counting.expire("EXAT", "expireat"),
+    ),
+    row(
+      "pexpireat",
+      -3,
+      write,
+      "Sets the expiry as a Unix time in milliseconds.",
+      counting.expire("PXAT", "pexpireat"),
+    ),
+    row("persist", 2, write, "Removes the TTL.", counting.persist),
+    row("ttl", 2, read, "Returns the remaining TTL in seconds.", counting.ttl),
+    row("pttl", 2, read, "Returns the remaining TTL in milliseconds.", counting.pttl),
+    row("expiretime", 2, read, "Returns the expiry as a Unix time in seconds.", counting.expiretime),
+    row("pexpiretime", 2, read, "Returns the expiry as a Unix time in milliseconds.", counting.pexpiretime),
     row(
       "scan",
       -2,
       [["readonly"], NO_KEYS, "read"],
-      "keys, a page at a time: `MATCH COUNT TYPE`",
+      "Lists keys, one page at a time. Options: `MATCH COUNT TYPE`.",
       (input, session) => session.keyspace.scan(input, session.runner),
     ),
-    row("keys", 2, [["readonly"], NO_KEYS, "read"], "keys by a glob, 100,000 at most", (input, session) =>
-      session.keyspace.keys(input, session.runner),
+    row(
+      "keys",
+      2,
+      [["readonly"], NO_KEYS, "read"],
+      "Lists the keys that match a glob pattern. Fails if more than 100,000 keys match.",
+      (input, session) => session.keyspace.keys(input, session.runner),
     ),
-    row("dbsize", 1, [READ, NO_KEYS, "read"], "the number of keys in the database", (input, session) =>
-      session.keyspace.size(input, session.runner),
+    row(
+      "dbsize",
+      1,
+      [READ, NO_KEYS, "read"],
+      "Returns the number of keys in the selected database.",
+      (input, session) => session.keyspace.size(input, session.runner),
     ),
   ],
   transactions: [
-    row("multi", 1, free, "begins a transaction", (_, session) => session.multi()),
-    row("exec", 1, free, "carries it out", (input, session) => session.exec(input)),
-    row("discard", 1, free, "forgets it", (_, session) => session.discard()),
+    row("multi", 1, free, "Starts a [transaction](#transactions).", (_, session) => session.multi()),
+    row("exec", 1, free, "Executes the transaction.", (input, session) => session.exec(input)),
+    row("discard", 1, free, "Discards the transaction.", (_, session) => session.discard()),
     row(
       "watch",
       -2,
       [["fast"], ALL_KEYS, "read"],
-      "`EXEC` does nothing if one of them [has changed](#transactions)",
+      "Makes `EXEC` abort if one of the keys [has changed](#transactions).",
       (input, session) => session.watch(input),
     ),
-    row("unwatch", 1, free, "watches no more", (_, session) => session.unwatch()),
-    row("eval", -3, script, "runs a [Lua script](#scripts)", scripts.evalText(false)),
-    row("evalsha", -3, script, "runs a cached script by its SHA-1", scripts.evalHash(false)),
-    row("eval_ro", -3, script, "like `EVAL`, but the script cannot write", scripts.evalText(true)),
-    row("evalsha_ro", -3, script, "like `EVALSHA`, but the script cannot write", scripts.evalHash(true)),
-    row("script", -2, script, "manages the script cache: `LOAD EXISTS FLUSH KILL`", scripts.script),
+    row("unwatch", 1, free, "Stops watching all keys.", (_, session) => session.unwatch()),
+    row("eval", -3, script, "Runs a [Lua script](#scripts).", scripts.evalText(false)),
+    row(
+      "evalsha",
+      -3,
+      script,
+      "Runs a cached script, identified by its SHA-1 hash.",
+      scripts.evalHash(false),
+    ),
+    row("eval_ro", -3, script, "Runs a script that cannot write.", scripts.evalText(true)),
+    row("evalsha_ro", -3, script, "Runs a cached script that cannot write.", scripts.evalHash(true)),
+    row(
+      "script",
+      -2,
+      script,
+      "Manages the [script cache](#script-cache). Subcommands: `LOAD EXISTS FLUSH KILL`.",
+      scripts.script,
+    ),
   ],
   connection: [
-    row("hello", -1, free, "chooses the protocol, 2 or 3", (input, session) => session.hello(input)),
-    row("ping", -1, free, "answers", ({ args, protocol }, { channels }) => {
+    row("hello", -1, free, "Selects the protocol version, RESP2 or RESP3.", (input, session) =>
+      session.hello(input),
+    ),
+    row("ping", -1, free, "Returns `PONG`, or the given message.", ({ args, protocol }, { channels }) => {
       if (args.length > 1) throw arityError("ping");
       const [text] = args;
       return channels.pong(protocol, text ?? "") ?? (text === undefined ? simple("PONG") : bulk(text));
     }),
-    row("echo", 2, free, "answers the same", ({ args }) => bulk(args[0] ?? "")),
-    row("select", 2, free, "selects a [database](#databases), 0 to 15", (input, session) =>
+    row("echo", 2, free, "Returns the given message.", ({ args }) => bulk(args[0] ?? "")),
+    row("select", 2, free, "Selects a [database](#databases) from 0 to 15.", (input, session) =>
       session.select(input),
     ),
-    row("auth", -2, free, "signs in with a token; the user name does not matter", (input, session) =>
-      session.auth(input),
+    row(
+      "auth",
+      -2,
+      free,
+      "Authenticates with an API token as the password. The user name is ignored.",
+      (input, session) => session.auth(input),
     ),
-    row("client", -2, free, "`ID SETNAME GETNAME SETINFO`", (input, session) => session.client(input)),
-    row("subscribe", -2, free, "confirms, but nothing is ever published", (input, { channels }) =>
-      channels.add("channels", input),
+    row(
+      "client",
+      -2,
+      free,
+      "Identifies the connection. Subcommands: `ID SETNAME GETNAME SETINFO`.",
+      (input, session) => session.client(input),
     ),
-    row("unsubscribe", -1, free, "takes that back", (input, { channels }) =>
+    row(
+      "subscribe",
+      -2,
+      free,
+      "Subscribes to channels, but no message is ever published.",
+      (input, { channels }) => channels.add("channels", input),
+    ),
+    row("unsubscribe", -1, free, "Unsubscribes from channels.", (input, { channels }) =>
       channels.remove("channels", input),
     ),
-    row("psubscribe", -2, free, "the same for patterns", (input, { channels }) =>
-      channels.add("patterns", input),
+    row(
+      "psubscribe",
+      -2,
+      free,
+      "Subscribes to channel patterns, but no message is ever published.",
+      (input, { channels }) => channels.add("patterns", input),
     ),
-    row("punsubscribe", -1, free, "takes that back", (input, { channels }) =>
+    row("punsubscribe", -1, free, "Unsubscribes from channel patterns.", (input, { channels }) =>
       channels.remove("patterns", input),
     ),
-    row("reset", 1, free, "as a new connection", (_, session) => session.reset()),
-    row("quit", -1, free, "ends the connection", (_, session) => session.quit()),
+    row("reset", 1, free, "Resets the connection to its initial state.", (_, session) => session.reset()),
+    row("quit", -1, free, "Closes the connection.", (_, session) => session.quit()),
   ],
   server: [
-    row("command", -1, free, "this table", ({ args, protocol }) => commandInfo(args, protocol)),
-    row("info", -1, free, "what a node says of itself", (input, session) => session.info(input)),
-    row("config", -2, free, "`GET` is empty", ({ args, protocol }) => {
-      const [what = "", name = ""] = args;
-      if (what.toLowerCase() === "get" && args.length > 1) return map(protocol, []);
-      if (what.toLowerCase() !== "set") throw unknownSubcommand("CONFIG", what);
-      throw new CommandError(`ERR Unknown option or number of arguments for CONFIG SET - '${shown(name)}'`);
-    }),
-    row("time", 1, free, "by the clock of this node", () => {
+    row("command", -1, free, "Describes the supported commands.", ({ args, protocol }) =>
+      commandInfo(args, protocol),
+    ),
+    row("info", -1, free, "Returns information and statistics about the node.", (input, session) =>
+      session.info(input),
+    ),
+    row(
+      "config",
+      -2,
+      free,
+      "`CONFIG GET` returns an empty result. `CONFIG SET` is refused.",
+      ({ args, protocol }) => {
+        const [what = "", name = ""] = args;
+        if (what.toLowerCase() === "get" && args.length > 1) return map(protocol, []);
+        if (what.toLowerCase() !== "set") throw unknownSubcommand("CONFIG", what);
+        throw new CommandError(`ERR Unknown option or number of arguments for CONFIG SET - '${shown(name)}'`);
+      },
+    ),
+    row("time", 1, free, "Returns the time on this node's clock.", () => {
       const [seconds, ms] = [Math.floor(Date.now() / 1_000), Date.now() % 1_000];
       return array([bulk(`${seconds}`), bulk(`${ms * 1_000}`)]);
     }),
-    row("role", 1, free, "every node takes writes", () => array([bulk("master"), integer(0), array([])])),
-    row("wait", 3, free, "a majority had the write before its answer", (_, session) => session.wait()),
+    row("role", 1, free, "Returns `master`, because every node accepts writes.", () =>
+      array([bulk("master"), integer(0), array([])]),
+    ),
+    row(
+      "wait",
+      3,
+      free,
+      "Returns immediately, because every acknowledged write is already on a majority of the nodes.",
+      (_, session) => session.wait(),
+    ),
   ],
 };
 
