@@ -1,5 +1,5 @@
-# Scrapes a local cluster (`npm start`) and loads the alerts beside this file. For another cluster, replace the targets
-# by the API addresses of all its nodes, because each node reports only about itself.
+# Scrapes a local cluster (`npm start`) and loads the alerting rules. For another cluster, replace the targets with the
+# HTTP addresses of all its nodes. Each node reports only its own metrics.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
@@ -8,12 +8,12 @@ rule_files:
   - raftally.rules.yaml
 
 scrape_configs:
-  # The alerts count nodes by job. Use one job for each cluster, with a name that begins with "raftally".
+  # The alerts group nodes by job. Use one job per cluster, with a name that starts with "raftally".
   - job_name: raftally
     # For nodes with --tls-only:
     #scheme: https
     #tls_config: { ca_file: ca.pem }
-    # Where access is required: a file with any token of the cluster.
+    # If the cluster requires API tokens, put any valid token into this file:
     #authorization: { credentials_file: prometheus.token }
     static_configs:
       - targets: ["127.0.0.1:4000", "127.0.0.1:4001", "127.0.0.1:4002"]

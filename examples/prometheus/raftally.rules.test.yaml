@@ -299,7 +299,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical" }
             exp_annotations:
-              summary: "No node of Raftally tells anything."
+              summary: "Prometheus receives no metrics from any Raftally node."
 
   # RaftallyNodeDown
   - interval: 5s
@@ -317,7 +317,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4001", job: "raftally" }
             exp_annotations:
-              summary: "127.0.0.1:4001 does not answer."
+              summary: "127.0.0.1:4001 is not responding."
 
   # RaftallyNoLeader
   - interval: 5s
@@ -335,7 +335,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", job: "raftally" }
             exp_annotations:
-              summary: "raftally has no leader: nothing can be written, and nothing read but by stale reads."
+              summary: "raftally has no leader. Only stale reads are possible."
 
   # RaftallyNodeWithoutLeader
   - interval: 5s
@@ -353,7 +353,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4001", job: "raftally" }
             exp_annotations:
-              summary: "127.0.0.1:4001 knows no leader, although others do."
+              summary: "127.0.0.1:4001 has no contact with the leader."
 
   # RaftallyTwoLeaders
   - interval: 5s
@@ -371,7 +371,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", job: "raftally" }
             exp_annotations:
-              summary: "2 nodes of raftally say that they lead."
+              summary: "2 nodes of raftally report being the leader."
 
   # RaftallyLeaderFlapping
   - interval: 5s
@@ -387,7 +387,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", job: "raftally" }
             exp_annotations:
-              summary: "The leader of raftally changed 12 times in a quarter of an hour."
+              summary: "The leader of raftally changed 12 times in 15 minutes."
 
   # RaftallyQuorumAtRisk
   - interval: 5s
@@ -413,7 +413,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "raftally can lose no further node: its leader reaches just a majority."
+              summary: "raftally will lose its majority if one more voter fails."
 
   # RaftallyPeerUnreachable
   - interval: 5s
@@ -431,7 +431,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally", peer: "n3" }
             exp_annotations:
-              summary: "127.0.0.1:4000 has no link to n3."
+              summary: "127.0.0.1:4000 cannot connect to n3."
 
   # RaftallyNodeNotReady
   - interval: 5s
@@ -447,7 +447,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4002", job: "raftally" }
             exp_annotations:
-              summary: "127.0.0.1:4002 is not ready; ask its /readyz?verbose why."
+              summary: "127.0.0.1:4002 is not ready. See /readyz?verbose on that node for the reason."
 
   # RaftallyStateDiverged
   - interval: 5s
@@ -465,7 +465,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", job: "raftally" }
             exp_annotations:
-              summary: "Replicas of raftally hold different counters."
+              summary: "The nodes of raftally have different counters at the same log index."
 
   # RaftallyFollowerLag
   - interval: 5s
@@ -481,9 +481,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally", peer: "n2" }
             exp_annotations:
-              summary: "n2 lacks 5000 entries that 127.0.0.1:4000, which leads, holds."
+              summary: "n2 is 5000 log entries behind the leader 127.0.0.1:4000."
 
-  # RaftallyApplyLag: a follower that has applied all that it holds, and lacks the rest.
+  # RaftallyApplyLag: the follower has applied its whole log, but has not received the latest entries.
   - interval: 5s
     input_series:
       - series: 'raftally_raft_commit_index{job="raftally", instance="127.0.0.1:4001"}'
@@ -517,7 +517,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", instance: "127.0.0.1:4001", job: "raftally", check: "catchup" }
             exp_annotations:
-              summary: "127.0.0.1:4001 cannot catch up with the leader at the current rate of writes."
+              summary: "127.0.0.1:4001 cannot catch up with the leader at the current write rate."
 
   # RaftallySlowDisk
   - interval: 5s
@@ -539,7 +539,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "One write to the log of 127.0.0.1:4000 in a hundred takes 249.6ms or longer."
+              summary: "The 99th percentile of the log sync time on 127.0.0.1:4000 is 249.6ms."
 
   # RaftallyDiskHangs
   - interval: 5s
@@ -555,7 +555,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "Writes to the log of 127.0.0.1:4000 took longer than half a second, several times."
+              summary: "Several log writes on 127.0.0.1:4000 took more than 500 ms."
 
   # RaftallySlowCommits
   - interval: 5s
@@ -577,7 +577,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", job: "raftally" }
             exp_annotations:
-              summary: "One entry of raftally in a hundred takes 499.2ms or longer to reach a majority."
+              summary: "The 99th percentile of the commit time in raftally is 499.2ms."
 
   # RaftallyDiskNearlyFull
   - interval: 5s
@@ -595,7 +595,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "The disk of 127.0.0.1:4000 has 5% left."
+              summary: "The disk of 127.0.0.1:4000 has only 5% free space."
 
   # RaftallyDiskFull
   - interval: 5s
@@ -613,7 +613,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "The disk of 127.0.0.1:4000 is about to be full; the node will stop then."
+              summary: "The disk of 127.0.0.1:4000 is almost full. The node will stop when it cannot write."
 
   # RaftallyUnknownOutcomes
   - interval: 5s
@@ -629,7 +629,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", job: "raftally" }
             exp_annotations:
-              summary: "About 5 writes to raftally ended without anyone being able to say whether they counted."
+              summary: "About 5 writes to raftally had an unknown outcome in the last 5 minutes."
 
   # RaftallyWritesFail
   - interval: 5s
@@ -651,7 +651,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", job: "raftally" }
             exp_annotations:
-              summary: "10% of the writes to raftally fail."
+              summary: "10% of the writes to raftally are failing."
 
   # RaftallyRequestsFail
   - interval: 5s
@@ -669,7 +669,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "127.0.0.1:4000 answers 10% of its requests with an error of its own."
+              summary: "127.0.0.1:4000 answers 10% of its requests with a 5xx status."
 
   # RaftallyEventLoopLag
   - interval: 5s
@@ -687,7 +687,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "127.0.0.1:4000 gets to its work 500ms late."
+              summary: "The 99th percentile of the event loop delay on 127.0.0.1:4000 is 500ms."
 
   # RaftallySnapshotsFail
   - interval: 5s
@@ -703,7 +703,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "Snapshots of 127.0.0.1:4000 do not arrive."
+              summary: "Snapshot transfers from 127.0.0.1:4000 are failing."
 
   # RaftallyIdempotencyWindowShort
   - interval: 5s
@@ -721,7 +721,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "127.0.0.1:4000 remembers idempotency keys for 2m 0s only."
+              summary: "127.0.0.1:4000 remembers idempotency keys for only 2m 0s."
 
   # RaftallyBackupMissing
   - interval: 5s
@@ -739,7 +739,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", job: "raftally" }
             exp_annotations:
-              summary: "A backup of raftally is missing for 9m 0s."
+              summary: "A backup of raftally is overdue by 9m 0s."
 
   # RaftallyCertificateEnds
   - interval: 5s
@@ -757,7 +757,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "The certificate of 127.0.0.1:4000 ends in 13d 23h 56m 40s."
+              summary: "The certificate of 127.0.0.1:4000 expires in 13d 23h 56m 40s."
 
   # RaftallyVersionMix
   - interval: 5s
@@ -775,4 +775,4 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "info", job: "raftally" }
             exp_annotations:
-              summary: "2 versions of Raftally run in raftally."
+              summary: "The nodes of raftally run 2 different versions of Raftally."

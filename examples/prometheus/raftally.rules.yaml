@@ -1,5 +1,5 @@
-# Alerts for Raftally. docs/operations/alerts.md explains each of them. Use one Prometheus job for each cluster,
-# with a name that begins with "raftally"; see prometheus.yaml beside this file.
+# Alerting rules for Raftally. docs/operations/alerts.md explains what to do when an alert fires.
+# The rules expect one scrape job per cluster, with a name that starts with "raftally". See prometheus.yaml.
 groups:
   - name: raftally
     rules:
@@ -8,41 +8,41 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "No node of Raftally tells anything."
+          summary: "Prometheus receives no metrics from any Raftally node."
 
       - alert: RaftallyNodeDown
         expr: up{job=~"raftally.*"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer."
+          summary: "{{ $labels.instance }} is not responding."
 
       - alert: RaftallyNoLeader
         expr: max by (job) (raftally_has_leader) == 0
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} has no leader: nothing can be written, and nothing read but by stale reads."
+          summary: "{{ $labels.job }} has no leader. Only stale reads are possible."
 
       - alert: RaftallyNodeWithoutLeader
         expr: raftally_has_leader == 0 and on (job) (max by (job) (raftally_has_leader) == 1)
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader, although others do."
+          summary: "{{ $labels.instance }} has no contact with the leader."
 
       - alert: RaftallyTwoLeaders
         expr: sum by (job) (raftally_is_leader) > 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} nodes of {{ $labels.job }} say that they lead."
+          summary: "{{ $value }} nodes of {{ $labels.job }} report being the leader."
 
       - alert: RaftallyLeaderFlapping
         expr: max by (job) (increase(raftally_leader_changes_seen_total[15m])) > 4
         labels: { severity: warning }
         annotations:
-          summary: "The leader of {{ $labels.job }} changed {{ $value | humanize }} times in a quarter of an hour."
+          summary: "The leader of {{ $labels.job }} changed {{ $value | humanize }} times in 15 minutes."
 
       - alert: RaftallyQuorumAtRisk
         expr: >-
@@ -52,37 +52,37 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} can lose no further node: its leader reaches just a majority."
+          summary: "{{ $labels.job }} will lose its majority if one more voter fails."
 
       - alert: RaftallyPeerUnreachable
         expr: raftally_peer_reachable == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has no link to {{ $labels.peer }}."
+          summary: "{{ $labels.instance }} cannot connect to {{ $labels.peer }}."
 
       - alert: RaftallyNodeNotReady
         expr: raftally_ready == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is not ready; ask its /readyz?verbose why."
+          summary: "{{ $labels.instance }} is not ready. See /readyz?verbose on that node for the reason."
 
       - alert: RaftallyStateDiverged
         expr: max by (job) (raftally_state_alarm) == 1
         labels: { severity: critical }
         annotations:
-          summary: "Replicas of {{ $labels.job }} hold different counters."
+          summary: "The nodes of {{ $labels.job }} have different counters at the same log index."
 
       - alert: RaftallyFollowerLag
         expr: raftally_raft_follower_lag_entries > 1000
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.peer }} lacks {{ $value }} entries that {{ $labels.instance }}, which leads, holds."
+          summary: "{{ $labels.peer }} is {{ $value }} log entries behind the leader {{ $labels.instance }}."
 
       - alert: RaftallyApplyLag
-        # The check compares with the leader's commit index, by entries and by time.
+        # This check fails if the node lags behind the leader's commit index by too many entries or too much time.
         expr: raftally_check_ok{check="applied"} == 0
         for: 1m
         labels: { severity: warning }
@@ -94,7 +94,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} cannot catch up with the leader at the current rate of writes."
+          summary: "{{ $labels.instance }} cannot catch up with the leader at the current write rate."
 
       - alert: RaftallySlowDisk
         expr: >-
@@ -102,13 +102,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One write to the log of {{ $labels.instance }} in a hundred takes {{ $value | humanizeDuration }} or longer."
+          summary: "The 99th percentile of the log sync time on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
 
       - alert: RaftallyDiskHangs
         expr: increase(raftally_slow_disk_writes_total[10m]) > 2
         labels: { severity: critical }
         annotations:
-          summary: "Writes to the log of {{ $labels.instance }} took longer than half a second, several times."
+          summary: "Several log writes on {{ $labels.instance }} took more than 500 ms."
 
       - alert: RaftallySlowCommits
         expr: >-
@@ -116,27 +116,27 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One entry of {{ $labels.job }} in a hundred takes {{ $value | humanizeDuration }} or longer to reach a majority."
+          summary: "The 99th percentile of the commit time in {{ $labels.job }} is {{ $value | humanizeDuration }}."
 
       - alert: RaftallyDiskNearlyFull
         expr: raftally_disk_free_bytes / raftally_disk_size_bytes < 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
+          summary: "The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free space."
 
       - alert: RaftallyDiskFull
         expr: raftally_disk_free_bytes < 268435456 or raftally_disk_free_bytes / raftally_disk_size_bytes < 0.02
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is about to be full; the node will stop then."
+          summary: "The disk of {{ $labels.instance }} is almost full. The node will stop when it cannot write."
 
       - alert: RaftallyUnknownOutcomes
         expr: sum by (job) (increase(raftally_writes_total{outcome="unknown"}[5m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "About {{ $value | humanize }} writes to {{ $labels.job }} ended without anyone being able to say whether they counted."
+          summary: "About {{ $value | humanize }} writes to {{ $labels.job }} had an unknown outcome in the last 5 minutes."
 
       - alert: RaftallyWritesFail
         expr: >-
@@ -145,7 +145,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the writes to {{ $labels.job }} fail."
+          summary: "{{ $value | humanizePercentage }} of the writes to {{ $labels.job }} are failing."
 
       - alert: RaftallyRequestsFail
         expr: >-
@@ -154,7 +154,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests with an error of its own."
+          summary: "{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests with a 5xx status."
 
       - alert: RaftallyEventLoopLag
         expr: >-
@@ -162,37 +162,37 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} gets to its work {{ $value | humanizeDuration }} late."
+          summary: "The 99th percentile of the event loop delay on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
 
       - alert: RaftallySnapshotsFail
         expr: increase(raftally_snapshots_failed_total[15m]) > 2
         labels: { severity: warning }
         annotations:
-          summary: "Snapshots of {{ $labels.instance }} do not arrive."
+          summary: "Snapshot transfers from {{ $labels.instance }} are failing."
 
       - alert: RaftallyIdempotencyWindowShort
         expr: raftally_idempotency_window_seconds > 0 and raftally_idempotency_window_seconds < 300
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} remembers idempotency keys for {{ $value | humanizeDuration }} only."
+          summary: "{{ $labels.instance }} remembers idempotency keys for only {{ $value | humanizeDuration }}."
 
       - alert: RaftallyBackupMissing
         expr: time() - max by (job) (raftally_backup_due_timestamp_seconds) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A backup of {{ $labels.job }} is missing for {{ $value | humanizeDuration }}."
+          summary: "A backup of {{ $labels.job }} is overdue by {{ $value | humanizeDuration }}."
 
       - alert: RaftallyCertificateEnds
         expr: raftally_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
 
       - alert: RaftallyVersionMix
         expr: count by (job) (count by (job, version) (raftally_build_info)) > 1
         for: 1h
         labels: { severity: info }
         annotations:
-          summary: "{{ $value }} versions of Raftally run in {{ $labels.job }}."
+          summary: "The nodes of {{ $labels.job }} run {{ $value }} different versions of Raftally."
