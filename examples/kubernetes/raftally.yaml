@@ -1,7 +1,8 @@
-# Three nodes, which can be scaled up. Read README.md first. secret.yaml has the secret that this file refers to.
+# A Raftally cluster of three nodes. See docs/operations/kubernetes.md for instructions. Create the Secret first: see
+# secret.yaml.
 
-# Gives every pod a name for the other nodes: raftally-0.raftally-peers and so on. The names must exist before the pods
-# are ready, because no pod is ready until it has met the others.
+# Gives each pod a stable DNS name, such as raftally-0.raftally-peers. The names must resolve before the pods are ready,
+# because a pod becomes ready only after it has connected to the other nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -27,7 +28,7 @@ spec:
     - { name: api, port: 4000, targetPort: api }
     - { name: redis, port: 4300, targetPort: redis }
 ---
-# Machines may be drained one pod at a time, because two of three nodes must stay up.
+# Allows only one pod to be evicted at a time, because two of the three nodes must stay up.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -38,8 +39,8 @@ spec:
   selector:
     matchLabels: { app: raftally }
 ---
-# Replacement ids for pods. An id can never be reused in a cluster, so a pod that starts with a new, empty volume needs
-# a new id here. See README.md, "Replace a lost volume".
+# Maps pod names to replacement node IDs. A node ID can never be reused, so a pod that starts with a new, empty volume
+# needs an entry here. See "Replace a lost volume" in docs/operations/kubernetes.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -54,12 +55,12 @@ metadata:
   labels: { app: raftally }
 spec:
   serviceName: raftally-peers
-  # Additional nodes join by themselves and get a vote once they have caught up. Before you reduce the number, remove
-  # the nodes from the cluster. See README.md, "Remove nodes".
+  # Additional pods join the cluster automatically and become voters once they have caught up. Before you scale down,
+  # remove the nodes from the cluster. See "Remove nodes" in docs/operations/kubernetes.md.
   replicas: 3
   # The first three nodes form the cluster together, so all of them must start at once.
   podManagementPolicy: Parallel
-  # Restarts one pod after the other, each when the previous one is ready, which means that it has caught up.
+  # Restarts one pod at a time, and waits until that pod has caught up and is ready.
   updateStrategy:
     type: RollingUpdate
   minReadySeconds: 5
@@ -69,7 +70,7 @@ spec:
     metadata:
       labels: { app: raftally }
     spec:
-      # The variables that Kubernetes sets for each service would look like options of Raftally.
+      # Service links would add RAFTALLY_* variables, which the node would mistake for its own settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
       # Must exceed the total time of preStop and RAFTALLY_STOP_TIMEOUT (8s).
@@ -97,17 +98,19 @@ spec:
             - /bin/sh
             - -c
             - |
-              # The pod's name, or its replacement id.
+              # The node ID is the pod's name, unless the ConfigMap has a replacement ID.
               id=$(cat "/ids/$POD_NAME" 2>/dev/null || echo "$POD_NAME")
               exec node --max-semi-space-size=32 bin/raftally.js serve --id "$id"
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: RAFTALLY_SECRET
-              valueFrom: { secretKeyRef: { name: raftally, key: secret } }
+            # The node reloads these files, so you can rotate the secret without a restart. The second file exists only
+            # during a rotation. See docs/operations/secret.md.
+            - { name: RAFTALLY_SECRET_FILE, value: /secrets/secret }
+            - { name: RAFTALLY_NEXT_SECRET_FILE, value: /secrets/next-secret }
             - { name: RAFTALLY_CLUSTER_ID, value: kubernetes }
-            # The nodes that form the cluster. Any other node joins it. This list never changes, even if nodes are added
-            # or removed.
+            # The initial members. Any other pod joins the cluster that they form. Do not change this list when you add
+            # or remove nodes.
             - name: RAFTALLY_MEMBERS
               value: "raftally-0=raftally-0.raftally-peers:4100@http://raftally-0.raftally-peers:4000,\
                 raftally-1=raftally-1.raftally-peers:4100@http://raftally-1.raftally-peers:4000,\
@@ -119,10 +122,10 @@ spec:
             - { name: RAFTALLY_LISTEN, value: "0.0.0.0:4000" }
             - { name: RAFTALLY_LISTEN_PEER, value: "0.0.0.0:4100" }
             - { name: RAFTALLY_LISTEN_REDIS, value: "0.0.0.0:4300" }
-            # Only for the probes below: no number of clients can delay their answers.
+            # A separate port for the probes, so that client traffic cannot delay them.
             - { name: RAFTALLY_LISTEN_PROBES, value: "0.0.0.0:4200" }
             - { name: RAFTALLY_DATA, value: /data }
-            # Clients outside the cluster cannot follow a redirect to the name of a pod.
+            # Followers forward writes, because clients outside Kubernetes cannot follow a redirect to a pod's DNS name.
             - { name: RAFTALLY_WRITES, value: forward }
             - { name: RAFTALLY_LOG_FORMAT, value: json }
           ports:
@@ -130,13 +133,13 @@ spec:
             - { name: peer, containerPort: 4100 }
             - { name: probes, containerPort: 4200 }
             - { name: redis, containerPort: 4300 }
-          # The node answers as soon as it runs, long before it has caught up.
+          # /livez succeeds as soon as the process is running, even if the node has not caught up yet.
           startupProbe:
             httpGet: { path: /livez, port: probes }
             periodSeconds: 1
             failureThreshold: 60
-          # Checks whether the process answers, not whether it has a majority. Restarting a node would not repair a
-          # partition.
+          # Checks only that the process responds. A node without a majority stays alive, because a restart would not
+          # fix a network partition.
           livenessProbe:
             httpGet: { path: /livez, port: probes }
             periodSeconds: 10
@@ -144,7 +147,7 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: { path: /readyz, port: probes }
-            # Two checks in a row must fail, so a single slow answer has no effect.
+            # Two consecutive checks must fail, so that one slow response has no effect.
             periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 2
@@ -155,12 +158,12 @@ spec:
                   - /bin/sh
                   - -c
                   - |
-                    # A leader hands over first, while requests still arrive. SIGTERM would do the same, but later.
+                    # If this node is the leader, transfer leadership now instead of waiting for SIGTERM.
                     leads='fetch("http://127.0.0.1:4000/readyz?leader").then((a) => process.exit(a.ok ? 0 : 1), () => process.exit(1))'
                     if node -e "$leads"; then
                       node bin/raftally.js member transfer --timeout 5s
                     fi
-                    # Keep answering until all services have stopped using this pod.
+                    # Keep serving until Kubernetes has removed this pod from the Services.
                     sleep 5
           resources:
             requests: { cpu: 500m, memory: 512Mi }
@@ -171,9 +174,14 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: ids, mountPath: /ids, readOnly: true }
+            # Do not use subPath here, because Kubernetes never updates files that are mounted with it.
+            - { name: secrets, mountPath: /secrets, readOnly: true }
       volumes:
         - name: ids
           configMap: { name: raftally-ids, optional: true }
+        - name: secrets
+          # 288 is mode 0440. The node reads the files as a member of fsGroup.
+          secret: { secretName: raftally, defaultMode: 288 }
   # A volume contains acknowledged writes, so keep it when its pod is removed.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain

@@ -1,4 +1,5 @@
-# A pod with the volume of raftally-0, for `recover` and `restore` while no node runs: see README.md, "Recover or restore".
+# A pod that mounts the volume of raftally-0, for running `recover` or `restore` while the nodes are stopped. See
+# "Recover or restore" in docs/operations/kubernetes.md.
 apiVersion: v1
 kind: Pod
 metadata:

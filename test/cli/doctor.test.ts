@@ -453,10 +453,8 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const codes = said.flatMap(([, code = ""]) =>
       code.endsWith("-") ? [`${code}restore`, `${code}recovery`] : [code],
     );
-    const table = OPERATIONS.slice(
-      OPERATIONS.indexOf("| it finds | codes |"),
-      OPERATIONS.indexOf("Some of them have"),
-    );
+    const page = readFileSync(new URL("../../docs/operations/diagnose.md", import.meta.url), "utf8");
+    const [table = ""] = /^\| problem \| finding codes \|\n(?:\|.*\n)+/m.exec(page) ?? [];
     const listed = [...table.matchAll(/`([a-z-]+)`/g)].map(([, code = ""]) => code);
     expect(listed.toSorted()).toEqual([...new Set(codes)].toSorted());
   });

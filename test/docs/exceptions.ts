@@ -20,6 +20,7 @@ export const PLAYED: readonly string[] = [
   "$ raftally member remove n3",
   "raftally: log/00000000000000000001.wal",
   "\nraftally serve --id n6",
+  "raftally member replace n2 n6",
   "waiting for n6 to join",
   "raftally: /var/lib/raftally was wiped",
   "raftally: the data directory /var/lib/raftally holds no node",
@@ -60,6 +61,7 @@ export const ENDLESS: readonly Endless[] = [
     begins: "export RAFTALLY_SECRET=$(node -p",
     until: /caught up|learner|joined|waits/,
   },
+  { begins: "raftally serve --id n1 --cluster-id https-test", until: /n1 (?:leads|is the leader)/ },
 ];
 
 /** Languages of blocks that are only there to be read. */

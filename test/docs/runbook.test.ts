@@ -169,10 +169,9 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     expect(await damaged.ended).toBeGreaterThan(0);
     heard("raftally: log/00000000000000000001.wal", damaged);
 
-    const [serve = "", replace = ""] = block("\nraftally serve --id n6").split("\n");
-    const replacing = machines.boot(replace, "operator");
+    const replacing = machines.boot(block("raftally member replace n2 n6"), "operator");
     await until(() => replacing.text().includes("waiting for n6"), "it waits for n6");
-    await machines.bootUntil(serve, "n6", /ready/);
+    await machines.bootUntil(block("\nraftally serve --id n6"), "n6", /ready/);
     expect(await replacing.ended).toBe(0);
     expect(difference(block("waiting for n6 to join"), withoutProgress(replacing.text()))).toBeUndefined();
 

@@ -1,8 +1,9 @@
 /**
- * The runbooks of examples/kubernetes, played with real nodes that have the settings of its pods; only the names of
- * pods are replaced by addresses of this machine, and the look-up of all of them by a list.
+ * Follows docs/operations/kubernetes.md with real nodes that have the settings of the pods in examples/kubernetes.
+ * Loopback addresses replace the pod names, and a list of those addresses replaces the DNS lookup.
  */
 
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -12,10 +13,12 @@ import { RaftallyClient } from "../../src/client/index.ts";
 import { run, start } from "../cli/processes.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
-import { expand, manifestsOf, type StatefulSet } from "./manifests.ts";
+import { expand, manifestsOf, mountSecret, SECRETS_MOUNT, type StatefulSet } from "./manifests.ts";
+import { expectRotation } from "./rotation.ts";
 
 const PODS = 4;
 const PATIENT_MS = 240_000;
+const SECRET = "only-for-this-test-and-its-pods";
 const set = manifestsOf("raftally.yaml").find(({ kind }) => kind === "StatefulSet") as StatefulSet;
 
 let volumes = "";
@@ -25,6 +28,7 @@ const pods = new Map<number, Running>();
 
 beforeEach(async () => {
   volumes = mkdtempSync(join(tmpdir(), "raftally-pods-"));
+  mountSecret(secrets(), { secret: SECRET });
   port = await freePortRange(PODS);
   probePorts = await freePorts(PODS);
 });
@@ -37,6 +41,7 @@ afterEach(async () => {
   rmSync(volumes, { recursive: true, maxRetries: 5 });
 });
 
+const secrets = (): string => join(volumes, "secrets");
 const url = (ordinal: number): string => `http://127.0.0.1:${port + ordinal}`;
 const peer = (ordinal: number): string => `127.0.0.1:${port + 100 + ordinal}`;
 const probes = (ordinal: number): string => `127.0.0.1:${probePorts[ordinal]}`;
@@ -50,6 +55,7 @@ function environmentOf(ordinal: number): Record<string, string> {
   const found: Record<string, string> = { POD_NAME: `raftally-${ordinal}` };
   const here = (text: string): string =>
     text
+      .replace(SECRETS_MOUNT, secrets())
       .replace(/http:\/\/raftally-(\d)\.raftally-peers:4000/g, (_, at: string) => url(Number(at)))
       .replace(/raftally-(\d)\.raftally-peers:4100/g, (_, at: string) => peer(Number(at)));
   for (const { name, value } of set.spec.template.spec.containers[0]?.env ?? [])
@@ -65,7 +71,6 @@ function environmentOf(ordinal: number): Record<string, string> {
     RAFTALLY_LISTEN_PROBES: probes(ordinal),
     RAFTALLY_LISTEN_REDIS: "off",
     RAFTALLY_DATA: join(volumes, String(ordinal)),
-    RAFTALLY_SECRET: "only-for-this-test-and-its-pods",
   };
 }
 
@@ -111,7 +116,7 @@ async function voters(): Promise<readonly string[]> {
 }
 
 it(
-  "grows, shrinks, and takes back a pod that lost its volume, as its README says",
+  "grows, shrinks, and takes back a pod that lost its volume, as the manual says",
   async (context) => {
     requires(context, "patience");
     for (const ordinal of [0, 1, 2]) startPod(ordinal);
@@ -184,6 +189,45 @@ it(
     await ready(0, 1, 2);
     await until(async () => (await voters()).length === 3, "all have votes");
     expect((await new RaftallyClient({ urls: [url(2)] }).get("visits"))?.value).toBe(1n);
+  },
+  PATIENT_MS,
+);
+
+type PatchOperation =
+  | { readonly op: "add"; readonly path: string; readonly value: string }
+  | { readonly op: "copy"; readonly path: string; readonly from: string }
+  | { readonly op: "remove"; readonly path: string };
+
+/** Runs a `kubectl patch secret` command in a shell, and applies its JSON patch to the decoded keys of the Secret. */
+function patchSecret(data: Map<string, string>, script: string): void {
+  const kubectl = `kubectl() { printf '%s\\0' "$@"; }`;
+  const words = execFileSync("sh", ["-e", "-c", `${kubectl}\n${script}`], { encoding: "utf8" }).split("\0");
+  expect(words.slice(0, 6)).toEqual(["patch", "secret", "raftally", "--type", "json", "--patch"]);
+  const key = (path: string): string => path.replace("/data/", "");
+  for (const operation of JSON.parse(words[6] ?? "") as readonly PatchOperation[]) {
+    if (operation.op === "add") data.set(key(operation.path), atob(operation.value));
+    else if (operation.op === "copy") data.set(key(operation.path), data.get(key(operation.from)) ?? "");
+    else data.delete(key(operation.path));
+  }
+}
+
+it(
+  "rotates the secret without restarting a pod",
+  async (context) => {
+    requires(context, "patience");
+    const nodes = [0, 1, 2].map((ordinal) => startPod(ordinal));
+    await ready(0, 1, 2);
+    const data = new Map([["secret", SECRET]]);
+    await expectRotation({
+      nodes,
+      urls: [0, 1, 2].map(url),
+      secretFile: join(secrets(), "secret"),
+      commands: /^kubectl /,
+      runStep: (script) => {
+        patchSecret(data, script);
+        mountSecret(secrets(), Object.fromEntries(data));
+      },
+    });
   },
   PATIENT_MS,
 );

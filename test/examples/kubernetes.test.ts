@@ -2,11 +2,13 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join as joinPath } from "node:path";
 import { fileURLToPath } from "node:url";
-import { describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it } from "vitest";
 import { NODE_FLAGS } from "../../src/base/index.ts";
 import type { ParsedBy } from "../../src/cli/command.ts";
 import { serveCommand } from "../../src/cli/commands/nodes.ts";
@@ -23,11 +25,12 @@ import {
   type ConfigMap,
   expand,
   manifestsOf,
+  mountSecret,
   runShell,
+  SECRETS_MOUNT,
   type Secret,
   type Service,
   type StatefulSet,
-  textOf,
 } from "./manifests.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -56,8 +59,15 @@ function podName(ordinal: number): string {
   return `${set.metadata.name}-${ordinal}`;
 }
 
-/** What a pod's container finds set. */
-function environmentOf(name: string, secretText = SECRET): Record<string, string> {
+const secrets = mkdtempSync(joinPath(tmpdir(), "raftally-secrets-"));
+afterAll(() => rmSync(secrets, { recursive: true }));
+
+/** Returns the variables of a pod's container, and mounts a Secret with the given keys where they point. */
+function environmentOf(
+  name: string,
+  secretData: Secret["stringData"] = { secret: SECRET },
+): Record<string, string> {
+  mountSecret(secrets, secretData);
   const found: Record<string, string> = Object.fromEntries(
     textsOf(image, "ENV").map((text) => {
       const [key = "", ...value] = text.split("=");
@@ -66,8 +76,7 @@ function environmentOf(name: string, secretText = SECRET): Record<string, string
   );
   for (const { name: key, value, valueFrom } of container?.env ?? []) {
     if (valueFrom?.fieldRef?.fieldPath === "metadata.name") found[key] = name;
-    else if (valueFrom?.secretKeyRef !== undefined) found[key] = secretText;
-    else if (value !== undefined) found[key] = expand(value, found);
+    else if (value !== undefined) found[key] = expand(value, found).replace(SECRETS_MOUNT, secrets);
     else throw new Error(`${key} has no value`);
   }
   return found;
@@ -143,9 +152,16 @@ describe("the nodes of examples/kubernetes", () => {
   });
 
   it("get their secret from the Secret, and do not start with the one that lies in the file", () => {
-    const reference = container.env.find(({ name }) => name === "RAFTALLY_SECRET")?.valueFrom?.secretKeyRef;
-    expect(reference?.name).toBe(secret?.metadata.name);
-    const placeholder = secret?.stringData[reference?.key ?? ""];
+    const volume = pod.volumes.find((each) => each.secret !== undefined);
+    expect(volume?.secret).toEqual({ secretName: secret?.metadata.name, defaultMode: 0o440 });
+    // Kubernetes would not update a mount with subPath.
+    expect(container.volumeMounts).toContainEqual({
+      name: volume?.name,
+      mountPath: SECRETS_MOUNT,
+      readOnly: true,
+    });
+    expect(configOf(podName(0)).secret).toBe(SECRET);
+    const placeholder = secret?.stringData;
     expect(placeholder).toBeDefined();
     const { values } = parseAs(
       serveCommand,
@@ -268,8 +284,8 @@ describe("the life of a pod", () => {
   });
 });
 
-describe("the README of examples/kubernetes", () => {
-  const text = textOf("README.md");
+describe("docs/operations/kubernetes.md", () => {
+  const text = readFileSync(`${ROOT}/docs/operations/kubernetes.md`, "utf8");
 
   it("gives only command lines that the program takes, in pods that are there", () => {
     const lines = [...text.replaceAll(/ \\\n +/g, " ").matchAll(/^kubectl exec (?:-it )?(\S+) -- (.+)$/gm)];

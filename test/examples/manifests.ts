@@ -1,7 +1,17 @@
 /** Reads examples/kubernetes, and runs its shell commands with replacements for the programs that they call. */
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -39,7 +49,6 @@ interface Variable {
   readonly value?: string;
   readonly valueFrom?: {
     readonly fieldRef?: { readonly fieldPath: string };
-    readonly secretKeyRef?: { readonly name: string; readonly key: string };
   };
 }
 
@@ -81,7 +90,8 @@ export interface StatefulSet extends Manifest {
         readonly containers: readonly Container[];
         readonly volumes: readonly {
           readonly name: string;
-          readonly configMap: { readonly name: string; readonly optional: boolean };
+          readonly configMap?: { readonly name: string; readonly optional: boolean };
+          readonly secret?: { readonly secretName: string; readonly defaultMode: number };
         }[];
       };
     };
@@ -89,7 +99,7 @@ export interface StatefulSet extends Manifest {
   };
 }
 
-export function textOf(file: string): string {
+function textOf(file: string): string {
   return readFileSync(join(FOLDER, file), "utf8");
 }
 
@@ -105,6 +115,25 @@ export function manifestsOf(file: string): readonly Manifest[] {
 /** Expands variables as Kubernetes does. Unknown ones stay as they are written. */
 export function expand(text: string, known: Readonly<Record<string, string>>): string {
   return text.replace(/\$\(([^)]*)\)/g, (all, name: string) => known[name] ?? all);
+}
+
+/** The directory in which the pods mount the Secret. */
+export const SECRETS_MOUNT = "/secrets";
+
+/**
+ * Makes the keys of a Secret appear as files in a directory. Like the kubelet, it switches all files at once by replacing
+ * the symbolic link `..data`, and then adds and removes the links of the keys.
+ */
+export function mountSecret(directory: string, data: Readonly<Record<string, string>>): void {
+  mkdirSync(directory, { recursive: true });
+  const version = mkdtempSync(join(directory, "..version-"));
+  for (const [key, value] of Object.entries(data)) writeFileSync(join(version, key), value);
+  symlinkSync(version, join(directory, "..next"));
+  renameSync(join(directory, "..next"), join(directory, "..data"));
+  const linked = readdirSync(directory).filter((name) => !name.startsWith(".."));
+  for (const key of linked) if (!(key in data)) unlinkSync(join(directory, key));
+  for (const key of Object.keys(data))
+    if (!linked.includes(key)) symlinkSync(join("..data", key), join(directory, key));
 }
 
 export interface ShellRun {

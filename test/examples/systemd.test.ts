@@ -49,9 +49,16 @@ it("starts a node with the settings beside it, and gives it the time to stop", (
   expect(strayVariables(environment)).toEqual([]);
   const [program, ...words] = setting("ExecStart").split(" ");
   expect(program).toBe(INSTALLED);
-  const forgetful = parseAs(serveCommand, words, environment);
-  const request = parseAs(serveCommand, words, { ...environment, RAFTALLY_SECRET: "a secret of one's own" });
-  expect(() => serveConfig(forgetful.values)).toThrow("the secret must have at least");
+  const directory = mkdtempSync(join(tmpdir(), "raftally-settings-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const moved = Object.entries(environment).map(([name, value]) => [
+    name,
+    value.replace("/etc/raftally", directory),
+  ]);
+  const request = parseAs(serveCommand, words, Object.fromEntries(moved));
+  // The example contains no secret, so a node starts only after the operator has created the file.
+  expect(() => serveConfig(request.values)).toThrow(join(directory, "secret"));
+  writeFileSync(join(directory, "secret"), "a secret of one's own");
   const { id, data, members } = serveConfig(request.values);
   expect(members.map((member) => member.id)).toContain(id);
   expect(data).toBe(`/var/lib/${setting("StateDirectory")}`);

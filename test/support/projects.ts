@@ -40,7 +40,7 @@ export const LONG: readonly string[] = [
   // Tests with other programs or with older releases.
   "test/dashboard/access.test.ts",
   "test/e2e/{billing-upgrade,mixed-versions,upgrade}.test.ts",
-  "test/examples/{kubernetes-life,load-balancer,sharding,systemd}.test.ts",
+  "test/examples/{kubernetes-life,load-balancer,sharding,systemd,systemd-life}.test.ts",
   "test/node/handover-mixed.integration.test.ts",
   "test/prometheus/*.test.ts",
   "test/store/differential-long.test.ts",
