@@ -1,11 +1,13 @@
 /** A cluster changes to https while clients count, as docs/operations/https.md says. */
 
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { freePortRange, type Running } from "../../chaos/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
+import { requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
 import { run, start } from "./processes.ts";
@@ -93,6 +95,31 @@ it("goes on counting for clients with http until they are refused, and with http
   ]);
   expect((await run(["health", "--url", urlOf("n1", "http")])).exitCode).toBe(0);
   expect((await run(["doctor", "--url", urlOf("n1", "https"), ...ca])).out).toContain("Asked 3 nodes");
+});
+
+it("responds with 401 after a redirect to https, unless the client keeps its token", {
+  timeout: 120_000,
+}, async (context) => {
+  requires(context, "curl");
+  const own = await freePortRange(1);
+  const env = { RAFTALLY_SECRET: "a secret for this test only", RAFTALLY_TLS_CA: join(directory, "ca.pem") };
+  const flags = [
+    ...["serve", "--id", "n1", "--cluster-id", "c", "--new-cluster", "--data", join(directory, "tokens")],
+    ...["--listen", `127.0.0.1:${own}`, "--listen-peer", `127.0.0.1:${own + 100}`],
+    ...["--advertise", `https://localhost:${own}`, "--tls-only", ...CERTIFICATE()],
+  ];
+  await start(flags, { env }).until(/"msg":"ready"/);
+  expect((await run(["access", "require", "--url", `https://localhost:${own}`], { env })).exitCode).toBe(0);
+  const token = (await run(["token", "operator"], { env })).out.trim();
+
+  const curl = (scheme: string): string =>
+    execFileSync("curl", [
+      ...["-sL", "-X", "POST", "-o", "/dev/null", "-w", "%{http_code}", "--cacert", env.RAFTALLY_TLS_CA],
+      ...["-H", `Authorization: Bearer ${token}`, `${scheme}://localhost:${own}/v1/counters/a/increment`],
+    ]).toString();
+  expect([curl("http"), curl("https")]).toEqual(["401", "200"]);
+  const command = ["incr", "a", "--url", `http://localhost:${own}`, "--token", token];
+  expect((await run([...command, "--tls-ca", env.RAFTALLY_TLS_CA])).out).toBe("2\n");
 });
 
 it("refuses to start with a certificate that does not fit its key", async () => {
