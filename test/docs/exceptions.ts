@@ -40,7 +40,7 @@ export const PLAYED: readonly string[] = [
   "$ curl -s -D - -X POST http://10.0.0.2:4000",
 ];
 
-export const RUNBOOKS = "docs/operations/";
+const RUNBOOKS = "docs/operations/";
 
 /** Whether a block is the one that this entry of {@link PLAYED} names. */
 export function isPlayed(
