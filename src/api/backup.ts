@@ -1,4 +1,4 @@
-/** Streams a backup, which is a consistent copy of this node's state, and reads when the next backup is due. */
+/** Streams a backup, which is a consistent copy of this node's state, and reads the settings about backups. */
 
 import type { BackupStream } from "../node/index.ts";
 import type { Backup, NodeService } from "../service/index.ts";
@@ -22,9 +22,34 @@ export const BACKUP_SETTING = "backup";
 export async function backupDueMs(service: Pick<NodeService, "read">): Promise<number | undefined> {
   const result = await service.read({ kind: "settings" }, "stale");
   if (result.kind === "failed" || result.answer.kind !== "settings") return undefined;
-  const text = result.answer.settings.get(BACKUP_SETTING);
+  return parseDueMs(result.answer.settings);
+}
+
+export function parseDueMs(settings: ReadonlyMap<string, string>): number | undefined {
+  const text = settings.get(BACKUP_SETTING);
   const due = text === undefined ? undefined : ownProperty(JSON.parse(text), "due");
   return typeof due === "number" ? due : undefined;
+}
+
+/** The last backup has its own setting, because older nodes overwrite `BACKUP_SETTING` with only the due time. */
+export const LAST_BACKUP_SETTING = "last-backup";
+
+export interface LastBackup {
+  readonly clusterId: string;
+  /** When the backup was reported, in Unix ms. */
+  readonly atMs: number;
+  readonly index: number;
+  readonly counters: number;
+}
+
+/** Returns the last backup of this cluster. A restored cluster inherits the record of another cluster, which is ignored. */
+export function parseLastBackup(
+  settings: ReadonlyMap<string, string>,
+  clusterId: string,
+): LastBackup | undefined {
+  const text = settings.get(LAST_BACKUP_SETTING);
+  const last = text === undefined ? undefined : (JSON.parse(text) as LastBackup);
+  return last?.clusterId === clusterId ? last : undefined;
 }
 
 interface StreamCallbacks {

@@ -6,14 +6,14 @@
 import { existsSync, linkSync, renameSync, rmSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { BadResponse, type Json, NodeClient, printExact, Refused } from "../client/index.ts";
+import { BadResponse, type Json, NodeClient, NoResponse, printExact, Refused } from "../client/index.ts";
 import { type BackupManifest, readBackup } from "../node/index.ts";
 import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
 import { CommandFailure } from "./command-failure.ts";
 import { withLocalNodes } from "./local/here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
-import { systemReason } from "./output.ts";
+import { printable, systemReason } from "./output.ts";
 import { explainingErrors } from "./request.ts";
 import { withCleanup } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
@@ -33,7 +33,7 @@ export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): 
         for (const left of [part, scratch]) rmSync(left, { recursive: true, force: true });
       },
       async () => {
-        await copyState(parsed, part, {
+        const source = await copyState(parsed, part, {
           terminal,
           onNode: (node) => {
             if (!json) terminal.error(`copying the state of ${node}`);
@@ -42,10 +42,33 @@ export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): 
         const manifest = await verify(part, scratch);
         publishFile(part, file);
         printManifest(manifest, file, { json, terminal });
+        await recordBackup(source, manifest, terminal);
         return EXIT.done;
       },
     );
   });
+}
+
+const RECORD_TIMEOUT_MS = 3_000;
+/** The HTTP statuses for a missing operator's token and for an older node. They would cause a warning on every backup. */
+const CANNOT_RECORD: readonly number[] = [401, 403, 404];
+
+/**
+ * Records a saved backup in the cluster, for the dashboard. The backup is valid even if this fails, as it does on an
+ * older node, without a majority, or without an operator's token.
+ */
+export async function recordBackup(
+  source: NodeClient,
+  { meta, counters }: BackupManifest,
+  terminal: Terminal,
+): Promise<void> {
+  try {
+    await source.recordBackup({ index: meta.index, counters }, { timeoutMs: RECORD_TIMEOUT_MS });
+  } catch (error) {
+    if (!(error instanceof BadResponse || error instanceof NoResponse)) throw error;
+    if (error instanceof BadResponse && CANNOT_RECORD.includes(error.status)) return;
+    terminal.error(`(the backup is saved, but the dashboard may not show it: ${printable(error.message)})`);
+  }
 }
 
 export function printManifest(
@@ -67,13 +90,14 @@ interface CopyOptions {
 
 /**
  * Downloads a backup from the first ready node to the file `part`.
+ * @returns the client of that node.
  * @throws {CommandFailure | Refused}
  */
 export async function copyState(
   { values: { url, timeout, data = DEFAULT_DATA, token } }: Parsed<ClientValues>,
   part: string,
   { terminal, onNode, stop }: CopyOptions,
-): Promise<void> {
+): Promise<NodeClient> {
   const deadline = AbortSignal.timeout(timeout);
   const signal = stop === undefined ? deadline : AbortSignal.any([deadline, stop]);
   const { node, isReady } = await firstReady(withLocalNodes(url, data), signal);
@@ -82,7 +106,9 @@ export async function copyState(
     const caveat = "the copy lacks what was counted without it, if anything was";
     terminal.error(`No node is ready. ${node} answers, and ${caveat}: see raftally status.`);
   }
-  await download(new NodeClient(node, { token }), part, signal);
+  const source = new NodeClient(node, { token });
+  await download(source, part, signal);
+  return source;
 }
 
 /**

@@ -10,7 +10,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { BadResponse, NodeClient } from "../client/index.ts";
 import { restoreBackup } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
-import { commandFailure, copyState, explainBackupError, printManifest, publishFile } from "./backup.ts";
+import {
+  commandFailure,
+  copyState,
+  explainBackupError,
+  printManifest,
+  publishFile,
+  recordBackup,
+} from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
 import type { BACKUP_OPTIONS } from "./commands/lazy-options.ts";
@@ -152,11 +159,12 @@ async function backupNow(
   const file = join(folder, name);
   const part = `${file}.part`;
   try {
-    await copyState(parsed, part, { terminal, stop });
+    const source = await copyState(parsed, part, { terminal, stop });
     const { backup } = await testRestore(part, folder);
     publishFile(part, file);
     onSaved();
     printManifest(backup, file, { json, terminal });
+    await recordBackup(source, backup, terminal);
   } finally {
     rmSync(part, { force: true });
   }

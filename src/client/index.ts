@@ -78,6 +78,7 @@ export type {
   Allocation,
   Anyone,
   BackupDownload,
+  BackupStatus,
   BatchDone,
   CallOptions,
   Changed,

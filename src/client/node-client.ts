@@ -3,7 +3,9 @@
 import { RaftallyClient } from "./client.ts";
 import { decodeStatusReport } from "./decode.ts";
 import { type Json, printExact, tryParse } from "./json.ts";
-import type { NodePicture, StatusReport } from "./types.ts";
+import { lenient, object } from "./readers.ts";
+import type { BackupStatus, NodePicture, StatusReport } from "./types.ts";
+import * as wire from "./wire.ts";
 
 /** Without `signal` or `timeoutMs`, a request has no time limit. Both options also cover reading the response body. */
 export interface NodeRequestOptions {
@@ -104,9 +106,26 @@ export class NodeClient {
    * @param next - a duration such as `90m`.
    */
   async announceBackup(next: string, options: NodeRequestOptions = {}): Promise<void> {
-    const headers = { ...this.#authorization(), "content-type": "application/json", prefer: "forward" };
-    const init: RequestInit = { method: "PUT", headers, body: printExact({ next }), redirect: "follow" };
-    await this.#readText(await this.#expectOk(await this.#send("/v1/backup", options, init)));
+    await this.#put("/v1/backup", { next }, options);
+  }
+
+  /** Records a completed backup, for {@link backupStatus}. An older node responds with 404. */
+  async recordBackup(
+    { index, counters }: { readonly index: number; readonly counters: number },
+    options: NodeRequestOptions = {},
+  ): Promise<void> {
+    await this.#put("/v1/backup/last", { index, counters }, options);
+  }
+
+  /** The last recorded backup, and when the next is due. An older node responds with 404. */
+  async backupStatus(options: NodeRequestOptions = {}): Promise<BackupStatus> {
+    const response = await this.#expectOk(await this.#send("/v1/backup/status", options));
+    const status = lenient(object(wire.BackupStatus))(
+      tryParse(await this.#readText(response)),
+      "the response",
+    );
+    if (status === undefined) throw new BadResponse(response.status, undefined);
+    return status;
   }
 
   /**
@@ -133,6 +152,12 @@ export class NodeClient {
     })) {
       if (event.kind === "picture") yield event.picture;
     }
+  }
+
+  async #put(path: string, body: Json, options: NodeRequestOptions): Promise<void> {
+    const headers = { ...this.#authorization(), "content-type": "application/json", prefer: "forward" };
+    const init: RequestInit = { method: "PUT", headers, body: printExact(body), redirect: "follow" };
+    await this.#readText(await this.#expectOk(await this.#send(path, options, init)));
   }
 
   #withNode(target: string): string {

@@ -345,6 +345,9 @@ export interface Tokens {
   readonly anyone: Anyone;
 }
 
+/** The last recorded backup, and when the next is due. */
+export type BackupStatus = wire.BackupStatus;
+
 /** A backup download. It is complete if `stream` ends after exactly `bytes` bytes. */
 export interface BackupDownload {
   readonly stream: ReadableStream<Uint8Array>;

@@ -769,6 +769,30 @@ export const CreatedToken: Readers<CreatedToken> = {
   expiresAt: optional(string),
 };
 
+export interface LastBackup {
+  /** When the backup was reported as complete */
+  readonly at: string;
+  /** The index of the last log entry that the backup includes */
+  readonly index: number;
+  /** The number of counters in the backup */
+  readonly counters: number;
+}
+export const LastBackup: Readers<LastBackup> = {
+  at: string,
+  index: number,
+  counters: number,
+};
+
+export interface BackupStatus {
+  readonly last?: LastBackup;
+  /** When the next backup is due; absent if no schedule was reported */
+  readonly due?: string;
+}
+export const BackupStatus: Readers<BackupStatus> = {
+  last: optional(object(LastBackup)),
+  due: optional(string),
+};
+
 export interface Problem {
   /** A link to the explanation of the error code */
   readonly type: string;

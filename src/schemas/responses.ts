@@ -463,6 +463,15 @@ const anyone = z
   .describe("The permissions of anonymous clients");
 
 const backupDue = z.object({ due: timestamp.describe("When the next backup is due") });
+const lastBackup = z.object({
+  at: timestamp.describe("When the backup was reported as complete"),
+  index: whole.describe("The index of the last log entry that the backup includes"),
+  counters: whole.describe("The number of counters in the backup"),
+});
+const backupStatus = z.object({
+  last: lastBackup.optional(),
+  due: timestamp.describe("When the next backup is due; absent if no schedule was reported").optional(),
+});
 
 const access = {
   Tokens: z.object({
@@ -527,5 +536,7 @@ export const RESPONSE_SCHEMAS = {
   Problem: problem,
   ...access,
   BackupDue: backupDue,
+  LastBackup: lastBackup,
+  BackupStatus: backupStatus,
   ...compatibility,
 };

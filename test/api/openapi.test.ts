@@ -21,6 +21,7 @@ import {
 } from "./contract.ts";
 import { type Bench, bodyOf, makeBench, OPERATOR } from "./kit.ts";
 import { OPERATIONS } from "./operations-list.ts";
+import { needsOperator } from "./requests.ts";
 
 /** With every part that is optional switched on. */
 function benchOfAll(): Bench {
@@ -104,10 +105,7 @@ describe("the table of routes and the document", () => {
       const bench = benchOfAll();
       const response = await bench.api.request(`${pathWithExamples(operation)}?no-such=1`, {
         method: operation.method,
-        headers:
-          operation.tag === "Access" || operation.id === "enableDatabases"
-            ? { Authorization: `Bearer ${OPERATOR}` }
-            : {},
+        headers: needsOperator(operation) ? { Authorization: `Bearer ${OPERATOR}` } : {},
       });
       const { code, ...said } = (await bodyOf(response)) as Refused;
       expect(code).toBe("INVALID_QUERY");

@@ -15,6 +15,11 @@ function exampleOf(operation: RouteOperation, place: "path" | "query", name: str
   return encodeURIComponent(String(parameter?.example));
 }
 
+/** Whether the route needs an operator's token even while access is open. */
+export function needsOperator({ tag, id }: RouteOperation): boolean {
+  return tag === "Access" || id === "enableDatabases" || id === "recordBackup";
+}
+
 /** A request as the document has it. */
 export function requestOf(operation: RouteOperation, example?: unknown): Sent {
   const path = operation.path.replaceAll(/:([a-z]+)/g, (_, name: string) =>
@@ -25,8 +30,7 @@ export function requestOf(operation: RouteOperation, example?: unknown): Sent {
   const [first] = Object.values(operation.body?.examples ?? {});
   const body = operation.body === undefined ? undefined : JSON.stringify(example ?? first);
   const type = body === undefined ? {} : { "Content-Type": "application/json" };
-  const needsOperator = operation.tag === "Access" || operation.id === "enableDatabases";
-  const headers = needsOperator ? { ...type, Authorization: `Bearer ${OPERATOR}` } : type;
+  const headers = needsOperator(operation) ? { ...type, Authorization: `Bearer ${OPERATOR}` } : type;
   return {
     path: query.length === 0 ? path : `${path}?${query.join("&")}`,
     method: operation.method,

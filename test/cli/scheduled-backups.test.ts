@@ -20,12 +20,13 @@ afterEach(async () => {
 interface Served {
   readonly url: string;
   readonly announced: unknown[];
+  readonly recorded: unknown[];
   bytes: Buffer;
   isReady: boolean;
 }
 
 async function serve(bytes: Buffer): Promise<Served> {
-  const served: Served = { url: "", announced: [], bytes, isReady: true };
+  const served: Served = { url: "", announced: [], recorded: [], bytes, isReady: true };
   const server = createServer((request, response) => {
     if (request.url === "/readyz" && !served.isReady) response.statusCode = 503;
     if (request.method !== "PUT")
@@ -35,7 +36,10 @@ async function serve(bytes: Buffer): Promise<Served> {
       text += chunk.toString();
     });
     request.on("end", () => {
-      served.announced.push(JSON.parse(text));
+      const isRecord = request.url === "/v1/backup/last";
+      (isRecord ? served.recorded : served.announced).push(JSON.parse(text));
+      // Like an older node, the server does not know the route that records a backup.
+      if (isRecord) response.statusCode = 404;
       response.end("{}");
     });
   });
@@ -68,6 +72,8 @@ it("makes, tries and hands on a backup each time, keeps the latest, and says whe
     existsSync(list) ? readFileSync(list, "utf8").trim().split("\n") : [];
   await until(() => handed().length >= 3 && served.announced.length >= 3, "three backups");
   expect(served.announced[0]).toEqual({ next: "601s" });
+  expect(served.recorded[0]).toEqual({ index: expect.any(Number), counters: 2 });
+  expect(said).not.toContain("dashboard");
 
   // One that is damaged on its way is none, and the next one comes all the same.
   const whole = served.bytes;

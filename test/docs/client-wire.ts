@@ -49,6 +49,8 @@ const DECODED = {
   TokenRateLimit: RESPONSES.CreatedToken.shape.rateLimit.unwrap(),
   Token: RESPONSES.Tokens.shape.tokens.element,
   CreatedToken: RESPONSES.CreatedToken,
+  LastBackup: RESPONSES.LastBackup,
+  BackupStatus: RESPONSES.BackupStatus,
   Problem: RESPONSES.Problem,
   WatchOpened: EVENTS.WatchOpened,
   WatchChange: EVENTS.WatchChange,

@@ -1,17 +1,27 @@
-/** The routes that download a backup and that record when the next backup is due. */
+/** The routes that download a backup and that record the last backup and the due time of the next. */
 
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";
-import { BACKUP_SETTING, streamBackup } from "../backup.ts";
+import {
+  BACKUP_SETTING,
+  LAST_BACKUP_SETTING,
+  type LastBackup,
+  parseDueMs,
+  parseLastBackup,
+  streamBackup,
+} from "../backup.ts";
 import type { Call } from "../call.ts";
 import { problemResponse } from "../problem.ts";
+import { readState } from "../read.ts";
 import { jsonBody } from "../request/body.ts";
-import { expiry } from "../request/fields.ts";
+import { expiry, integer } from "../request/fields.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
 import { formatTimestamp } from "../response-bodies.ts";
 import { route } from "../route.ts";
 import { performWrite, type WriteResponder, writeHeaders } from "../write.ts";
+import { changeSetting } from "./change-setting.ts";
 import { jsonContent } from "./content.ts";
+import { uncached } from "./respond.ts";
 
 const takeBackup = route({
   method: "GET",
@@ -116,4 +126,84 @@ const expectBackup = route({
   },
 });
 
-export const BACKUP_ROUTES = [takeBackup, expectBackup];
+const LAST_BACKUP = { at: "2026-01-31T03:00:00.000Z", index: 5120, counters: 300 };
+
+function formatLastBackup({ atMs, index, counters }: LastBackup): typeof LAST_BACKUP {
+  return { at: formatTimestamp(atMs), index, counters };
+}
+
+function count(description: string): z.ZodType<number, unknown> {
+  const maximum = Number.MAX_SAFE_INTEGER;
+  return integer(0n, BigInt(maximum))
+    .transform(Number)
+    .meta({ type: "integer", minimum: 0, maximum, description });
+}
+
+const recordBackup = route({
+  method: "PUT",
+  path: "/v1/backup/last",
+  permission: "operator",
+  id: "recordBackup",
+  tag: "Cluster",
+  summary: "Record a completed backup",
+  description:
+    "`raftally backup` sends this request after it has verified and saved a backup. The dashboard shows the record.",
+  help: false,
+  headers: NOT_IDEMPOTENT,
+  body: jsonBody({
+    name: "LastBackupBody",
+    schema: z.strictObject({
+      index: count("The index of the last log entry that the backup includes"),
+      counters: count("The number of counters in the backup"),
+    }),
+    missing: 'this takes a body such as {"index":5120,"counters":300}',
+    examples: { saved: { index: 5120, counters: 300 } },
+  }),
+  responses: {
+    200: { description: "The record.", content: jsonContent("LastBackup", { saved: LAST_BACKUP }) },
+  },
+  errors: ["SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  curl: {
+    options: `-X PUT -H "Authorization: Bearer $OPERATOR" --json '{"index":5120,"counters":300}'`,
+    target: "/v1/backup/last",
+  },
+  async handle({ call, body }, node) {
+    const { clusterId } = await node.service.status();
+    const last: LastBackup = { clusterId, atMs: Date.now(), ...body };
+    const operation = { kind: "setting", name: LAST_BACKUP_SETTING, value: JSON.stringify(last) } as const;
+    const done = (from: Call): Response => uncached(from, JSON.stringify(formatLastBackup(last)));
+    return changeSetting(call, operation, { done }, node);
+  },
+});
+
+const backupStatus = route({
+  method: "GET",
+  path: "/v1/backup/status",
+  permission: "operate",
+  id: "backupStatus",
+  tag: "Cluster",
+  summary: "Read the last backup and the time by which the next is due",
+  description:
+    "The node responds from its own state, so this also works without a majority. `last` is absent until a backup is recorded.",
+  help: false,
+  responses: {
+    200: {
+      description: "The last backup and the due time.",
+      content: jsonContent("BackupStatus", {
+        scheduled: { last: LAST_BACKUP, due: "2026-01-31T09:10:00.000Z" },
+        none: {},
+      }),
+    },
+  },
+  errors: ["NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "STATE_DIVERGED"],
+  curl: { target: "/v1/backup/status" },
+  async handle({ call }, { service }) {
+    const { settings } = (await readState(service, { kind: "settings" }, { consistency: "stale" })).answer;
+    const last = parseLastBackup(settings, (await service.status()).clusterId);
+    const dueMs = parseDueMs(settings);
+    const due = dueMs === undefined ? undefined : formatTimestamp(dueMs);
+    return uncached(call, JSON.stringify({ last: last && formatLastBackup(last), due }));
+  },
+});
+
+export const BACKUP_ROUTES = [takeBackup, expectBackup, recordBackup, backupStatus];
