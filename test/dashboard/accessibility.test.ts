@@ -1,42 +1,13 @@
 /** What axe-core finds on the page: nothing, in light, dark and narrow, well and broken. */
 
-import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
-import type { Page } from "playwright-core";
 import { afterAll, afterEach, describe, expect, it } from "vitest";
+import { violations } from "./axe.ts";
 import { type PageOptions, verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
-
-const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 const stage = new Stage();
 afterEach(() => stage.closePages());
 afterAll(() => stage.close(), 60_000);
-
-interface Finding {
-  readonly id: string;
-  readonly nodes: readonly { readonly html: string; readonly failureSummary?: string }[];
-}
-
-/** Violations of WCAG 2.2 AA and of axe's good practice. Evaluated past the page's own policy, which forbids it. */
-async function violations(page: Page): Promise<readonly string[]> {
-  const session = await page.context().newCDPSession(page);
-  const run = async (expression: string): Promise<unknown> => {
-    const { result, exceptionDetails } = await session.send("Runtime.evaluate", {
-      expression,
-      awaitPromise: true,
-      returnByValue: true,
-      allowUnsafeEvalBlockedByCSP: true,
-    });
-    if (exceptionDetails !== undefined) throw new Error(JSON.stringify(exceptionDetails));
-    return result.value;
-  };
-  await run(`${AXE}; undefined`);
-  const found = (await run("axe.run().then(({ violations }) => violations)")) as readonly Finding[];
-  return found.flatMap(({ id, nodes }) =>
-    nodes.map(({ html, failureSummary }) => `${id}: ${html} ${failureSummary}`),
-  );
-}
 
 const VIEWS: readonly { readonly name: string; readonly options: PageOptions }[] = [
   { name: "light", options: {} },

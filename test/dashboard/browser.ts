@@ -23,6 +23,8 @@ export async function open(browser: Browser, url: string, options: PageOptions =
     viewport: { width, height },
     colorScheme: scheme,
     reducedMotion: reducedMotion ? "reduce" : "no-preference",
+    // Chromium does not know the certificate authority of the tests.
+    ignoreHTTPSErrors: url.startsWith("https:"),
   });
   const page = await context.newPage();
   const complaints: string[] = [];

@@ -1,11 +1,12 @@
 /** Real nodes with Kubernetes names whose advertised URLs do not work, and a TCP load balancer in front of them. */
 
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
 import { freePorts, type Running, startProgram } from "../../chaos/index.ts";
+import type { Pair } from "./certificates.ts";
 import { until } from "./until.ts";
 
 export interface Balancer {
@@ -45,43 +46,66 @@ export interface HiddenNode {
   readonly id: string;
   /** The URL at which the node really listens. */
   readonly url: string;
+  /** Used only with the option `redis`. */
+  readonly redisPort: number;
   readonly process: Running;
 }
 
 export interface HiddenOptions {
   readonly size: number;
-  /** `closed`: nothing listens at a node's advertised URL. `rotated`: the next node listens there. */
-  readonly advertised: "closed" | "rotated";
+  /** What listens at a node's advertised URL: nothing (`closed`), the next node (`rotated`), or the node itself (`own`). */
+  readonly advertised: "closed" | "rotated" | "own";
   readonly writes: "redirect" | "forward";
+  /** Whether the nodes open their Redis ports. */
+  readonly redis?: boolean;
+  /** With a certificate, the nodes advertise https URLs and accept both http and https. */
+  readonly certificate?: Pair;
 }
 
 export const SECRET = "a-secret-for-one-address-tests";
+
+/** Returns the flags that make a node use the certificate. */
+function writeCertificate(directory: string, { cert, key }: Pair): Readonly<Record<string, string>> {
+  const flags = { "tls-cert": join(directory, "cert.pem"), "tls-key": join(directory, "key.pem") };
+  writeFileSync(flags["tls-cert"], cert);
+  writeFileSync(flags["tls-key"], key);
+  return flags;
+}
 
 /** Starts the nodes, which are killed when the test ends, and waits until each can report on all the others. */
 export async function startHiddenNodes({
   size,
   advertised,
   writes,
+  redis = false,
+  certificate,
 }: HiddenOptions): Promise<readonly HiddenNode[]> {
   const directory = mkdtempSync(join(tmpdir(), "raftally-one-address-"));
-  const ports = await freePorts(3 * size);
+  const ports = await freePorts(4 * size);
   const address = (group: number, index: number): string =>
     `127.0.0.1:${ports[group * size + (index % size)]}`;
   const ids = Array.from({ length: size }, (_, index) => `raftally-${index}`);
+  const tls = certificate && writeCertificate(directory, certificate);
   const members = ids.map((id, index) => {
-    const api = advertised === "closed" ? address(2, index) : address(0, index + 1);
-    return `${id}=${address(1, index)}@http://${api}`;
+    const api =
+      advertised === "closed" ? address(2, index) : address(0, index + (advertised === "own" ? 0 : 1));
+    return `${id}=${address(1, index)}@${tls ? "https" : "http"}://${api}`;
   });
   const nodes = ids.map((id, index): HiddenNode => {
     const flags = {
       ...{ id, data: join(directory, id), "cluster-id": "hidden", members: members.join(","), writes },
-      ...{ listen: address(0, index), "listen-peer": address(1, index), "listen-redis": "off" },
+      ...{
+        listen: address(0, index),
+        "listen-peer": address(1, index),
+        "listen-redis": redis ? address(3, index) : "off",
+      },
       // The long election timeout keeps the leader in place on a busy machine.
       ...{ "founding-wait": "0s", "election-timeout": "1500ms" },
+      ...tls,
     };
     const argv = ["serve", ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])];
     const process = startProgram(argv, { env: { RAFTALLY_SECRET: SECRET } });
-    return { id, url: `http://${address(0, index)}`, process };
+    return { id, url: `http://${address(0, index)}`, redisPort: ports[3 * size + index] ?? 0, process };
   });
   onTestFinished(async () => {
     for (const { process } of nodes) process.child.kill("SIGKILL");

@@ -39,6 +39,7 @@ export const LONG: readonly string[] = [
   "test/sim/tool/{broken-product,ladder,shrink}.test.ts",
   // Tests with other programs or with older releases.
   "test/dashboard/access.test.ts",
+  "test/dashboard/operations.test.ts",
   "test/e2e/{billing-upgrade,mixed-versions,upgrade}.test.ts",
   "test/examples/{kubernetes-life,load-balancer,sharding,systemd,systemd-life}.test.ts",
   "test/node/handover-mixed.integration.test.ts",

@@ -1,10 +1,58 @@
+/** The operations view: the doctor's findings, backups, API tokens and refused Redis commands. */
+
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
+import { usePermissions } from "../app/permissions.ts";
+import { useAccess, useServices } from "../app/services.ts";
+import { BackupsCard } from "../operations/backups.tsx";
+import { examine } from "../operations/examine.ts";
+import { FindingsCard } from "../operations/findings.tsx";
+import { usePolled } from "../operations/polled.tsx";
+import { RefusalsCard } from "../operations/refusals.tsx";
+import { TokensCard } from "../operations/tokens.tsx";
+
+/** The cluster is examined again after this many ms. */
+const EXAMINE_MS = 60_000;
 
 export function OperationsPage(): VNode {
+  const permissions = usePermissions();
+  const { caller } = useAccess();
+  // The key discards everything that was read with another token.
+  if (permissions?.isOperator)
+    return <OperatorCards key={caller?.token ?? ""} managesTokens={permissions.managesTokens} />;
   return (
     <Card name="operations" title="Operations">
-      {null}
+      {permissions === undefined ? (
+        <p class="faint">Loading…</p>
+      ) : (
+        <p>
+          This view is for operators. It shows the doctor's findings, backups, API tokens and refused Redis
+          commands. Sign in with a token that has the <code>operate</code> permission, such as the one that{" "}
+          <code>raftally token operator</code> prints.
+        </p>
+      )}
     </Card>
+  );
+}
+
+function OperatorCards({ managesTokens }: { readonly managesTokens: boolean }): VNode {
+  const services = useServices();
+  const examination = usePolled((signal) => examine(services, managesTokens, signal), EXAMINE_MS);
+  return (
+    <>
+      <FindingsCard examination={examination} />
+      <BackupsCard />
+      {managesTokens ? (
+        <TokensCard />
+      ) : (
+        <Card name="tokens" title="API tokens">
+          <p>
+            This cluster does not require tokens, but managing them does. Sign in with the token that{" "}
+            <code>raftally token operator</code> prints.
+          </p>
+        </Card>
+      )}
+      <RefusalsCard examination={examination} />
+    </>
   );
 }

@@ -1,0 +1,100 @@
+/** The last completed backup, and when the next one is due. */
+
+import type { VNode } from "preact";
+import { type BackupStatus, BadResponse, NodeClient } from "../../client/index.ts";
+import { Card } from "../app/card.tsx";
+import { type Services, useServices } from "../app/services.ts";
+import { formatAgo, formatInteger, formatTimeSpan } from "../format.ts";
+import { rankUrls } from "../live/writer.ts";
+import { PollStatus, usePolled } from "./polled.tsx";
+import { Time } from "./time.tsx";
+
+const POLL_MS = 30_000;
+const TIMEOUT_MS = 4_000;
+
+async function loadStatus({ store, access }: Services, signal: AbortSignal): Promise<BackupStatus> {
+  let problem = "No node responds.";
+  for (const url of rankUrls(store.get(), "leader")) {
+    try {
+      return await new NodeClient(url, { fetch: access.fetch }).backupStatus({
+        signal,
+        timeoutMs: TIMEOUT_MS,
+      });
+    } catch (error) {
+      if (error instanceof BadResponse)
+        problem =
+          error.status === 404
+            ? "The node runs an older version, which does not report backups."
+            : error.message;
+    }
+  }
+  throw new Error(problem);
+}
+
+export function BackupsCard(): VNode {
+  const services = useServices();
+  const polled = usePolled((signal) => loadStatus(services, signal), POLL_MS);
+  const { value, atMs } = polled;
+  return (
+    <Card name="backups" title="Backups" span={5}>
+      <PollStatus polled={polled} />
+      {value !== undefined && (
+        <dl class="ops-backups">
+          <div>
+            <dt>Last backup</dt>
+            <LastBackup last={value.last} nowMs={atMs} />
+          </div>
+          <div>
+            <dt>Next backup</dt>
+            <NextBackup due={value.due} nowMs={atMs} />
+          </div>
+        </dl>
+      )}
+    </Card>
+  );
+}
+
+function LastBackup({ last, nowMs }: { readonly last: BackupStatus["last"]; readonly nowMs: number }): VNode {
+  if (last === undefined) {
+    return (
+      <dd>
+        <strong>None recorded</strong>
+        <code>raftally backup FILE</code> records each backup here if it runs with an operator's token.
+      </dd>
+    );
+  }
+  return (
+    <dd>
+      <strong>{formatAgo(nowMs - Date.parse(last.at))}</strong>
+      <Time at={last.at} />, with {formatInteger(last.counters)}{" "}
+      {last.counters === 1 ? "counter" : "counters"} at log index {formatInteger(last.index)}
+    </dd>
+  );
+}
+
+function NextBackup({ due, nowMs }: { readonly due: string | undefined; readonly nowMs: number }): VNode {
+  if (due === undefined) {
+    return (
+      <dd>
+        <strong>Not scheduled</strong>
+        To schedule backups, run <code>raftally backup DIRECTORY --every 6h</code>.
+      </dd>
+    );
+  }
+  const leftMs = Date.parse(due) - nowMs;
+  if (leftMs < 0) {
+    return (
+      <dd>
+        <strong class="ops-problem">Overdue by {formatTimeSpan(-leftMs)}</strong>
+        It was due by <Time at={due} />. Check that <code>raftally backup --every</code> is running, and read
+        its output.
+      </dd>
+    );
+  }
+  return (
+    <dd>
+      <strong>Within {formatTimeSpan(leftMs)}</strong>
+      Due by <Time at={due} />
+    </dd>
+  );
+}

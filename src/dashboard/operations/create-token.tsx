@@ -1,0 +1,255 @@
+/** The form that creates a token, and the box that shows its secret once. */
+
+import type { ComponentProps, VNode } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { CreateTokenOptions, NewToken, Right, Rights } from "../../client/index.ts";
+import { useServices } from "../app/services.ts";
+import { Dialog } from "./dialog.tsx";
+import { type RequestCallbacks, RequestForm } from "./request-form.tsx";
+
+const PERMISSIONS: Readonly<Record<Right, string>> = {
+  read: "Read, list and watch counters.",
+  increment: "Add 1 to 100 per request, as for page views.",
+  count: "Add and subtract any amount, with holds and TTLs.",
+  write: "Make any change, including set and delete.",
+  operate: "Manage members, backups and tokens.",
+};
+
+interface Grant {
+  readonly id: number;
+  readonly permission: Right;
+  readonly prefix: string;
+}
+
+export function CreateToken({
+  onCreated,
+  ...callbacks
+}: RequestCallbacks & { readonly onCreated: (token: NewToken) => void }): VNode {
+  const { writer } = useServices();
+  const [grants, setGrants] = useState<readonly Grant[]>([{ id: 0, permission: "read", prefix: "" }]);
+  const send = async (fields: FormData): Promise<void> => {
+    onCreated(
+      await writer.client().createToken(readField(fields, "name"), toRights(grants), readOptions(fields)),
+    );
+  };
+  return (
+    <Dialog title="Create a token" onClose={callbacks.onClose}>
+      <RequestForm
+        send={send}
+        action="Create"
+        tone="primary"
+        ifUnknown="The cluster did not confirm the change. If the token is listed, revoke it and create it again."
+        {...callbacks}
+      >
+        <Field
+          label="Name"
+          name="name"
+          required
+          maxLength={64}
+          hint="Lower-case letters, digits, dots, hyphens and underscores."
+        />
+        <GrantFields grants={grants} onChange={setGrants} />
+        <div class="ops-pair">
+          <Field
+            label="Expires"
+            name="expires"
+            placeholder="never"
+            hint="A duration such as 90d, or a timestamp."
+          />
+          <Field
+            label="Tenant"
+            name="tenant"
+            placeholder="none"
+            hint="Keeps idempotency keys and sessions private."
+          />
+        </div>
+        <div class="ops-pair">
+          <Field
+            label="Rate limit"
+            name="requests"
+            type="number"
+            min={1}
+            placeholder="the node's limit"
+            hint="Requests on each node."
+          />
+          <Field
+            label="Per seconds"
+            name="seconds"
+            type="number"
+            min={1}
+            placeholder="1"
+            hint="The window of the rate limit."
+          />
+        </div>
+      </RequestForm>
+    </Dialog>
+  );
+}
+
+function readField(fields: FormData, name: string): string {
+  return String(fields.get(name) ?? "").trim();
+}
+
+function readOptions(fields: FormData): CreateTokenOptions {
+  const [expires, tenant, requests, seconds] = ["expires", "tenant", "requests", "seconds"].map((name) =>
+    readField(fields, name),
+  );
+  if (seconds && !requests)
+    throw new Error("Enter the number of requests for the rate limit, or clear the seconds.");
+  return {
+    ...(expires && expires !== "never" ? { expires } : {}),
+    ...(tenant ? { tenant } : {}),
+    ...(requests ? { rateLimit: { requests: Number(requests), seconds: Number(seconds || 1) } } : {}),
+  };
+}
+
+function toRights(grants: readonly Grant[]): Rights {
+  const rights: Partial<Record<Right, string[]>> = {};
+  for (const { permission, prefix } of grants)
+    rights[permission] = [...new Set([...(rights[permission] ?? []), prefix])];
+  return rights;
+}
+
+type FieldProps = Pick<ComponentProps<"input">, "required" | "maxLength" | "min" | "placeholder"> & {
+  readonly label: string;
+  readonly name: string;
+  readonly hint: string;
+  readonly type?: "number";
+};
+
+function Field({ label, name, hint, type, ...rest }: FieldProps): VNode {
+  const id = `token-${name}`;
+  const kind = type === undefined ? ({ type: "text" } as const) : { type };
+  return (
+    <div class="ops-field">
+      <label for={id}>{label}</label>
+      <input
+        class="field"
+        id={id}
+        name={name}
+        autocomplete="off"
+        autocapitalize="off"
+        spellcheck={false}
+        aria-describedby={`${id}-hint`}
+        {...kind}
+        {...rest}
+      />
+      <p class="faint small" id={`${id}-hint`}>
+        {hint}
+      </p>
+    </div>
+  );
+}
+
+function GrantFields({
+  grants,
+  onChange,
+}: {
+  readonly grants: readonly Grant[];
+  readonly onChange: (grants: readonly Grant[]) => void;
+}): VNode {
+  const addButton = useRef<HTMLButtonElement>(null);
+  const change = (changed: Grant): void =>
+    onChange(grants.map((grant) => (grant.id === changed.id ? changed : grant)));
+  const add = (): void =>
+    onChange([...grants, { id: (grants.at(-1)?.id ?? 0) + 1, permission: "read", prefix: "" }]);
+  const remove = ({ id }: Grant): void => {
+    onChange(grants.filter((grant) => grant.id !== id));
+    addButton.current?.focus();
+  };
+  return (
+    <fieldset class="ops-field">
+      <legend>Permissions</legend>
+      {grants.map((grant, index) => (
+        <div class="ops-grant" key={grant.id}>
+          <select
+            class="field"
+            aria-label={`Permission ${index + 1}`}
+            value={grant.permission}
+            onChange={({ currentTarget: { value } }) =>
+              change({ ...grant, permission: value as Right, ...(value === "operate" && { prefix: "" }) })
+            }
+          >
+            {Object.keys(PERMISSIONS).map((name) => (
+              <option key={name} value={name}>
+                {name}
+              </option>
+            ))}
+          </select>
+          <input
+            class="field"
+            aria-label={`Key prefix ${index + 1}`}
+            placeholder={grant.permission === "operate" ? "whole cluster" : "key prefix"}
+            disabled={grant.permission === "operate"}
+            autocapitalize="off"
+            spellcheck={false}
+            value={grant.prefix}
+            onInput={({ currentTarget }) => change({ ...grant, prefix: currentTarget.value })}
+          />
+          <button
+            class="button quiet small"
+            type="button"
+            aria-label={`Remove permission ${index + 1}`}
+            hidden={grants.length === 1}
+            onClick={() => remove(grant)}
+          >
+            Remove
+          </button>
+          <p class="faint small">
+            {PERMISSIONS[grant.permission]} {describeScope(grant)}
+          </p>
+        </div>
+      ))}
+      <button class="button small" type="button" ref={addButton} onClick={add}>
+        Add permission
+      </button>
+    </fieldset>
+  );
+}
+
+function describeScope({ permission, prefix }: Grant): string {
+  if (permission === "operate") return "";
+  return prefix === "" ? "Applies to all keys." : `Applies to keys that start with “${prefix}”.`;
+}
+
+export function TokenSecret({
+  token: { name, token },
+  onDone,
+}: {
+  readonly token: NewToken;
+  readonly onDone: () => void;
+}): VNode {
+  const field = useRef<HTMLInputElement>(null);
+  const [copyLabel, setCopyLabel] = useState("Copy");
+  useEffect(() => field.current?.focus(), []);
+  const copy = (): Promise<void> =>
+    navigator.clipboard.writeText(token).then(
+      () => setCopyLabel("Copied"),
+      () => setCopyLabel("Copy failed"),
+    );
+  return (
+    <div class="ops-secret">
+      <label for={`secret-${name}`}>
+        <strong>Secret of {name}.</strong> Copy it now. It is not shown again, because the cluster stores only
+        its hash.
+      </label>
+      <input
+        class="field mono"
+        id={`secret-${name}`}
+        readOnly
+        value={token}
+        ref={field}
+        onFocus={({ currentTarget }) => currentTarget.select()}
+      />
+      {/* Browsers offer the clipboard only over https and on localhost. */}
+      {isSecureContext && (
+        <button class="button small" type="button" aria-live="polite" onClick={copy}>
+          {copyLabel}
+        </button>
+      )}
+      <button class="button small" type="button" onClick={onDone}>
+        Done
+      </button>
+    </div>
+  );
+}

@@ -1,0 +1,106 @@
+/** The doctor's findings, each with its advice. */
+
+import type { VNode } from "preact";
+import type { Finding } from "../../doctor/index.ts";
+import { Card } from "../app/card.tsx";
+import { formatList, formatTime } from "../format.ts";
+import type { Examination } from "./examine.ts";
+import { type Polled, PollStatus } from "./polled.tsx";
+
+const SEVERITIES = {
+  fault: { label: "Fault", tone: "bad" },
+  warning: { label: "Warning", tone: "warn" },
+  note: { label: "Note", tone: "none" },
+} as const;
+
+export function FindingsCard({ examination }: { readonly examination: Polled<Examination> }): VNode {
+  const { value, atMs, isLoading, reload } = examination;
+  const actions = (
+    <>
+      {value !== undefined && <p>Checked at {formatTime(atMs)}</p>}
+      <button
+        class="button small"
+        type="button"
+        aria-disabled={isLoading ? "true" : undefined}
+        onClick={isLoading ? undefined : reload}
+      >
+        {isLoading ? "Checking…" : "Check again"}
+      </button>
+    </>
+  );
+  return (
+    <Card name="doctor" title="Doctor" span={7} actions={actions}>
+      <PollStatus polled={examination} />
+      {value !== undefined && <Report examination={value} />}
+      <p class="faint small ops-footnote">
+        Only <code>raftally doctor</code> can check the nodes' clocks, whether their advertised URLs work, and
+        (with <code>--data</code>) a data directory.
+      </p>
+    </Card>
+  );
+}
+
+function Report({ examination }: { readonly examination: Examination }): VNode {
+  const { summary, findings, unexamined, polls } = examination;
+  const count = (severity: Finding["severity"]): readonly string[] => {
+    const { length } = findings.filter((finding) => finding.severity === severity);
+    return length === 0 ? [] : [`${length} ${severity}${length === 1 ? "" : "s"}`];
+  };
+  const problems = [...count("fault"), ...count("warning")];
+  const tone = count("fault").length > 0 ? "bad" : problems.length > 0 ? "warn" : "good";
+  const unmeasured = polls.flatMap(({ status, diskSpace }) =>
+    status?.state === "running" && diskSpace === undefined ? status.id : [],
+  );
+  return (
+    <>
+      <div class="ops-result" data-tone={tone}>
+        <p role="status">{problems.length === 0 ? "No problems found" : formatList(problems)}</p>
+        <p class="small">{summary}</p>
+      </div>
+      {unexamined.length > 0 && (
+        <p>
+          The page could not examine {formatList(unexamined)}, although the other nodes report no outage. Run{" "}
+          <code>raftally doctor</code> for a full check.
+        </p>
+      )}
+      {unmeasured.length > 0 && (
+        <p>
+          Disk space and certificates were not checked on {formatList(unmeasured)}, because the page could not
+          read <code>/metrics</code>.
+        </p>
+      )}
+      {findings.length > 0 && (
+        <ul class="ops-findings">
+          {findings.map((finding, index) => (
+            <FindingItem key={`${index} ${finding.code}`} finding={finding} />
+          ))}
+        </ul>
+      )}
+    </>
+  );
+}
+
+function FindingItem({ finding }: { readonly finding: Finding }): VNode {
+  const { code, severity, about, what, todo, section } = finding;
+  const { label, tone } = SEVERITIES[severity];
+  // The manual opens in a new tab, because leaving the page would discard the token.
+  const manual = `/docs/operations#${section.toLowerCase().replaceAll(" ", "-")}`;
+  return (
+    <li data-tone={tone}>
+      <p class="ops-finding-head">
+        <span class="tag" data-tone={tone}>
+          {label}
+        </span>
+        <strong>{about}</strong>
+        <code class="faint">{code}</code>
+      </p>
+      <p>{what}</p>
+      <p>
+        <strong>What to do:</strong> {todo}{" "}
+        <a href={manual} target="_blank" rel="noopener">
+          Manual: {section}
+        </a>
+      </p>
+    </li>
+  );
+}

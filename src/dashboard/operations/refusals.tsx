@@ -1,0 +1,60 @@
+/** The Redis commands that the nodes have refused. Many client libraries hide these errors. */
+
+import type { VNode } from "preact";
+import { Card } from "../app/card.tsx";
+import { formatInteger, formatList } from "../format.ts";
+import type { Examination } from "./examine.ts";
+import type { Polled } from "./polled.tsx";
+import { Time } from "./time.tsx";
+
+const REASONS = {
+  unsupported_command: "Unsupported command",
+  failed_script: "Failed script",
+  non_integer_value: "Value is not an integer",
+  refused_select: "Database is not available",
+} as const;
+
+export function RefusalsCard({ examination }: { readonly examination: Polled<Examination> }): VNode {
+  const { value, atMs, problem } = examination;
+  const statuses = value?.polls.flatMap(({ status }) => status ?? []) ?? [];
+  const nodes = formatList(statuses.map(({ id }) => id).toSorted());
+  const rows = statuses
+    .flatMap(({ id, redisRefusals = [] }) => redisRefusals.map((refusal) => ({ id, ...refusal })))
+    .toSorted((a, b) => a.ageMs - b.ageMs);
+  const scope = value !== undefined && <p>On {nodes}, since each node started</p>;
+  return (
+    <Card name="refusals" title="Refused Redis commands" actions={scope}>
+      {value === undefined && <p class="faint">{problem ?? "Loading…"}</p>}
+      {value !== undefined && rows.length === 0 && <p class="faint">No Redis command has been refused.</p>}
+      {rows.length > 0 && (
+        <table class="ops-table">
+          <thead>
+            <tr>
+              {["Command", "Reason", "Node", "Count", "Last refused", "Last client"].map((name) => (
+                <th key={name} scope="col">
+                  {name}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map(({ id, kind, command, count, ageMs, client }) => (
+              <tr key={`${id} ${kind} ${command}`}>
+                <th scope="row">
+                  {command === "other" ? "Unknown commands" : <code>{command.toUpperCase()}</code>}
+                </th>
+                <td data-label="Reason">{REASONS[kind]}</td>
+                <td data-label="Node">{id}</td>
+                <td data-label="Count">{formatInteger(count)}</td>
+                <td data-label="Last refused">
+                  <Time at={atMs - ageMs} />
+                </td>
+                <td data-label="Last client">{client ?? "–"}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </Card>
+  );
+}

@@ -1,0 +1,67 @@
+/** The form of a dialog that sends one request. */
+
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+import { OutcomeUnknown } from "../../client/index.ts";
+import { describeError } from "./polled.tsx";
+
+export interface RequestCallbacks {
+  /** Called after the request, even if it failed, because it may still have taken effect. */
+  readonly onSettled: () => void;
+  readonly onClose: () => void;
+}
+
+interface RequestFormProps extends RequestCallbacks {
+  readonly send: (fields: FormData) => Promise<void>;
+  /** The label of the submit button. */
+  readonly action: string;
+  readonly tone: "primary" | "danger";
+  /** Shown if the request may or may not have taken effect. */
+  readonly ifUnknown: string;
+  readonly children: ComponentChildren;
+}
+
+export function RequestForm({
+  send,
+  action,
+  tone,
+  ifUnknown,
+  onSettled,
+  onClose,
+  children,
+}: RequestFormProps): VNode {
+  const [isBusy, setBusy] = useState(false);
+  const [problem, setProblem] = useState<string | undefined>(undefined);
+  const submit = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    if (isBusy) return;
+    setBusy(true);
+    setProblem(undefined);
+    try {
+      await send(new FormData(event.currentTarget as HTMLFormElement));
+      onClose();
+    } catch (error) {
+      setProblem(error instanceof OutcomeUnknown ? ifUnknown : describeError(error));
+      setBusy(false);
+    }
+    onSettled();
+  };
+  return (
+    <form onSubmit={submit}>
+      {children}
+      {problem !== undefined && (
+        <p class="ops-problem" role="alert">
+          {problem}
+        </p>
+      )}
+      <div class="ops-buttons">
+        <button class="button" type="button" onClick={onClose}>
+          Cancel
+        </button>
+        <button class={`button ${tone}`} type="submit" aria-disabled={isBusy ? "true" : undefined}>
+          {action}
+        </button>
+      </div>
+    </form>
+  );
+}

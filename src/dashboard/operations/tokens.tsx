@@ -1,0 +1,179 @@
+/** Lists the API tokens, and offers to create and revoke them. */
+
+import type { VNode } from "preact";
+import { useRef, useState } from "preact/hooks";
+import type { Anyone, NewToken, Rights, TokenView } from "../../client/index.ts";
+import { Card } from "../app/card.tsx";
+import { useServices } from "../app/services.ts";
+import { formatInteger } from "../format.ts";
+import { CreateToken, TokenSecret } from "./create-token.tsx";
+import { PollStatus, usePolled } from "./polled.tsx";
+import { RevokeToken } from "./revoke-token.tsx";
+import { Time } from "./time.tsx";
+
+const POLL_MS = 30_000;
+const COLUMNS = ["Name", "Permissions", "Tenant", "Rate limit", "Created", "Expires", "Last used"];
+
+export function TokensCard(): VNode {
+  const { writer } = useServices();
+  const polled = usePolled((signal) => writer.client().tokens({ signal }), POLL_MS);
+  const [isCreating, setCreating] = useState(false);
+  const [created, setCreated] = useState<readonly NewToken[]>([]);
+  const [revoking, setRevoking] = useState<string | undefined>(undefined);
+  const [revoked, setRevoked] = useState<string | undefined>(undefined);
+  const createButton = useRef<HTMLButtonElement>(null);
+  const { value, atMs, reload } = polled;
+  const hideSecret = (name: string): void => {
+    setCreated((before) => before.filter((token) => token.name !== name));
+    // The focused button is about to disappear. A timer lets an open dialog close first.
+    setTimeout(() => createButton.current?.focus());
+  };
+  const onCreated = (token: NewToken): void => {
+    setCreated((before) => [...before, token]);
+    setRevoked(undefined);
+  };
+  const onRevoked = (name: string): void => {
+    setRevoked(name);
+    hideSecret(name);
+  };
+  const actions = (
+    <>
+      <p role="status">{revoked !== undefined && `Revoked ${revoked}.`}</p>
+      <button class="button small" type="button" ref={createButton} onClick={() => setCreating(true)}>
+        Create token
+      </button>
+    </>
+  );
+  return (
+    <Card name="tokens" title="API tokens" actions={actions}>
+      {created.map((token) => (
+        <TokenSecret key={token.token} token={token} onDone={() => hideSecret(token.name)} />
+      ))}
+      <PollStatus polled={polled} />
+      {value?.tokens.length === 0 && <p class="faint">There are no tokens yet.</p>}
+      {value !== undefined && value.tokens.length > 0 && (
+        <TokenTable tokens={value.tokens} nowMs={atMs} onRevoke={setRevoking} />
+      )}
+      {value !== undefined && <Anonymous anyone={value.anyone} />}
+      {isCreating && (
+        <CreateToken onCreated={onCreated} onSettled={reload} onClose={() => setCreating(false)} />
+      )}
+      {revoking !== undefined && (
+        <RevokeToken
+          name={revoking}
+          onRevoked={onRevoked}
+          onSettled={reload}
+          onClose={() => setRevoking(undefined)}
+        />
+      )}
+    </Card>
+  );
+}
+
+interface TableProps {
+  readonly tokens: readonly TokenView[];
+  readonly nowMs: number;
+  readonly onRevoke: (name: string) => void;
+}
+
+function TokenTable({ tokens, nowMs, onRevoke }: TableProps): VNode {
+  return (
+    <table class="ops-table">
+      <thead>
+        <tr>
+          {COLUMNS.map((name) => (
+            <th key={name} scope="col">
+              {name}
+            </th>
+          ))}
+          <th scope="col">
+            <span class="sr">Actions</span>
+          </th>
+        </tr>
+      </thead>
+      <tbody>
+        {tokens
+          .toSorted((a, b) => a.name.localeCompare(b.name))
+          .map((token) => (
+            <TokenRow key={token.name} token={token} nowMs={nowMs} onRevoke={onRevoke} />
+          ))}
+      </tbody>
+    </table>
+  );
+}
+
+function TokenRow({
+  token,
+  nowMs,
+  onRevoke,
+}: Omit<TableProps, "tokens"> & { readonly token: TokenView }): VNode {
+  const { name, may, tenant, rateLimit, created, expiresAt, lastUsed } = token;
+  return (
+    <tr>
+      <th scope="row">
+        {name}{" "}
+        {expiresAt !== undefined && Date.parse(expiresAt) <= nowMs && (
+          <span class="tag" data-tone="warn">
+            Expired
+          </span>
+        )}
+      </th>
+      <td data-label="Permissions">
+        <Grants may={may} />
+      </td>
+      <td data-label="Tenant">{tenant ?? "–"}</td>
+      <td data-label="Rate limit">
+        {rateLimit === undefined ? "–" : `${formatInteger(rateLimit.requests)} per ${rateLimit.seconds} s`}
+      </td>
+      <td data-label="Created">
+        <Time at={created} />
+      </td>
+      <td data-label="Expires">{expiresAt === undefined ? "Never" : <Time at={expiresAt} />}</td>
+      <td data-label="Last used">{lastUsed === undefined ? "–" : <Time at={lastUsed} />}</td>
+      <td class="ops-row-action">
+        <button
+          class="button small danger"
+          type="button"
+          aria-label={`Revoke ${name}`}
+          onClick={() => onRevoke(name)}
+        >
+          Revoke
+        </button>
+      </td>
+    </tr>
+  );
+}
+
+function Grants({ may }: { readonly may: Rights }): VNode {
+  const grants = Object.entries(may).flatMap(([permission, prefixes = []]) =>
+    prefixes.map((prefix) => ({ permission, prefix })),
+  );
+  if (grants.length === 0) return <span>none</span>;
+  return (
+    <span class="ops-grants">
+      {grants.map(({ permission, prefix }) => (
+        <span class="tag" key={`${permission} ${prefix}`}>
+          {permission} {permission !== "operate" && <code>{prefix}*</code>}
+        </span>
+      ))}
+    </span>
+  );
+}
+
+function Anonymous({ anyone }: { readonly anyone: Anyone }): VNode {
+  return (
+    <p class="faint small">
+      {anyone === "everything" ? (
+        <>
+          Tokens are not required, so every client may read and change every counter. To require them, run{" "}
+          <code>raftally access require</code>.
+        </>
+      ) : (
+        <>
+          Permissions without a token: <Grants may={anyone} />.
+        </>
+      )}{" "}
+      “Last used” covers only the node that responded, since it started.
+    </p>
+  );
+}
