@@ -1,11 +1,11 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { Redis } from "ioredis";
-import { afterEach, describe, expect, it, type TestContext } from "vitest";
+import { afterEach, describe, expect, it, type TestContext, vi } from "vitest";
 import { createApi, serveApi } from "../../src/api/index.ts";
 import { deleteUnchanged } from "../../src/cli/import/redis-missing.ts";
 import { type RedisCounter, RedisScan } from "../../src/cli/import/redis-scan.ts";
-import { RaftallyClient } from "../../src/client/index.ts";
+import { RaftallyClient, Refused } from "../../src/client/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { startRedis } from "../resp/redis-server.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
@@ -224,6 +224,18 @@ it("reports every key that it cannot import", async (context) => {
   expect(await counters()).toEqual({ "p:\ufffd": 4 });
 });
 
+it("says that counters have changed if the cluster refuses a later batch", async (context) => {
+  const { redis, run, counters } = await migration(context);
+  await redis.mset(Object.fromEntries(Array.from({ length: 1_001 }, (_, at) => [`k:${at}`, at])));
+  const { batch } = RaftallyClient.prototype;
+  const spy = vi.spyOn(RaftallyClient.prototype, "batch").mockImplementationOnce(batch);
+  spy.mockRejectedValue(new Refused("NOT_ALLOWED", "the token was revoked", []));
+  ends.push(() => spy.mockRestore());
+  const { exitCode, error } = await run(REDIS);
+  expect([exitCode, Object.keys(await counters()).length]).toEqual([1, 1_000]);
+  expect(error).toContain("The import stopped after changing some counters.");
+});
+
 describe("hashes", () => {
   it("imports integer fields only on request, with the TTL of the hash", async (context) => {
     const { redis, client, run, counters } = await migration(context);
@@ -306,6 +318,13 @@ describe("keys that were deleted in Redis", () => {
     expect(await counters()).toEqual({ "h:kept": 1, "h:gone": 2 });
     await run(REDIS, "--yes --match h* --delete-missing");
     expect(await counters()).toEqual({ "h:kept": 1 });
+  });
+
+  it("do not include a counter that is about to expire too", async (context) => {
+    const { client, run } = await migration(context);
+    await client.set("soon", 1, { expires: "1900ms" });
+    await client.set("later", 1, { expires: "1h" });
+    expect(JSON.parse((await run(REDIS, "--dry-run --json")).out).missing).toEqual(["later"]);
   });
 
   it("are not deleted if Redis has no matching key at all", async (context) => {

@@ -9,7 +9,7 @@ import type { RedisCounter } from "./redis-scan.ts";
  * Expiries this close together count as equal. An expiry is computed from the remaining TTL, so it differs slightly on
  * every read.
  */
-const EXPIRY_TOLERANCE_MS = 2_000;
+export const EXPIRY_TOLERANCE_MS = 2_000;
 const EXAMPLES_MAX = 20;
 
 export interface Difference {
@@ -31,7 +31,8 @@ interface CopyOptions {
   /** Without a client, the counters are only counted. */
   readonly client: RaftallyClient | undefined;
   readonly dryRun: boolean;
-  readonly onBatch: () => void;
+  /** Called after each batch, with the totals so far. */
+  readonly onBatch: (copied: Copied) => void;
 }
 
 /** In a dry run, the result describes what a real run would write. */
@@ -46,7 +47,7 @@ export async function copyCounters(
     if (!dryRun && differences.length > 0) await client?.batch(differences.map(setOperation));
     for (const { inCluster } of differences) copied[inCluster === undefined ? "created" : "updated"] += 1;
     copied.examples.push(...differences.slice(0, EXAMPLES_MAX - copied.examples.length));
-    onBatch();
+    onBatch(copied);
   }
   return copied;
 }

@@ -14,7 +14,7 @@ import type { Terminal } from "../terminal.ts";
 import { agreed, reached } from "./before-writing.ts";
 import { Progress } from "./progress.ts";
 import type { RedisSource } from "./redis-connection.ts";
-import { copyCounters } from "./redis-copy.ts";
+import { type Copied, copyCounters } from "./redis-copy.ts";
 import { deleteUnchanged, findMissing, type Missing } from "./redis-missing.ts";
 import {
   describeDifferences,
@@ -33,6 +33,8 @@ interface Run {
   readonly selection: RedisSelection;
   readonly values: ParsedBy<typeof IMPORT_OPTIONS>["values"];
   readonly terminal: Terminal;
+  /** Whether this run has changed a counter yet. */
+  hasWritten: boolean;
 }
 
 export async function importRedis(
@@ -59,12 +61,17 @@ export async function importRedis(
   return explainingErrors(parsed, terminal, "import from Redis", () =>
     withRedis(url, values.timeout, async (source) => {
       for (const line of describeSource(source, selection)) terminal.error(line);
-      const run = { source, selection, values, terminal };
+      const run: Run = { source, selection, values, terminal, hasWritten: false };
       if (values.dryRun) return await preview(run);
       const client = await reached(values);
       terminal.error("The import overwrites each counter whose value or TTL differs from Redis.");
       if (!values.yes && !(await agreed(terminal, url))) return EXIT.refused;
-      return await copyAndDelete(run, client);
+      return await copyAndDelete(run, client).catch((error: unknown) => {
+        // The usual explanation of a cluster's error says that nothing has changed.
+        if (!(error instanceof RaftallyError) || !run.hasWritten) throw error;
+        const advice = "the same command again; it writes only the counters that still differ";
+        throw commandFailure("The import stopped after changing some counters.", error.message, advice);
+      });
     }),
   );
 }
@@ -101,7 +108,9 @@ async function copyAndDelete(run: Run, client: RaftallyClient): Promise<number> 
       return EXIT.refused;
     }
   }
-  const kept = await deleteUnchanged(doomed, client);
+  const kept = await deleteUnchanged(doomed, client, () => {
+    run.hasWritten = true;
+  });
   if (!values.json) for (const line of describeKept(kept)) terminal.error(line);
   printResult(run, outcome, doomed.length - kept.length);
   return EXIT.done;
@@ -110,7 +119,10 @@ async function copyAndDelete(run: Run, client: RaftallyClient): Promise<number> 
 async function copy(run: Run, client: RaftallyClient | undefined): Promise<Outcome> {
   const scan = new RedisScan(run.source.redis, run.selection);
   const progress = new Progress(Math.max(run.source.size, 1));
-  const onBatch = (): void => progress.show(Math.min(scan.keys, run.source.size));
+  const onBatch = ({ created, updated }: Copied): void => {
+    run.hasWritten = !run.values.dryRun && created + updated > 0;
+    progress.show(Math.min(scan.keys, run.source.size));
+  };
   const options = { client, dryRun: run.values.dryRun, onBatch };
   const copied = await copyCounters(scan.counters(), options).finally(() => progress.end());
   const missing = client && (await listMissing(run, client));

@@ -7,6 +7,7 @@ import type { Redis } from "ioredis";
 import { compileGlob } from "../../base/index.ts";
 import { type Counter, escapeGlob, type RaftallyClient, Refused } from "../../client/index.ts";
 import { BATCH_MAX, DATABASE_PREFIX } from "../../counter/index.ts";
+import { EXPIRY_TOLERANCE_MS } from "./redis-copy.ts";
 import { RedisLookup, splitsOf } from "./redis-lookup.ts";
 import type { RedisSelection } from "./redis-scan.ts";
 
@@ -46,10 +47,15 @@ export async function findMissing(
     const selected = page.counters.filter(isSelected);
     const lookup = new RedisLookup(redis);
     const exists = await Promise.all(selected.map((counter) => mayExist(nameInRedis(counter), lookup)));
-    missing.push(...selected.filter((_, at) => exists[at] === false));
+    missing.push(...selected.filter((counter, at) => exists[at] === false && !isExpiring(counter)));
     cursor = page.cursor;
   } while (cursor !== undefined);
   return { inside: missing.filter(isInside), outside: missing.filter((counter) => !isInside(counter)) };
+}
+
+/** A key may expire in Redis slightly before its counter does. That is not a deletion. */
+function isExpiring({ expiresAt }: Counter): boolean {
+  return expiresAt !== undefined && Date.parse(expiresAt) < Date.now() + EXPIRY_TOLERANCE_MS;
 }
 
 /** Hashes are checked even without --hash-fields, so that forgetting the option does not delete their counters. */
@@ -66,6 +72,7 @@ async function mayExist(name: string, lookup: RedisLookup): Promise<boolean> {
 export async function deleteUnchanged(
   counters: readonly Counter[],
   client: RaftallyClient,
+  onDeleted?: () => void,
 ): Promise<readonly Counter[]> {
   const changed: Counter[] = [];
   for (let at = 0; at < counters.length; at += BATCH_MAX) {
@@ -73,6 +80,7 @@ export async function deleteUnchanged(
     while (batch.length > 0) {
       try {
         await client.batch(batch.map(({ key, revision }) => ({ op: "delete", key, ifRevision: revision })));
+        onDeleted?.();
         break;
       } catch (error) {
         const isChanged = error instanceof Refused && error.code === "REVISION_MISMATCH";
