@@ -173,6 +173,19 @@ export function name(given: string): ValueResult<string> {
   return invalid("1 to 64 letters, digits or inner . _ -");
 }
 
+/** Parses the name of a character encoding, and returns the standard name. Also accepts spellings such as `cp932`. */
+export function encoding(given: string): ValueResult<string> {
+  const label = given
+    .toLowerCase()
+    .replace(/^(?:cp|windows-)932$/, "shift_jis")
+    .replace(/^(latin)-|^(utf-8)-sig$/, "$1$2");
+  try {
+    return valid(new TextDecoder(label).encoding);
+  } catch {
+    return invalid("an encoding such as utf-8, windows-1250, iso-8859-2, shift_jis or gbk");
+  }
+}
+
 /** Returns a case-insensitive parser for a fixed set of words. */
 export function choice<T extends string>(...words: readonly T[]): (text: string) => ValueResult<T> {
   return (given) => {

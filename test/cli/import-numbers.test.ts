@@ -1,6 +1,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { readNumber, valueIn } from "../../src/cli/import/numbers.ts";
+import { ROUNDED, readNumber, valueIn } from "../../src/cli/import/numbers.ts";
+import { cases } from "../support/cases.ts";
+
+const RUNS = { seed: 39_117, numRuns: cases(2_000) };
 
 const read = (text: string, mark?: "." | ","): unknown => valueIn(readNumber(text), { mark });
 
@@ -22,13 +25,18 @@ describe("a whole number", () => {
     ["1\u202f234", 1_234n],
     ["1'234", 1_234n],
     ["-1 234,00", -1_234n],
+    ["(40)", -40n],
+    ["(1,234.00)", -1_234n],
+    ["1.0E+3", 1_000n],
+    ["-2,5e4", -25_000n],
+    ["1.2345678E7", 12_345_678n],
   ])("%j can be read in one way only", (text, value) => {
     expect(read(text)).toBe(value);
   });
 
   it.each([
-    ["1.234", "is no whole number", 1_234n],
-    ["1,234", 1_234n, "is no whole number"],
+    ["1.234", "is not a whole number", 1_234n],
+    ["1,234", 1_234n, "is not a whole number"],
     ["1.000", 1n, 1_000n],
   ])("%j is undecided until the column tells", (text, withPoint, withComma) => {
     expect(read(text)).toBeUndefined();
@@ -36,14 +44,19 @@ describe("a whole number", () => {
   });
 
   it.each([
-    ["12.5", "is no whole number"],
-    ["0.123", "is no whole number"],
-    ["1.23E+15", "was rounded by a spreadsheet"],
-    ["many", "is no number"],
-    ["1.23.4", "is no number"],
-    ["12 34", "is no number"],
-    ["--1", "is no number"],
-    ["0x10", "is no number"],
+    ["12.5", "is not a whole number"],
+    ["0.123", "is not a whole number"],
+    ["1.23E+15", ROUNDED],
+    ["4.00638E+12", ROUNDED],
+    ["1.23457E+06", ROUNDED],
+    ["1E+11", ROUNDED],
+    ["1.2345E+3", "is not a whole number"],
+    ["(-40)", "is not a number"],
+    ["many", "is not a number"],
+    ["1.23.4", "is not a number"],
+    ["12 34", "is not a number"],
+    ["--1", "is not a number"],
+    ["0x10", "is not a number"],
   ])("%j is refused, as it %s", (text, why) => {
     expect(read(text)).toBe(why);
   });
@@ -61,7 +74,36 @@ describe("a whole number", () => {
         const grouped = String(number).replace(/\B(?=([0-9]{3})+$)/g, thousands);
         const text = isWhole ? grouped : `${grouped}${decimal}00`;
         expect(read(text, decimal)).toBe(number);
+        if (number < 0n) expect(read(`(${text.slice(1)})`, decimal)).toBe(number);
+        // Without the decimal mark, the number may be undecided but never wrong.
+        expect([number, undefined]).toContain(read(text));
       }),
+      RUNS,
+    );
+  });
+
+  it("in scientific notation is exact with all its digits, and refused if a long number lacks some", () => {
+    fc.assert(
+      fc.property(fc.integer({ min: 1_000, max: 10 ** 15 - 1 }), fc.nat(), (number, cut) => {
+        const decimals = String(number).length - 1;
+        expect(read(number.toExponential(decimals))).toBe(BigInt(number));
+        if (decimals >= 10) expect(read(number.toExponential(cut % decimals))).toBe(ROUNDED);
+      }),
+      RUNS,
+    );
+  });
+
+  it("is never made from digits other than those of the text", () => {
+    const text = fc.string({ unit: fc.constantFrom(..."0019.,' -+()"), maxLength: 10 });
+    fc.assert(
+      fc.property(text, fc.constantFrom(".", ","), (given, mark) => {
+        const value = read(given, mark);
+        if (typeof value !== "bigint") return;
+        const [whole = "", fraction = ""] = given.split(mark);
+        expect(fraction).not.toMatch(/[1-9]/);
+        expect(value).toBe(BigInt(whole.replace(/[^0-9]/g, "")) * (/[-(]/.test(given) ? -1n : 1n));
+      }),
+      RUNS,
     );
   });
 });

@@ -3,9 +3,9 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { check, entriesOf } from "../../src/cli/import/check.ts";
+import { check } from "../../src/cli/import/check.ts";
+import { detectLayout } from "../../src/cli/import/read.ts";
 import { openSource } from "../../src/cli/import/source.ts";
-import { layoutOf } from "../../src/cli/import/table.ts";
 
 const FOLDER = join(import.meta.dirname, "../fixtures/saved");
 
@@ -20,7 +20,7 @@ const STOCK = [
   ["apples", 1_234n],
   ["lent", -12n],
 ];
-const DRAWN = "The table is drawn for people.";
+const DRAWN = "The table has borders, as printed for a terminal.";
 
 const WANTED: Readonly<Record<string, unknown>> = {
   "libreoffice-english.csv": STOCK,
@@ -30,7 +30,7 @@ const WANTED: Readonly<Record<string, unknown>> = {
   "libreoffice-indian.csv": STOCK,
   "libreoffice-swiss.csv": STOCK,
   "psql-csv.csv": PAGES.map(([key, value]) =>
-    value === 42n ? [key, value, "2030-01-31 12:00:00+00:00"] : [key, value],
+    value === 42n ? [key, value, Date.UTC(2030, 0, 31, 12)] : [key, value],
   ),
   "psql-grouped.csv": PAGES,
   "psql-json.json": PAGES,
@@ -45,10 +45,10 @@ const WANTED: Readonly<Record<string, unknown>> = {
 async function read(name: string): Promise<unknown> {
   const source = await openSource(join(FOLDER, name));
   try {
-    const layout = await layoutOf(source, { key: undefined, value: undefined });
-    const { mark } = await check(layout, undefined);
+    const layout = await detectLayout(source, {});
+    const { entries } = await check(layout, {});
     const rows: unknown[] = [];
-    for await (const some of entriesOf(layout, mark))
+    for await (const some of entries())
       for (const { key, value, expires } of some)
         rows.push(expires === undefined ? [key, value] : [key, value, expires]);
     return rows;

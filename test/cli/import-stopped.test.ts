@@ -8,7 +8,7 @@ import { createApi, serveApi } from "../../src/api/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 
-it("says that the same command goes on, and ends by the signal", async () => {
+it("says how to resume, and ends by the signal", async () => {
   const directory = temporaryDirectory();
   const service = new MemoryService();
   const server = await serveApi(createApi(service, { onFatal: (error) => expect.fail(String(error)) }), {
@@ -31,7 +31,7 @@ it("says that the same command goes on, and ends by the signal", async () => {
     program.child.kill("SIGINT");
     const { signal, error } = await program.ended;
     expect(signal).toBe("SIGINT");
-    expect(error).toMatch(/Stopped\. The same command goes on from here\.\s*$/);
+    expect(error).toMatch(/Stopped\. Run the same command again to resume the import\.\s*$/);
   } finally {
     await server.close(0);
     directory.remove();

@@ -5,8 +5,9 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { type ExportedCounter, formatLines } from "../../src/cli/formats.ts";
+import type { Row } from "../../src/cli/import/layout.ts";
+import { detectLayout } from "../../src/cli/import/read.ts";
 import { openSource } from "../../src/cli/import/source.ts";
-import { layoutOf, type Row } from "../../src/cli/import/table.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { cases } from "../support/cases.ts";
 
@@ -23,8 +24,7 @@ async function rowsOf(text: string): Promise<readonly Row[]> {
   writeFileSync(file, text);
   const source = await openSource(file);
   const rows: Row[] = [];
-  for await (const some of (await layoutOf(source, { key: undefined, value: undefined })).rows())
-    rows.push(...some);
+  for await (const some of (await detectLayout(source, {})).rows()) rows.push(...some);
   return rows;
 }
 
@@ -58,7 +58,7 @@ it("the keys of an export come back, also with spaces around them", async () => 
       const lines: string[] = [];
       const counters: readonly ExportedCounter[] = keys.map((one) => ({ key: one, value: 1n }));
       for await (const line of formatLines(counters, format)) lines.push(`${line}\n`);
-      expect((await rowsOf(lines.join(""))).map((row) => row.key)).toEqual(keys);
+      expect(await rowsOf(lines.join(""))).toMatchObject(keys.map((key) => ({ key })));
     }),
     { numRuns: cases(200) },
   );
@@ -67,8 +67,8 @@ it("the keys of an export come back, also with spaces around them", async () => 
 it("a line may be as long as the file", async () => {
   const long = "x".repeat(600_000);
   const rows = await rowsOf(`key,value\n${long},1\nb,2`);
-  expect(rows.map(({ line, key, value }) => [line, key?.length, value])).toEqual([
-    [2, 600_000, "1"],
-    [3, 1, "2"],
+  expect(rows).toMatchObject([
+    { line: 2, key: long, value: "1" },
+    { line: 3, key: "b", value: "2" },
   ]);
 });

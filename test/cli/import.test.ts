@@ -106,30 +106,30 @@ describe("a file is read right", () => {
 
 describe("a file is refused as a whole, with the line and the reason", () => {
   it.each([
-    ["key,value\na,1\nb,1.5\n", 'Line 3: "1.5" is no whole number.'],
-    ["key;value\na;1.234\n", 'Line 2: "1.234" is 1234 where a comma is the decimal mark'],
-    ["key,value\na,1\n,2\n", "Line 3: there is no key."],
-    [
-      '[{"Page":"a","Views":5}]',
-      'which fields of line 1 hold the keys and the values; there are "Page", "Views"',
-    ],
+    ["key,value\na,1\nb,1.5\n", 'Line 3: "1.5" is not a whole number.'],
+    ["key;value\na;1.234\n", 'Line 2: "1.234" is 1234 with a decimal comma'],
+    ["key,value\na,1\n,2\n", "Line 3: the key is missing."],
+    ['[{"Page":"a","Views":5}]', 'where to find the key and the value. The fields are "Page", "Views"'],
     ["key,value\na,\n", 'Line 2: "a" has no value.'],
-    ["key,value\na,9223372036854775808\n", "beyond 64 bits"],
+    ["key,value\na,9223372036854775808\n", "does not fit into a signed 64-bit integer"],
     ["key,value\na,1.2E+10\n", "was rounded by a spreadsheet"],
-    ["key,value\na,1\nb,2\nTotal,3\n", '"Total" looks like the sum of the lines above'],
-    ["key,value,expires\na,1,1M\n", 'Line 2: "1M" is ambiguous: write "1m" for minutes'],
-    ["key,value,expires\na,1,soon\n", 'Line 2: "soon" is no moment and no duration.'],
-    ["key,value,expires\na,1,2030-01-31 12:00:00\n", 'Line 2: "2030-01-31 12:00:00" has no time zone.'],
-    ["sku,size,colour\na,1,2\n", 'there are "sku", "size", "colour"'],
-    ["a;1,5\nb;2,5\n", 'Line 1: "1,5" is no whole number.'],
+    ["key,value\na,1\nb,2\nTotal,3\n", '"Total" is the sum of other rows'],
+    ["key,value,expires\na,1,1M\n", 'Line 2: the expiry "1M" could mean minutes or months'],
+    ["key,value,expires\na,1,soon\n", 'Line 2: the expiry "soon" is not a timestamp or a duration.'],
+    [
+      "key,value,expires\na,1,2030-01-31 12:00:00\n",
+      'Line 2: the expiry "2030-01-31 12:00:00" has no time zone.',
+    ],
+    ["sku,size,colour\na,1,2\n", 'The columns are "sku", "size", "colour"'],
+    ["a;1,5\nb;2,5\n", 'Line 1: "1,5" is not a whole number.'],
     ["Visits, 2026\nvisits;1,000\nsold;2,000\n", 'Line 2: "1,000" is'],
-    ["key,value\na,1\nb,1,234\n", "Line 3 has more cells than there are columns."],
+    ["key,value\na,1\nb,1,234\n", "Line 3: the row has 3 cells, but the table has 2 columns."],
     ['key,value\na,1\n"b,2\nc,3\nd,4\n', "after line 2: a quote is never closed"],
-    ['key,value\na,1\n"the "best" page",2\n', "after line 2: a cell goes on behind its closing quote"],
+    ['key,value\na,1\n"the "best" page",2\n', "after line 2: a cell continues after its closing quote"],
     ['{"a":9007199254740993.0}', "was rounded"],
     ["just text\n", "only one column"],
     ["", "The file is empty."],
-    ['{"key":"a","value":1}\n{"key":"b",\n', "There is no JSON in line 2."],
+    ['{"key":"a","value":1}\n{"key":"b",\n', "Line 2: the line is not valid JSON."],
   ])("%j", async (content, why) => {
     const before = service.index;
     const ran = await imported(content);
@@ -146,8 +146,8 @@ describe("an import", () => {
     expect((await imported("a,5\n")).out).toBe("1 row imported");
     await imported("a,2\n", "--add");
     expect(values("a")).toEqual([7n]);
-    const { out } = await imported("a,1\nb,1\nb,9\n", "--if-absent");
-    expect(out).toBe("1 of 3 rows imported: the other counters existed");
+    const { out } = await imported("a,1\nb,1\nb,9\n", "--if-absent", "--duplicates", "first");
+    expect(out).toBe("1 of 3 rows imported: skipped 1 existing, 1 duplicate");
     expect(values("a", "b")).toEqual([7n, 1n]);
     await imported("a,1\n");
     expect(values("a")).toEqual([1n]);
@@ -162,7 +162,7 @@ describe("an import", () => {
 
   it("leaves the last value of a key that comes again and again", async () => {
     const rows = Array.from({ length: 4_500 }, (_, at) => `k${(at * 7) % 3},${at}`);
-    await imported(`key,value\n${rows.join("\n")}\n`);
+    await imported(`key,value\n${rows.join("\n")}\n`, "--duplicates", "last");
     expect(values("k0", "k1", "k2")).toEqual([4_497n, 4_498n, 4_499n]);
   });
 
@@ -178,7 +178,7 @@ describe("an import", () => {
         : { kind: "failed", code: "OUTCOME_UNKNOWN", detail: "the answer is lost", retryAfterMs: 10 };
     };
     const ran = await imported(many, "--add", "--timeout", "1s");
-    expect([ran.exitCode, ran.error]).toEqual([1, expect.stringContaining("Only a part was imported.")]);
+    expect([ran.exitCode, ran.error]).toEqual([1, expect.stringContaining("The import is incomplete.")]);
     service.write = write;
     expect(await imported(many, "--add")).toMatchObject({ exitCode: 0, out: "2,500 rows imported" });
     expect(new Set(values("k0", "k998", "k999", "k1997", "k1998", "k2499"))).toEqual(new Set([1n]));
@@ -191,9 +191,7 @@ describe("an import", () => {
     writeFileSync(file, "page;views\nhome;1.234.567\n");
     const ran = await raftally(["import", file, "--url", `http://127.0.0.1:${server.port}`]);
     expect(ran.exitCode).toBe(2);
-    expect(ran.error).toContain(
-      'a table with semicolons: 1 row, keys in "page", values in "views". The first:',
-    );
+    expect(ran.error).toContain('CSV with semicolons: 1 row, keys from "page", values from "views".');
     expect(ran.error).toContain("1234567");
     expect(service.index).toBe(0);
   });

@@ -49,7 +49,7 @@ export const LONG: readonly string[] = [
   // Tests that start a cluster of processes for each case.
   "test/cli/{doctor-real,growing,local,package,rolling-restart,saving}.test.ts",
   "test/docs/{migrate-from-redis,runbook}.test.ts",
-  "test/cli/{access,cluster,doctor,export-holds,https,import,request,scheduled-backups,serve,serve-log}.test.ts",
+  "test/cli/{access,cluster,doctor,export-holds,https,import,import-kinds,request,scheduled-backups,serve,serve-log}.test.ts",
   "test/{access/file-modes,client/package,client/real-node,front-end/threads,node/divergence.integration}.test.ts",
   "test/resp/{every-node,follower,like-redis,script-cluster}.test.ts",
   // Tests that start a worker thread or a process for each case.

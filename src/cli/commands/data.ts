@@ -12,27 +12,32 @@ import {
 
 const importCommand = command({
   name: "import",
-  summary: "read counters from a spreadsheet or from another program",
+  summary: "load counters from a CSV or JSON file, or from Redis",
   about: [
-    "FILE is CSV, TSV, JSON Lines or JSON, or - for standard input. Columns are found by their names (key, value, and expires if " +
-      "there is one). The command shows what it has understood, and asks before it writes.",
+    "FILE is CSV, TSV, JSON Lines or JSON, and may be compressed with gzip. Use - for standard input. The command finds the " +
+      "key, value and expiry columns by their names, shows a preview, and asks before it writes.",
+    "The whole file is checked first. If the file is invalid or ambiguous, nothing is written, and the error names the lines " +
+      "and the option that resolves it. Skipped rows and ignored columns are reported.",
+    "To resume an interrupted import of a file, run the same command again. No row is counted twice.",
     "redis://HOST:PORT/DATABASE copies the integer keys of one Redis database with their TTLs, and lists the keys that it " +
       "skips. A repeated run writes only the counters that differ, and lists the counters that Redis no longer has.",
-    "A file with an error is refused as a whole, with the line and the reason. If writing is interrupted, the same command goes on " +
-      "where it was, and nothing counts twice.",
   ],
   positionals: ["FILE"],
   options: IMPORT_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { description: "give counters the values of a spreadsheet", line: "raftally import stock.csv" },
+    { description: "set counters to the values in a spreadsheet", line: "raftally import stock.csv" },
     {
-      description: "copy the counters of a Redis",
+      description: "migrate counters from Redis",
       line: "raftally import redis://127.0.0.1:6379 --match 'visits:*'",
     },
     {
-      description: "add what another program has counted",
+      description: "add the page views in a report to the counters",
       line: "raftally import views.csv --add --key-column page --value-column views",
+    },
+    {
+      description: "import a database dump whose expiry times are in local time",
+      line: "raftally import quotas.csv.gz --key-prefix quota: --zone Europe/Berlin",
     },
   ],
   exits: USUAL_EXITS,

@@ -6,7 +6,7 @@
 
 import { FORMATS } from "../formats.ts";
 import { CLIENT_OPTIONS, defaulted, optional, SHARED, toggle } from "../options.ts";
-import { choice, duration, path, text, wholeNumber } from "../values.ts";
+import { choice, duration, encoding, path, text, wholeNumber } from "../values.ts";
 
 export const DELETE_OPTIONS = {
   prefix: SHARED.prefix,
@@ -46,30 +46,77 @@ export const TOP_OPTIONS = {
   ...CLIENT_OPTIONS,
 };
 
-export const IMPORT_OPTIONS = {
-  add: toggle("add", "Add to the counters, in place of setting them."),
-  ifAbsent: SHARED.ifAbsent,
+/** The options of `import` that say how to read a file. */
+export const IMPORT_FILE_OPTIONS = {
   keyColumn: optional("key-column", {
-    placeholder: "NAME",
-    help: "The column, or the field, with the keys.",
+    placeholder: "COLUMN",
+    help: "The column or JSON field with the keys: its name, or its position from 1.",
     read: text,
   }),
   valueColumn: optional("value-column", {
-    placeholder: "NAME",
-    help: "The column, or the field, with the values.",
+    placeholder: "COLUMN",
+    help: "The column or JSON field with the values.",
     read: text,
+  }),
+  expiresColumn: optional("expires-column", {
+    placeholder: "COLUMN",
+    help: "The column or JSON field with the expiry times or TTLs.",
+    read: text,
+  }),
+  noExpiry: toggle("no-expiry", "Ignore the expiry times and TTLs in the file."),
+  expiresFormat: optional("expires-format", {
+    placeholder: "FORMAT",
+    help: "What a plain number in the expiry column means: ttl (seconds from now), ttl-ms, unix (seconds since 1970) or unix-ms.",
+    read: choice("ttl", "ttl-ms", "unix", "unix-ms"),
+  }),
+  zone: optional("zone", {
+    placeholder: "ZONE",
+    help: "The time zone of expiry times that do not state one, such as UTC or Europe/Berlin.",
+    read: text,
+  }),
+  headerLine: optional("header-line", {
+    placeholder: "N",
+    help: "Line N has the column names. The lines above it are skipped.",
+    read: wholeNumber(1, 65_536),
+  }),
+  noHeader: toggle("no-header", "The file has no column names, and the data starts in line 1."),
+  duplicates: optional("duplicates", {
+    placeholder: "WHICH",
+    help: "If several rows have the same key, import only the first or the last.",
+    read: choice("first", "last"),
+  }),
+  totals: optional("totals", {
+    placeholder: "ACTION",
+    help: "What to do with rows that look like totals: skip them, or keep them as counters.",
+    read: choice("skip", "keep"),
   }),
   decimalMark: optional("decimal-mark", {
     placeholder: "MARK",
-    help: "point or comma: whether 1.234 is a fraction, or one thousand and more. Needed only where no number in the file tells.",
+    help: "The decimal mark of the values: point or comma. With comma, 1.234 means 1234.",
     read: choice("point", "comma"),
   }),
-  match: SHARED.match,
+  encoding: optional("encoding", {
+    placeholder: "NAME",
+    help: "The character encoding, such as windows-1250 or shift_jis. UTF-8 and UTF-16 are detected.",
+    read: encoding,
+  }),
+  format: optional("format", {
+    placeholder: "FORMAT",
+    help: "csv, tsv, jsonl or json. By default, the format is detected from the content.",
+    read: choice(...FORMATS),
+  }),
+};
+
+export const IMPORT_OPTIONS = {
+  add: toggle("add", "Add the values to the counters instead of overwriting the counters."),
+  ifAbsent: { ...SHARED.ifAbsent, help: "Import only the counters that do not exist yet." },
   keyPrefix: optional("key-prefix", {
     placeholder: "TEXT",
-    help: "Put TEXT in front of every imported key.",
+    help: "Put this text before every key that is imported from the file or from Redis.",
     read: text,
   }),
+  ...IMPORT_FILE_OPTIONS,
+  match: SHARED.match,
   hashFields: toggle(
     "hash-fields",
     "For Redis: also import each integer field of a hash, as the counter key:field.",

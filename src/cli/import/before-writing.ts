@@ -23,8 +23,12 @@ export async function reached(values: ClientValues): Promise<RaftallyClient> {
 
 export async function agreed(terminal: Terminal, file: string): Promise<boolean> {
   // If the file is "-", standard input was used for the data and cannot be used for a prompt.
-  const answer = file === "-" ? undefined : await terminal.ask?.('Type "yes" to write them: ');
+  const answer = file === "-" ? undefined : await terminal.ask?.('Type "yes" to import: ');
   if (answer?.trim() === "yes") return true;
-  terminal.error(answer === undefined ? "Nothing was written: say --yes." : "Nothing was written.");
+  terminal.error(
+    answer === undefined
+      ? "Nothing was written. Add --yes to import without a prompt."
+      : "Nothing was written.",
+  );
   return false;
 }

@@ -3,159 +3,258 @@
  * line is imported.
  */
 
-import { isAmbiguousDuration } from "../../base/index.ts";
-import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
-import { type DecimalMark, readNumber, valueIn, type Written } from "./numbers.ts";
-import { ImportError, type Layout, type Row } from "./table.ts";
+import { KeyHashes } from "./duplicates.ts";
+import {
+  type Entry,
+  type EntryOptions,
+  formatExpiry,
+  hasExpired,
+  type Invalid,
+  parseEntry,
+  parseValue,
+} from "./entries.ts";
+import { Findings, ImportError, quote } from "./findings.ts";
+import type { DataRow, Layout, Row } from "./layout.ts";
+import { type DecimalMark, readNumber } from "./numbers.ts";
+import { type Total, TotalFinder } from "./totals.ts";
 
-export interface Entry {
-  readonly line: number;
-  readonly key: string;
-  readonly value: bigint;
-  readonly expires: string | undefined;
+export interface CheckOptions extends EntryOptions {
+  /** Whether rows with the same key add up. */
+  readonly add?: boolean | undefined;
+  /** Which of several rows with the same key to import. */
+  readonly duplicates?: "first" | "last" | undefined;
+  /** What to do with rows that look like totals. */
+  readonly totals?: "skip" | "keep" | undefined;
 }
 
 export interface Checked {
+  /** The number of rows with data, including the skipped ones. */
   readonly rows: number;
+  /** The numbers of rows that will be skipped. More rows may expire before they are written. */
+  readonly skipped: Readonly<Record<"totals" | "duplicates" | "expired", number>>;
+  /** A sentence about each skipped or doubtful line. */
+  readonly notes: readonly string[];
   /** The first few entries, to show to the user. */
   readonly examples: readonly Entry[];
   /** The decimal mark of the file's numbers; undefined if point and comma give the same values. */
   readonly mark: DecimalMark | undefined;
+  /** The time at which the expiries were checked, in Unix ms. */
+  readonly checkedAt: number;
+  /**
+   * Yields the entries to write, in chunks. Expired entries are included, because a resumed import must form the same
+   * batches as the first attempt.
+   */
+  readonly entries: () => AsyncGenerator<readonly Entry[], void, void>;
 }
 
 const EXAMPLES = 5;
-const NO_ZONE = /^[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ][0-9:.]+)?$/;
-/** Matches a timestamp whose time zone offset has no minutes, such as `12:00:00+01`, as PostgreSQL writes it. */
-const WHOLE_HOURS = /(:[0-9.]+[+-][0-9]{2})$/;
-/** The labels that spreadsheets in several languages give to a row of totals. */
-const SUM = /^(?:grand )?(?:total|sum|summe|gesamt|insgesamt|somme|suma|totale)(?=\s|:?$)/i;
 
 /**
  * Validates every row of the file.
- * @param given - the decimal mark, if the user has specified it.
- * @throws {ImportError} with the number of the invalid line and the reason.
+ * @throws {ImportError} with the invalid or ambiguous lines.
  */
-export async function check(layout: Layout, given: DecimalMark | undefined): Promise<Checked> {
-  if (given !== undefined) return await checkWith(layout, given);
-  try {
-    return await checkWith(plain(layout), undefined);
-  } catch (error) {
-    if (!(error instanceof MarkFound)) throw error;
-    return await checkWith(layout, await provenMark(layout));
+export async function check(layout: Layout, options: CheckOptions): Promise<Checked> {
+  const checker = new Checker(layout, options);
+  for await (const rows of layout.rows()) {
+    // Most files have only plain digits, and need no extra pass to find the decimal mark.
+    if (options.mark === undefined && !checker.hasSearchedMark && rows.some(hasMark))
+      checker.useMark(await findMark(layout));
+    for (const row of rows) checker.add(row);
   }
+  return await checker.finish();
 }
 
-class MarkFound extends Error {
-  override readonly name: string = "MarkFound";
-}
-
-/**
- * Wraps a layout for a first pass that assumes plain digits. At the first value with a point or a comma it throws
- * {@link MarkFound}, and the caller then makes an extra pass to find the decimal mark. Most files never need that pass.
- */
-function plain(layout: Layout): Layout {
-  async function* rows(): AsyncGenerator<readonly Row[], void, void> {
-    for await (const some of layout.rows()) {
-      if (some.some(({ value }) => /[.,]/.test(value ?? ""))) throw new MarkFound();
-      yield some;
-    }
-  }
-  return { ...layout, rows };
-}
-
-async function checkWith(layout: Layout, mark: DecimalMark | undefined): Promise<Checked> {
-  const examples: Entry[] = [];
-  let isEnd: ((text: string) => boolean) | undefined;
-  let rows = 0;
-  let sum = 0n;
-  let last: Entry | undefined;
-  for await (const entries of entriesOf(layout, mark)) {
-    examples.push(...entries.slice(0, EXAMPLES - examples.length));
-    if (entries.some(({ expires }) => expires !== undefined)) isEnd ??= await loadExpiryCheck();
-    for (const entry of entries) {
-      if (entry.expires !== undefined && isEnd?.(entry.expires) === false) {
-        const why = expiryProblem(entry.expires);
-        throw wrong(entry.line, `${JSON.stringify(entry.expires.slice(0, 64))} ${why}`);
-      }
-      rows += 1;
-      sum += last?.value ?? 0n;
-      last = entry;
-    }
-  }
-  if (last === undefined) throw new ImportError("The file has no counters.", "another file");
-  if (rows > 2 && sum !== 0n && SUM.test(last.key) && last.value === sum)
-    throw new ImportError(
-      `Line ${last.line}: ${JSON.stringify(last.key)} looks like the sum of the lines above, and no counter.`,
-      "the file without this line, or with it further up if it is a counter",
-    );
-  return { rows, examples, mark };
-}
-
-function expiryProblem(text: string): string {
-  if (isAmbiguousDuration(text)) return 'is ambiguous: write "1m" for minutes, or "30d" for about a month';
-  return NO_ZONE.test(text) ? "has no time zone" : "is no moment and no duration";
-}
-
-/**
- * Returns a function that validates an expiry with the HTTP API's parser. The API module is loaded lazily, only for
- * files that have expiries.
- */
-async function loadExpiryCheck(): Promise<(text: string) => boolean> {
-  const { parseExpiry } = await import("../../api/index.ts");
-  return (text) => parseExpiry(text) !== undefined;
+function hasMark(row: Row): boolean {
+  return row.kind === "data" && /[.,]/.test(row.value ?? "");
 }
 
 /**
  * Finds out whether the value column uses a point or a comma as its decimal mark. The first number that is valid with
  * only one of the two marks, such as `1,234.00`, determines the mark for the whole column.
  */
-async function provenMark(layout: Layout): Promise<DecimalMark | undefined> {
+async function findMark(layout: Layout): Promise<DecimalMark | undefined> {
   for await (const rows of layout.rows()) {
-    for (const { value } of rows) {
-      const written = value === undefined ? undefined : readNumber(value);
+    for (const row of rows) {
+      const written = row.kind === "data" && row.value !== undefined ? readNumber(row.value) : undefined;
       if (written?.kind === "whole" && written.proves !== undefined) return written.proves;
     }
   }
   return undefined;
 }
 
-/**
- * Yields the rows of the file as validated entries, in chunks.
- * @throws {ImportError} for an invalid row.
- */
-export async function* entriesOf(
-  layout: Layout,
-  mark: DecimalMark | undefined,
-): AsyncGenerator<readonly Entry[], void, void> {
-  for await (const rows of layout.rows()) yield rows.map((row) => entryOf(row, mark));
-}
+/** Matches a key that a spreadsheet has taken for a number and shortened, or that has lost characters in decoding. */
+const DAMAGED_KEY = /^[0-9][.,][0-9]+E\+[0-9]{2}$|\ufffd/;
+const WHICH_TOTALS = "--totals skip to leave out total rows, or --totals keep to import them as counters";
+const WHICH_DUPLICATES =
+  "--add to add up rows with the same key, --duplicates first or --duplicates last to keep one, or another --key-column";
 
-function entryOf({ line, key, value: text, expires }: Row, mark: DecimalMark | undefined): Entry {
-  if (key === undefined) throw wrong(line, "there is no key");
-  const problem = keyProblem(key);
-  if (problem !== undefined) throw wrong(line, `the key ${JSON.stringify(key.slice(0, 64))} ${problem}`);
-  if (text === undefined) throw wrong(line, `${JSON.stringify(key)} has no value`);
-  const written = readNumber(text);
-  const value = valueIn(written, { mark });
-  const shown = JSON.stringify(text.slice(0, 64));
-  if (value === undefined) throw undecided(line, shown, written);
-  if (typeof value === "string") throw wrong(line, `${shown} ${value}`);
-  if (value < INT64_MIN || value > INT64_MAX) throw wrong(line, `${shown} is beyond 64 bits`);
-  return { line, key, value, expires: expires?.replace(WHOLE_HOURS, "$1:00") };
-}
+class Checker {
+  hasSearchedMark = false;
+  readonly #layout: Layout;
+  #options: CheckOptions;
+  readonly #now = Date.now();
+  readonly #errors = new Findings();
+  /** Each kind of note has its own list, so that many notes of one kind do not hide another kind. */
+  readonly #notes = {
+    lines: new Findings(),
+    totals: new Findings(),
+    duplicates: new Findings(),
+    expired: new Findings(),
+    doubts: new Findings(),
+  };
+  readonly #totals = new TotalFinder();
+  readonly #hashes = new KeyHashes();
+  /** The lines of the totals and duplicates that are left out. */
+  readonly #dropped = new Set<number>();
+  #rows = 0;
+  #lastKey = "";
+  /** Whether the file may be an unedited export, whose rows are sorted by key and include no totals. */
+  #isExport: boolean;
 
-function wrong(line: number, why: string): ImportError {
-  return new ImportError(`Line ${line}: ${why}.`, "the file again, with this line mended");
-}
+  constructor(layout: Layout, options: CheckOptions) {
+    this.#layout = layout;
+    this.#options = options;
+    this.#isExport = layout.origin === "export";
+  }
 
-function undecided(line: number, shown: string, written: Written): ImportError {
-  const { point, comma } = written.kind === "ambiguous" ? written : { point: undefined, comma: undefined };
-  const meanings = [
-    `${comma ?? "no whole number"} where a comma is the decimal mark`,
-    `${point ?? "no whole number"} where a point is`,
-  ];
-  return new ImportError(
-    `Line ${line}: ${shown} is ${meanings.join(", and ")}; no other number in the column tells.`,
-    "--decimal-mark comma, or --decimal-mark point",
-  );
+  useMark(mark: DecimalMark | undefined): void {
+    this.hasSearchedMark = true;
+    this.#options = { ...this.#options, mark };
+  }
+
+  add(row: Row): void {
+    if (row.kind === "data") this.#addData(row);
+    else if (row.kind === "invalid") this.#fail(row.line, row);
+    else this.#notes.lines.add(`${this.#at(row.line)} is skipped: ${row.why}.`);
+  }
+
+  #addData(row: DataRow): void {
+    const { line, key = "" } = row;
+    const { add, duplicates, totals, mark } = this.#options;
+    const entry = parseEntry(row, this.#options);
+    const findsTotals = this.#layout.origin !== "json" && totals !== "keep";
+    this.#rows += 1;
+    if ("why" in entry) {
+      const value = findsTotals && key === "" ? parseValue(row.value ?? "", mark) : undefined;
+      if (typeof value !== "bigint" || !this.#totals.add(line, key, value)) this.#fail(line, entry);
+      return;
+    }
+    if (findsTotals) this.#totals.add(line, key, entry.value);
+    if (add !== true || duplicates !== undefined) this.#hashes.add(entry.key);
+    // An export is sorted by UTF-8 bytes, which differs from the order of strings for some characters.
+    this.#isExport &&= this.#lastKey < key || Buffer.from(this.#lastKey).compare(Buffer.from(key)) < 0;
+    this.#lastKey = key;
+    if (hasExpired(entry, this.#now)) this.#noteExpired(entry);
+    else if (entry.isClockChange === true)
+      this.#notes.doubts.add(
+        `${this.#at(line)}: a clock change skips or repeats this local time. It is read as ${formatExpiry(entry)}.`,
+      );
+    if (DAMAGED_KEY.test(key))
+      this.#notes.doubts.add(
+        `${this.#at(line)}: the key ${quote(key)} seems to have lost characters when it was saved.`,
+      );
+  }
+
+  #noteExpired(entry: Entry): void {
+    const when = entry.expires === 0 ? "has expired" : `expired at ${formatExpiry(entry)}`;
+    this.#notes.expired.add(`${this.#at(entry.line)} is skipped: ${quote(entry.key)} ${when}.`);
+  }
+
+  #at(line: number): string {
+    return `${this.#layout.unit} ${line}`;
+  }
+
+  #fail(line: number, { why, advice }: Invalid): void {
+    const orHeader =
+      line === this.#layout.assumedDataLine ? `, or use --header-line ${line} if it is the header` : "";
+    this.#errors.add(`${this.#at(line)}: ${why}.`, advice + orHeader);
+  }
+
+  async finish(): Promise<Checked> {
+    const totals = this.#totals.finish().filter(({ key, isSum }) => key !== "" || isSum);
+    this.#settleTotals(totals);
+    await this.#settleDuplicates(new Set(totals.flatMap(({ line, isLikely }) => (isLikely ? line : []))));
+    this.#errors.throwIfAny();
+    if (this.#rows === 0)
+      throw new ImportError("The file has no rows with counters.", "check that it is the right file");
+    if (this.#dropped.size > 0 && this.#notes.expired.count > 0) {
+      // List the expired rows again, so that a row which is also a duplicate is counted once.
+      this.#notes.expired = new Findings();
+      for await (const entries of this.#entries())
+        for (const entry of entries) if (hasExpired(entry, this.#now)) this.#noteExpired(entry);
+    }
+    const { totals: skippedTotals, duplicates, expired } = this.#notes;
+    return {
+      rows: this.#rows,
+      skipped: { totals: skippedTotals.count, duplicates: duplicates.count, expired: expired.count },
+      notes: Object.values(this.#notes).flatMap((findings) => findings.lines()),
+      examples: await this.#examples(),
+      mark: this.#options.mark,
+      checkedAt: this.#now,
+      entries: () => this.#entries(),
+    };
+  }
+
+  #settleTotals(totals: readonly Total[]): void {
+    const stops = totals.some(({ key, isLikely }) => key === "" || (isLikely && !this.#isExport));
+    for (const { line, key, isSum } of totals) {
+      const subject = key === "" ? "the row without a key" : quote(key);
+      const what = `${subject} ${isSum ? "is the sum of other rows, and may be" : "may be"} a total`;
+      if (this.#options.totals === "skip") {
+        this.#dropped.add(line);
+        this.#notes.totals.add(`${this.#at(line)} is skipped: ${subject} is a total.`);
+      } else if (stops) this.#errors.add(`${this.#at(line)}: ${what}.`, WHICH_TOTALS);
+      else this.#notes.doubts.add(`${this.#at(line)}: ${what}. It is imported unless you use --totals skip.`);
+    }
+  }
+
+  /** @param totals - the lines of likely totals, which are reported as totals even if their label repeats. */
+  async #settleDuplicates(totals: ReadonlySet<number>): Promise<void> {
+    const isSuspect = this.#hashes.suspects();
+    if (isSuspect === undefined) return;
+    const { duplicates } = this.#options;
+    const kept = new Map<string, number>();
+    for await (const entries of this.#entries()) {
+      for (const { key, line } of entries) {
+        if (!isSuspect(key) || totals.has(line)) continue;
+        const earlier = kept.get(key);
+        if (earlier === undefined || duplicates === "last") kept.set(key, line);
+        if (earlier === undefined) continue;
+        const [loser, winner] = duplicates === "last" ? [earlier, line] : [line, earlier];
+        const why = `duplicate key ${quote(key)}, also in ${this.#at(winner).toLowerCase()}`;
+        if (duplicates === undefined) this.#fail(line, { why, advice: WHICH_DUPLICATES });
+        else {
+          this.#dropped.add(loser);
+          this.#notes.duplicates.add(`${this.#at(loser)} is skipped: ${why}.`);
+        }
+      }
+    }
+  }
+
+  async #examples(): Promise<readonly Entry[]> {
+    const examples: Entry[] = [];
+    for await (const entries of this.#entries()) {
+      examples.push(
+        ...entries.filter((entry) => !hasExpired(entry, this.#now)).slice(0, EXAMPLES - examples.length),
+      );
+      if (examples.length === EXAMPLES) break;
+    }
+    return examples;
+  }
+
+  async *#entries(): AsyncGenerator<readonly Entry[], void, void> {
+    const isChecked = this.#errors.count === 0;
+    for await (const rows of this.#layout.rows()) {
+      yield rows.flatMap((row) => {
+        if (row.kind === "skipped" || this.#dropped.has(row.line)) return [];
+        const entry = row.kind === "data" ? parseEntry(row, this.#options) : row;
+        if (!("why" in entry)) return entry;
+        if (!isChecked) return [];
+        throw new ImportError(
+          `${this.#at(row.line)} changed during the import.`,
+          "import a copy of the file",
+        );
+      });
+    }
+  }
 }

@@ -19,20 +19,32 @@ const PLAIN = /^[0-9]+$/;
  * can only be thousands separators.
  */
 const SPACED = /^[1-9][0-9]{0,2}(?:([ \u00a0\u202f\u2009'\u2019_])[0-9]{3})(?:\1[0-9]{3})*(?=[.,]|$)/;
-const ROUNDED = /^[0-9]+(?:[.,][0-9]+)?e[+-]?[0-9]+$/i;
+const SCIENTIFIC = /^([0-9]+)(?:[.,]([0-9]+))?e([+-]?[0-9]{1,3})$/i;
+/** Accountants write a negative number in parentheses. */
+const PARENTHESES = /^\(\s*([0-9][^()]*)\)$/;
+/** Longer texts are rejected without being parsed. */
+const NUMBER_CHARACTERS_MAX = 128;
+
+/** Whether the text is a number of any kind, even one that cannot be imported. */
+export function isNumeric(text: string): boolean {
+  const written = readNumber(text);
+  return written.kind !== "wrong" || written.why !== NO_NUMBER;
+}
 
 export function readNumber(text: string): Written {
-  const trimmed = text.trim();
+  if (text.length > NUMBER_CHARACTERS_MAX) return { kind: "wrong", why: NO_NUMBER };
+  const trimmed = text.trim().replace(PARENTHESES, "-$1").trimEnd();
   const sign = /^[-\u2212]/.test(trimmed) ? -1n : 1n;
   const digits = trimmed.replace(/^[-+\u2212]/, "");
   if (PLAIN.test(digits)) return { kind: "whole", value: sign * BigInt(digits) };
-  if (ROUNDED.test(digits)) return { kind: "wrong", why: "was rounded by a spreadsheet" };
+  const scientific = SCIENTIFIC.exec(digits);
+  if (scientific !== null) return readScientific(sign, scientific);
   const spaced = SPACED.exec(digits)?.[0];
   const rest = spaced === undefined ? digits : spaced.replace(/[^0-9]/g, "") + digits.slice(spaced.length);
   if (PLAIN.test(rest)) return { kind: "whole", value: sign * BigInt(rest) };
   const [point, comma] = [wholeWith(".", rest), wholeWith(",", rest)];
   if (typeof point === "string" && typeof comma === "string")
-    return { kind: "wrong", why: point === comma ? point : "is no whole number" };
+    return { kind: "wrong", why: point === comma ? point : FRACTION };
   const value = { point: signed(sign, point), comma: signed(sign, comma) };
   if (typeof point === "bigint" && typeof comma === "string" && comma === NO_NUMBER)
     return { kind: "whole", value: sign * point, proves: "." };
@@ -41,12 +53,36 @@ export function readNumber(text: string): Written {
   return { kind: "ambiguous", ...value };
 }
 
+/** A floating-point number is exact up to this many digits. */
+const FLOAT_DIGITS_MAX = 15;
+/** The longest number that may leave out trailing zeros. Spreadsheets shorten longer numbers by themselves. */
+const ROUND_DIGITS_MAX = 10;
+
+/**
+ * Accepts scientific notation if it has every digit (`1.234E+3`), or is a round number with at most two significant
+ * digits (`1.0E+3`). A number such as `4.00638E+12` was shortened for display, and its last digits are lost.
+ */
+function readScientific(sign: bigint, [, whole = "", fraction = "", exponent]: RegExpExecArray): Written {
+  const mantissa = BigInt(whole + fraction);
+  const missing = Number(exponent) - fraction.length;
+  const scale = 10n ** BigInt(Math.abs(missing));
+  if (missing < 0 && mantissa % scale !== 0n) return { kind: "wrong", why: FRACTION };
+  const value = missing < 0 ? mantissa / scale : mantissa * scale;
+  const digits = String(value);
+  const isExact =
+    missing <= 0
+      ? digits.length <= FLOAT_DIGITS_MAX
+      : digits.length <= ROUND_DIGITS_MAX && /^0*$/.test(digits.slice(2));
+  return isExact ? { kind: "whole", value: sign * value } : { kind: "wrong", why: ROUNDED };
+}
+
 function signed(sign: bigint, value: bigint | string): bigint | undefined {
   return typeof value === "bigint" ? sign * value : undefined;
 }
 
-const NO_NUMBER = "is no number";
-const FRACTION = "is no whole number";
+export const ROUNDED = "was rounded by a spreadsheet or another program, and has lost digits";
+const NO_NUMBER = "is not a number";
+const FRACTION = "is not a whole number";
 
 /**
  * Parses `text` with `mark` as the decimal mark and the other of point and comma as the thousands separator. If the
@@ -76,7 +112,9 @@ export function valueIn(written: Written, { mark }: Style): bigint | string | un
   if (written.kind === "wrong") return written.why;
   if (written.kind === "whole") {
     const isAgainst = written.proves !== undefined && mark !== undefined && written.proves !== mark;
-    return isAgainst ? "is written otherwise than the numbers before it" : written.value;
+    return isAgainst
+      ? `uses a different decimal mark than the rest of the column ("${mark}")`
+      : written.value;
   }
   if (mark === undefined) return undefined;
   return (mark === "." ? written.point : written.comma) ?? FRACTION;

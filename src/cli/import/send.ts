@@ -5,9 +5,9 @@
  */
 
 import { type Operation, type RaftallyClient, Refused } from "../../client/index.ts";
-import type { Entry } from "./check.ts";
+import { type Entry, hasExpired } from "./entries.ts";
+import { ImportError } from "./findings.ts";
 import { knownCounters } from "./known.ts";
-import { ImportError } from "./table.ts";
 
 /** `add` increments; `set` replaces the value; `absent` leaves existing counters unchanged. */
 export type Manner = "add" | "set" | "absent";
@@ -35,10 +35,14 @@ export interface Sending {
    * interrupted import can resume.
    */
   readonly marker: string;
+  /** What messages call the position of an entry in the file. */
+  readonly unit: string;
   /** Called with the number of entries that are done. */
   readonly onDone: (entries: number) => void;
   /** Called with the number of entries in a batch that were skipped because their counters exist. */
-  readonly onLeftOut: (entries: number) => void;
+  readonly onExisting: (entries: number) => void;
+  /** Called for each entry that was skipped because its expiry had passed. */
+  readonly onExpired: (entry: Entry) => void;
 }
 
 /**
@@ -113,16 +117,17 @@ async function* ordered(
   yield inOrder();
 }
 
-async function write(
-  batch: readonly Entry[],
-  { client, manner, marker, number, onLeftOut }: Sending & { readonly number: number },
-): Promise<void> {
+async function write(batch: readonly Entry[], sending: Sending & { readonly number: number }): Promise<void> {
+  const { client, manner, marker, number, unit, onExisting, onExpired } = sending;
   const counted: Operation = { key: marker, by: 1, max: number + 1, expires: MARKER_TTL };
-  for (;;) {
-    const entries = manner === "absent" ? await missing(batch, client) : batch;
+  for (let now = Date.now(); ; now = Math.max(now, Date.now())) {
+    // Setting a counter with an expiry in the past would delete it, and adding to it would be refused.
+    const live = batch.filter((entry) => !hasExpired(entry, now));
+    const entries = manner === "absent" ? await missing(live, client) : live;
     try {
       await client.batch([counted, ...entries.map((entry) => operationOf(entry, manner))]);
-      onLeftOut(batch.length - entries.length);
+      onExisting(live.length - entries.length);
+      for (const entry of batch) if (hasExpired(entry, now)) onExpired(entry);
       return;
     } catch (error) {
       if (!(error instanceof Refused) || error.position === undefined) throw error;
@@ -134,23 +139,26 @@ async function write(
       if (manner === "absent" && error.code === "REVISION_MISMATCH") continue;
       const entry = entries[error.position - 1];
       if (entry === undefined) throw error;
-      throw new ImportError(
-        `Line ${entry.line} is refused: ${error.message.replace(/\.$/, "")}. Its batch is not written; others may be.`,
-        "the same command once the counter allows it: it goes on from there. A changed file begins anew",
-      );
+      if (error.code !== "EXPIRY_PASSED" || typeof entry.expires !== "number")
+        throw new ImportError(
+          `${unit} ${entry.line} was refused: ${error.message.replace(/\.$/, "")}. Other rows may have been written.`,
+          "fix the counter and run the same command to resume. A changed file is imported from the start",
+        );
+      // The entry expired on its way, or the cluster's clock is ahead. Retry without the entries that expire by then.
+      now = entry.expires;
     }
   }
 }
 
 function operationOf({ key, value, expires }: Entry, manner: Manner): Operation {
-  const end = expires === undefined ? {} : { expires };
-  if (manner === "add") return { key, by: value, ...end };
-  return { op: "set", key, value, ...end, ...(manner === "absent" ? { ifRevision: 0 } : {}) };
+  const expiry =
+    expires === undefined ? {} : { expires: typeof expires === "number" ? new Date(expires) : expires };
+  if (manner === "add") return { key, by: value, ...expiry };
+  return { op: "set", key, value, ...expiry, ...(manner === "absent" ? { ifRevision: 0 } : {}) };
 }
 
-/** The entries whose counters do not exist yet. If several have the same key, only the first is kept. */
-async function missing(batch: readonly Entry[], client: RaftallyClient): Promise<readonly Entry[]> {
-  const entries = [...new Map(batch.toReversed().map((entry) => [entry.key, entry])).values()].toReversed();
+/** The entries whose counters do not exist yet. */
+async function missing(entries: readonly Entry[], client: RaftallyClient): Promise<readonly Entry[]> {
   const keys = entries.map(({ key }) => key);
   const existing = new Set((await knownCounters(keys, client)).map(({ key }) => key));
   return entries.filter(({ key }) => !existing.has(key));

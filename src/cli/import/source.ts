@@ -1,84 +1,133 @@
-/** The file to import. It is read several times, so standard input is copied to a file first. */
+/** Opens the file to import. It is read several times, so standard input and pipes are copied to a file first. */
 
 import { createHash } from "node:crypto";
-import { createReadStream, createWriteStream, mkdtempSync, rmSync } from "node:fs";
+import { createReadStream, createWriteStream, mkdtempSync, rmSync, statSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { encodingOf } from "../../base/index.ts";
+import { createGunzip } from "node:zlib";
+import { refuseBinary } from "./binary.ts";
+import { chooseEncoding, type Decoding, decode } from "./encoding.ts";
+import { ImportError } from "./findings.ts";
 
 export interface Source {
-  readonly path: string;
+  /** The path as the user gave it. */
+  readonly name: string;
+  /** The size after decompression. */
   readonly bytes: number;
-  /** The hash of the whole file. */
+  /** The hash of the whole file after decompression. */
   readonly sha256: string;
-  /** The encoding's label for `TextDecoder`. */
-  readonly encoding: string;
   readonly hasQuotes: boolean;
+  /** Warnings about the encoding, as sentences. */
+  readonly notes: readonly string[];
+  /** Yields the text without a byte order mark, and with CRLF and CR converted to LF. */
+  text(): AsyncGenerator<string, void, void>;
   close(): void;
 }
 
+const CHUNK_BYTES = 262_144;
+/** The size limit for a line or a single JSON document, each of which must fit into memory. */
+export const TEXT_BYTES_MAX = 67_108_864;
+
 /**
- * Opens the file to import, and detects its encoding.
- * @param file - a path, or `-` for standard input.
+ * Opens the file to import, and detects its compression and its encoding.
+ * @param name - a path, or `-` for standard input.
+ * @param encoding - the encoding, if the user has specified it.
+ * @throws {ImportError} if the file is not text.
  */
-export async function openSource(file: string): Promise<Source> {
-  if (file !== "-") return { ...(await examine(file)), close: () => undefined };
+export async function openSource(name: string, encoding?: string): Promise<Source> {
+  if (name !== "-" && statSync(name).isFile())
+    return { name, ...(await examine(name, encoding)), close: () => undefined };
   const folder = mkdtempSync(join(tmpdir(), "raftally-import-"));
   const close = (): void => rmSync(folder, { recursive: true, force: true });
   try {
     const copy = join(folder, "stdin");
-    await pipeline(process.stdin, createWriteStream(copy));
-    return { ...(await examine(copy)), close };
+    await pipeline(name === "-" ? process.stdin : createReadStream(name), createWriteStream(copy));
+    return { name, ...(await examine(copy, encoding)), close };
   } catch (error) {
     close();
     throw error;
   }
 }
 
-/** The encoding that is assumed if a file is not valid UTF-8. Many Windows programs still write Windows-1252. */
-const OLD_ENCODING = "windows-1252";
-
-async function examine(path: string): Promise<Omit<Source, "close">> {
+async function examine(path: string, given: string | undefined): Promise<Omit<Source, "name" | "close">> {
   const hash = createHash("sha256");
   const utf8 = new TextDecoder("utf-8", { fatal: true });
-  let [bytes, isUtf8, hasQuotes] = [0, true, false];
-  let first: Uint8Array | undefined;
-  const check = (decode: () => void): void => {
+  let [bytes, lineBytes, isUtf8, hasQuotes] = [0, 0, true, false];
+  let start: Buffer | undefined;
+  const validate = (chunk?: Buffer): void => {
     try {
-      if (isUtf8) decode();
+      if (isUtf8) utf8.decode(chunk, { stream: chunk !== undefined });
     } catch {
       isUtf8 = false;
     }
   };
-  for await (const chunk of createReadStream(path) as AsyncIterable<Buffer>) {
-    first ??= chunk.subarray(0, 2);
+  for await (const chunk of readBytes(path)) {
+    if (start === undefined) refuseBinary(chunk, given);
+    start ??= chunk;
     hash.update(chunk);
     bytes += chunk.length;
+    lineBytes = chunk.includes("\n") || chunk.includes("\r") ? 0 : lineBytes + chunk.length;
+    if (lineBytes > TEXT_BYTES_MAX)
+      throw new ImportError(
+        `The file has a line of more than ${TEXT_BYTES_MAX / 1_048_576} MB.`,
+        "CSV or JSON Lines, with one counter on each line",
+      );
     hasQuotes ||= chunk.includes('"');
-    check(() => utf8.decode(chunk, { stream: true }));
+    validate(chunk);
   }
-  check(() => utf8.decode());
-  const wide = encodingOf(first ?? new Uint8Array());
-  const encoding = wide !== "utf-8" ? wide : isUtf8 ? "utf-8" : OLD_ENCODING;
-  return { path, bytes, sha256: hash.digest("hex"), encoding, hasQuotes };
+  validate();
+  const decoding = await chooseEncoding(readBytes(path), { start: start ?? Buffer.alloc(0), isUtf8, given });
+  const text = (): AsyncGenerator<string, void, void> => readText(path, decoding);
+  return { bytes, sha256: hash.digest("hex"), hasQuotes, notes: decoding.notes, text };
 }
 
-/**
- * Yields the file's text without a byte order mark, and with CRLF and CR converted to LF. Concatenated files may mix
- * line endings, and a parser that expects only the first kind it sees would join lines.
- */
-export async function* textOf({ path, encoding }: Source): AsyncGenerator<string, void, void> {
-  const decoder = new TextDecoder(encoding);
-  let held = "";
-  const unbroken = (text: string, isLast: boolean): string => {
-    const whole = held + text;
-    // Hold back a trailing CR, because its LF may come in the next chunk.
-    held = !isLast && whole.endsWith("\r") ? "\r" : "";
-    return whole.slice(0, whole.length - held.length).replace(/\r\n?/g, "\n");
-  };
-  for await (const chunk of createReadStream(path, { highWaterMark: 262_144 }) as AsyncIterable<Buffer>) {
-    yield unbroken(decoder.decode(chunk, { stream: true }), false);
+/** Yields the file's bytes. A gzip file is decompressed on each pass, so that it needs no room on the disk. */
+async function* readBytes(path: string): AsyncGenerator<Buffer, void, void> {
+  const file = await open(path);
+  const { buffer: magic } = await file.read(Buffer.alloc(2), 0, 2, 0);
+  const raw = file.createReadStream({ start: 0, highWaterMark: CHUNK_BYTES });
+  if (magic[0] !== 0x1f || magic[1] !== 0x8b) return yield* raw as AsyncIterable<Buffer>;
+  const unpacked = createGunzip({ chunkSize: CHUNK_BYTES });
+  // The pipeline passes any error on to `unpacked`, where the loop below receives it.
+  pipeline(raw, unpacked).catch(() => undefined);
+  try {
+    yield* unpacked as AsyncIterable<Buffer>;
+  } catch (error) {
+    if (!(error instanceof Error && "code" in error && String(error.code).startsWith("Z_"))) throw error;
+    throw new ImportError(
+      `The gzip file is damaged or incomplete (${error.message}).`,
+      "copy or compress the file again",
+    );
   }
-  yield unbroken(decoder.decode(), true);
+}
+
+/** Concatenated files may mix line endings, and a parser that expects only the first kind it sees would join lines. */
+async function* readText(path: string, decoding: Decoding): AsyncGenerator<string, void, void> {
+  let held = "";
+  for await (const part of decode(readBytes(path), decoding)) {
+    const whole = held + part;
+    // Hold back a trailing CR, because its LF may come in the next chunk.
+    held = whole.endsWith("\r") ? "\r" : "";
+    yield whole.slice(0, whole.length - held.length).replace(/\r\n?/g, "\n");
+  }
+  if (held !== "") yield "\n";
+}
+
+/** Splits text into lines in linear time, even if one line is as long as the file. */
+export async function* splitLines(
+  text: AsyncIterable<string>,
+): AsyncGenerator<readonly string[], void, void> {
+  let begun: string[] = [];
+  for await (const part of text) {
+    const end = part.lastIndexOf("\n");
+    if (end === -1) {
+      begun.push(part);
+      continue;
+    }
+    yield (begun.join("") + part.slice(0, end)).split("\n");
+    begun = [part.slice(end + 1)];
+  }
+  yield [begun.join("")];
 }

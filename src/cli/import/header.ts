@@ -1,0 +1,124 @@
+/** Finds the header of a table, or finds that the table has none. */
+
+import type { Cells } from "./cells.ts";
+import { isKeyName, isPosition, isSameName, isValueName } from "./columns.ts";
+import { ImportError, quote } from "./findings.ts";
+import type { LayoutOptions } from "./layout.ts";
+import { isNumeric } from "./numbers.ts";
+
+export interface Start {
+  /** Undefined if the table has no header. */
+  readonly header: Cells | undefined;
+  /** The data starts at this line. Earlier lines, other than the header, are titles. */
+  readonly dataLine: number;
+}
+
+/** What people and programs write in place of a missing number. */
+const PLACEHOLDER =
+  /^(?:n\/?a|n\.a\.|k\.a\.|null|nil|none|nan|undefined|unknown|missing|tbd|\\N|[-\u2013\u2014?.]+|#[a-z/0]{3,}[!?]?)$/i;
+/** Matches a cell that has a digit before any letter, such as `$40` or `12 pcs`. */
+const STARTS_WITH_DIGIT = /^[^\p{L}0-9]*[0-9]/u;
+/** Matches the first cell of a comment, of Excel's `sep=;`, or of a labeled line such as `Exported:,2026-01-31`. */
+const REMARK = /^(?:#[#\s]|sep=)|:$/;
+
+/**
+ * @param rows - the first rows of the file.
+ * @throws {ImportError} if a line could be either a header or data.
+ */
+export function findStart(rows: readonly Cells[], options: LayoutOptions): Start {
+  if (options.noHeader === true) return { header: undefined, dataLine: 1 };
+  const filled = rows.filter((row) => countFilled(row) > 0);
+  const header =
+    options.headerLine === undefined ? findNamedHeader(filled, options) : rowAt(filled, options.headerLine);
+  if (header !== undefined) return { header, dataLine: header.line + 1 };
+  const at = filled.findIndex((row, index) => !isTitle(row, filled[index + 1]));
+  const first = filled[at];
+  if (first === undefined) return { header: undefined, dataLine: 1 };
+  if (!isData(first, options)) return { header: first, dataLine: first.line + 1 };
+  if (at + 1 < filled.length) refuseYear(first);
+  // Without a header, a line such as `pears,` directly above the data is a row that lacks its value.
+  let dataLine = first.line;
+  for (const row of filled.slice(0, at).reverse()) {
+    if (row.line + 1 === dataLine && isIncompleteRow(row)) dataLine = row.line;
+  }
+  return { header: undefined, dataLine };
+}
+
+function rowAt(rows: readonly Cells[], line: number): Cells {
+  const row = rows.find((one) => one.line === line);
+  if (row !== undefined) return row;
+  throw new ImportError(
+    `Line ${line} is empty, or is not in the first 64 KB of the file.`,
+    "--header-line with the number of the line that has the column names",
+  );
+}
+
+/** Finds the first line that names both the key column and the value column. */
+function findNamedHeader(
+  rows: readonly Cells[],
+  { keyColumn, valueColumn }: LayoutOptions,
+): Cells | undefined {
+  const has = ({ cells }: Cells, choice: string | undefined, isUsual: (name: string) => boolean): boolean =>
+    cells.some((cell) => (choice === undefined ? isUsual(cell) : isSameName(cell, choice)));
+  if ([keyColumn, valueColumn].every((choice) => choice !== undefined && isPosition(choice)))
+    return undefined;
+  const header = rows.find((row) => has(row, keyColumn, isKeyName) && has(row, valueColumn, isValueName));
+  if (header === undefined) return undefined;
+  const above = rows.filter(
+    (row) => row.line < header.line && countFilled(row) > 1 && hasNumber(row) && !isRemark(row),
+  );
+  const [first] = above;
+  if (first === undefined) return header;
+  // A single line such as `Year,2026` is a title if it is narrower than the table or an empty line follows it.
+  const isSetApart =
+    countFilled(first) < countFilled(header) || !rows.some(({ line }) => line === first.line + 1);
+  if (above.length === 1 && isSetApart) return header;
+  throw new ImportError(
+    `Line ${header.line} looks like a header, but line ${first.line} above it looks like data.`,
+    `remove line ${header.line} or split the file there, or use --header-line ${header.line} to skip all lines above it`,
+  );
+}
+
+function countFilled({ cells }: Cells): number {
+  return cells.filter((cell) => cell.trim() !== "").length;
+}
+
+function hasNumber({ cells }: Cells): boolean {
+  return cells.some(isNumeric);
+}
+
+function isRemark({ cells }: Cells): boolean {
+  return REMARK.test(cells[0]?.trim() ?? "");
+}
+
+/** Empty cells are not counted, because spreadsheets pad a title with them. */
+function isTitle(row: Cells, next: Cells | undefined): boolean {
+  if (countFilled(row) < 2) return true;
+  const isHeaderNext = next !== undefined && countFilled(next) > 1 && !isData(next, {});
+  if (hasNumber(row)) return isRemark(row) && isHeaderNext;
+  return isRemark(row) || (isHeaderNext && next.line > row.line + 1);
+}
+
+function isIncompleteRow(row: Cells): boolean {
+  return row.cells.length > 1 && !isRemark(row) && (row.cells[0]?.trim() !== "" || hasNumber(row));
+}
+
+function isData({ cells }: Cells, { keyColumn, valueColumn }: LayoutOptions): boolean {
+  const isNamed = (choice: string | undefined): boolean =>
+    choice !== undefined && !isPosition(choice) && cells.some((cell) => isSameName(cell, choice));
+  if (isNamed(keyColumn) || isNamed(valueColumn)) return false;
+  const isValue = (cell = ""): boolean => STARTS_WITH_DIGIT.test(cell) || PLACEHOLDER.test(cell.trim());
+  if (valueColumn !== undefined && isPosition(valueColumn)) return isValue(cells[Number(valueColumn) - 1]);
+  return isNumeric(cells[0] ?? "") || cells.slice(1).some(isValue);
+}
+
+/** A line such as `product,2026` is the header of a yearly report as often as it is a counter. */
+function refuseYear({ cells, line }: Cells): void {
+  const [name = "", ...rest] = cells.map((cell) => cell.trim()).filter((cell) => cell !== "");
+  const year = isKeyName(name) ? /^(?:19|20)[0-9]{2}$/ : /^20[1-3][0-9]$/;
+  if (!/^[\p{L}\p{M} ]+$/u.test(name) || !rest.every((cell) => year.test(cell))) return;
+  throw new ImportError(
+    `Line ${line} could be a header with a year, or the counter ${quote(name)} with the value ${rest[0]}.`,
+    `--header-line ${line} if it is the header, or --no-header if it is a counter`,
+  );
+}

@@ -1,0 +1,85 @@
+/** Finds the total and subtotal rows that spreadsheets, reports and SQL's ROLLUP add to a table. */
+
+/** The words for a total in the languages of common spreadsheets. */
+const WORD = [
+  "totals?|sub-?totals?|sum|overall|summe|gesamt|insgesamt|gesamtsumme|zwischensumme|(?:gesamt|teil)?ergebnis",
+  "somme|sous-total|totaux|suma|soma|totale[sn]?|somma|(?:eind|sub)?totaal|summa|totalsumma|totalt|i alt|yhteensä",
+  "razem|ogółem|celkem|součet|spolu|összesen|végösszeg|toplam|итого?|всего|разом|всього|σύνολο|jumlah|tổng",
+  "合計|合计|総計|总计|總計|小計|小计|集計|합계|총합계|المجموع|الإجمالي",
+].join("|");
+const QUALIFIER = "général|general|geral|generale|complessivo|końcowa";
+/** Matches a key that is only a label. ROLLUP writes NULL, and the empty key stands for an empty cell. */
+const LABEL = new RegExp(
+  `^(?:(?:(?:grand|общий|genel) )?(?:${WORD})(?: (?:${QUALIFIER}))? ?:?|null|\\\\N|)$`,
+  "i",
+);
+/** Matches a key that starts or ends with a label, such as `Fruit Total`. */
+const WITH_LABEL = new RegExp(`^(?:${WORD}):? | (?:${WORD}):?$`, "i");
+/** Matches labels that mark a total even if its value is not the sum, as with averages or distinct users. */
+const UNMISTAKABLE = /^(?:grand total|gesamtergebnis|total (?:général|general|geral)|общий итог):?$/i;
+
+export function isTotalLabel(text: string): boolean {
+  return text !== "" && LABEL.test(text);
+}
+
+export interface Total {
+  readonly line: number;
+  readonly key: string;
+  /** Whether the value is the sum of other rows. */
+  readonly isSum: boolean;
+  /** Whether both the key and the value indicate a total. One of them alone is only a hint. */
+  readonly isLikely: boolean;
+}
+
+interface Sum {
+  value: bigint;
+  rows: number;
+}
+
+/** Receives the rows of a table in order, and keeps those that may be totals. */
+export class TotalFinder {
+  readonly #found: Total[] = [];
+  /** The rows that are not totals. */
+  readonly #all: Sum = { value: 0n, rows: 0 };
+  /** The rows since the last total. */
+  #group: Sum = { value: 0n, rows: 0 };
+  /** The first row, if it has a label. Some reports put the total at the top. */
+  #top: { readonly line: number; readonly key: string; readonly value: bigint } | undefined;
+  /** The latest row, if it has no label but is the sum of all rows above. */
+  #unlabeled: Total | undefined;
+
+  /** Returns whether the row is the sum of rows above it and has a label. */
+  add(line: number, key: string, value: bigint): boolean {
+    const isLabel = LABEL.test(key);
+    const hasLabel = isLabel || (key.includes(" ") && WITH_LABEL.test(key));
+    const matches = (sum: Sum): boolean => sum.rows > 0 && sum.value === value && value !== 0n;
+    const summed = matches(this.#all) ? this.#all : matches(this.#group) ? this.#group : undefined;
+    this.#unlabeled = undefined;
+    if (hasLabel && summed !== undefined) {
+      this.#found.push({ line, key, isSum: true, isLikely: summed.rows > 1 || UNMISTAKABLE.test(key) });
+      this.#group = { value: 0n, rows: 0 };
+      return true;
+    }
+    if (hasLabel && this.#all.rows === 0) this.#top = { line, key, value };
+    else if (isLabel) this.#found.push({ line, key, isSum: false, isLikely: UNMISTAKABLE.test(key) });
+    else if (summed === this.#all && summed.rows > 1)
+      this.#unlabeled = { line, key, isSum: true, isLikely: false };
+    this.#all.value += value;
+    this.#all.rows += 1;
+    this.#group.value += value;
+    this.#group.rows += 1;
+    return false;
+  }
+
+  /** The rows that may be totals, in the order of the file. */
+  finish(): readonly Total[] {
+    const found = [...this.#found];
+    if (this.#top !== undefined) {
+      const { line, key, value } = this.#top;
+      const isSum = value !== 0n && this.#all.value === 2n * value;
+      const isLikely = (isSum && this.#all.rows > 2) || UNMISTAKABLE.test(key);
+      if (isSum || LABEL.test(key)) found.unshift({ line, key, isSum, isLikely });
+    }
+    return found.length === 0 && this.#unlabeled !== undefined ? [this.#unlabeled] : found;
+  }
+}
