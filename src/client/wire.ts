@@ -659,6 +659,8 @@ export interface NodeStatus {
   readonly electionTimeoutMs?: number;
   /** The Redis commands that this node has rejected as incompatible. Absent if there are none */
   readonly redisRefusals?: readonly RedisRefusal[];
+  /** The host and port on which this node listens for Redis clients; absent if that port is closed */
+  readonly redisAddress?: string;
   /** The value of `--writes`, which sets how the node handles a write when it is not the leader */
   readonly writes?: "redirect" | "forward";
   /** How far this node's clock is ahead of the cluster's time, which is used for expiry, in ms */
@@ -700,6 +702,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   alarm: optional(string),
   electionTimeoutMs: optional(number),
   redisRefusals: optional(list(object(RedisRefusal))),
+  redisAddress: optional(string),
   writes: optional(oneOf("redirect", "forward")),
   clockAheadMs: optional(number),
   ageMs: optional(number),

@@ -1,7 +1,7 @@
 /** The main thread's side of the front end: starts the front-end threads and serves their calls. */
 
 import type { AddressInfo } from "node:net";
-import { createServer } from "node:net";
+import { createServer, isIPv6 } from "node:net";
 import { Worker } from "node:worker_threads";
 import type { RefusalCounts } from "../access/index.ts";
 import type { ApiOptions, ApiServer } from "../api/index.ts";
@@ -197,6 +197,8 @@ export async function connectThread(
       throw refusal;
     }
   }
+  if (redis !== undefined && typeof redisPort === "number")
+    service.redisAddress = `${isIPv6(redis.host) ? `[${redis.host}]` : redis.host}:${redisPort}`;
   let pingSentMs: number | undefined;
   const ping = (): number => {
     const nowMs = performance.now();

@@ -79,6 +79,8 @@ export class LocalService implements NodeService, NodeView {
   readonly peers: PeerClient = new PeerClient(this.cluster);
   /** Renders this node's `/metrics` for other members. It is set by the front end, which has the HTTP metrics. */
   renderMetrics: ((withCounters: boolean) => Promise<string>) | undefined;
+  /** The address of the Redis port. It is set by the front end once that port is open. */
+  redisAddress: string | undefined;
   /** Runs Lua while this node leads. It is set by the front end, which has the Redis commands. */
   scriptEngine: ScriptEngine | undefined;
   readonly scriptCache: ScriptCache = new ScriptCache(this.cluster, (message) =>
@@ -363,6 +365,7 @@ export class LocalService implements NodeService, NodeView {
       ageMs: wholeMs(reducer.ageMs(performance.now())),
       electionTimeoutMs: reducer.electionTicks * this.#running.tickMs,
       writes: this.#options.writes,
+      redisAddress: this.redisAddress,
       redisRefusals: this.telemetry.redisRefusals.list(),
       uptimeMs,
     };

@@ -338,6 +338,10 @@ const status = z.object({
     .array(redisRefusal)
     .describe("The Redis commands that this node has rejected as incompatible. Absent if there are none")
     .optional(),
+  redisAddress: z
+    .string()
+    .describe("The host and port on which this node listens for Redis clients; absent if that port is closed")
+    .optional(),
   writes: z
     .enum(["redirect", "forward"])
     .meta({

@@ -268,9 +268,9 @@ export interface Backup {
 export interface NodeStatus
   extends Omit<
       Complete<ResponseBody<"NodeStatus">>,
-      "digest" | "configuration" | "electionTimeoutMs" | "writes" | "redisRefusals" | "accessRequired"
+      "digest" | "configuration" | "electionTimeoutMs" | "writes" | "redisAddress" | "redisRefusals" | "accessRequired"
     >,
-    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes" | "redisRefusals"> {
+    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes" | "redisAddress" | "redisRefusals"> {
   readonly digest: number;
   readonly configuration: Configuration;
 }
