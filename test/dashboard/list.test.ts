@@ -128,6 +128,9 @@ it("follows values, expiries and the busiest keys, on a dark phone", LONG, async
   await lists(page, ["live:a", "live:b"]);
   expect(await violations(page)).toEqual([]);
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
+  await client.set("live:b", 2n ** 63n - 1n);
+  await page.locator("#list-card .value", { hasText: "775,807" }).waitFor();
+  expect(await page.locator(".list-scroll").evaluate((box) => box.scrollWidth - box.clientWidth)).toBe(0);
   await client.batch([{ op: "set", key: "live:a", value: 1, expires: "1s" }]);
   await lists(page, ["live:b"]);
   expect(complaints).toEqual([]);

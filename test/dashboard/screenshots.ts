@@ -1,6 +1,6 @@
 /**
  * Takes the pictures in docs/images from a real cluster: `npm run screenshots`. Needs Chromium and takes two minutes.
- * The arguments `light`, `killed`, `others` and `no-quorum` select some of them, because on a busy machine not all
+ * The arguments `light`, `killed`, `others`, `chart` and `no-quorum` select some of them, because on a busy machine not all
  * succeed at once.
  *
  * Tests never write these files, so they change only on purpose.
@@ -12,6 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import type { LocalCluster } from "../../chaos/index.ts";
+import { Prng } from "../../src/base/index.ts";
 import { launch } from "../support/chromium.ts";
 import { open, type PageOptions, verdict } from "./browser.ts";
 import { buildPage } from "./build.ts";
@@ -44,6 +45,7 @@ try {
   }
   if (wants("killed")) await killTheLeader(page);
   if (wants("others")) await takeOthers(browser);
+  if (wants("chart")) await takeChart(browser);
   if (wants("no-quorum")) await loseTheMajority(page);
 } finally {
   await browser.close();
@@ -141,6 +143,26 @@ async function takeOthers(chromium: Browser): Promise<void> {
     await takeWhole(page, name);
     await context.close();
   }
+}
+
+/** Counts 30 days of invented sign-ups, which grow slowly and dip at weekends, and takes the picture of their chart. */
+async function takeChart(chromium: Browser): Promise<void> {
+  const random = new Prng(7);
+  const operations = Array.from({ length: 30 }, (_, day) => {
+    const at = new Date(Date.now() - (29 - day) * 86_400_000);
+    const weekday = at.getUTCDay() % 6 === 0 ? 0.55 : 1;
+    const by = Math.round((820 + 14 * day) * weekday * (0.9 + 0.2 * random.real()));
+    return { key: "signups", per: "day", at, by } as const;
+  });
+  const { results } = await cluster.client().batch(operations);
+  const url = `${cluster.home}/counters?key=${results.at(-1)?.key}`;
+  const { page, context } = await open(chromium, url, { width: 1_000, height: 900 });
+  await page.locator(".bars").waitFor();
+  await page.getByText("live", { exact: true }).waitFor();
+  const box = await page.locator("#one-history-card").boundingBox();
+  const clip = { x: 0, y: 0, width: 1_000, height: (box?.y ?? 0) + (box?.height ?? 0) + 12 };
+  await page.screenshot({ path: join(IMAGES, "counter-chart.png"), clip });
+  await context.close();
 }
 
 async function loseTheMajority(page: Page): Promise<void> {

@@ -46,8 +46,12 @@ export function ListTable({ rows, query, feed, isLoading }: TableProps): VNode {
         </thead>
         <tbody>
           {shown.map((row) => (
-            <tr key={`${row.kind} ${row.key}`} data-kind={row.kind}>
-              <th scope="row" style={{ "--depth": String(row.parents?.length ?? 0) }}>
+            <tr
+              key={`${row.kind} ${row.key}`}
+              data-kind={row.kind}
+              style={{ "--depth": String(row.parents?.length ?? 0) }}
+            >
+              <th scope="row">
                 <Name row={row} query={query} />
               </th>
               <td class="number faint">

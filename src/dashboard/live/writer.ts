@@ -232,7 +232,7 @@ export function rankUrls({ nodes, home }: ClusterView, prefer: Preference): read
 /**
  * Returns 128 random bits in hex. `crypto.randomUUID` is available only on pages served over HTTPS or from localhost.
  */
-function randomKey(): string {
+export function randomKey(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -1,0 +1,219 @@
+/** The dialog that previews a change to a counter and asks for confirmation. */
+
+import type { VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { visible } from "../../base/index.ts";
+import type { Changed } from "../../client/index.ts";
+import { formatInteger } from "../format.ts";
+import {
+  type Before,
+  type Change,
+  formatTimestamp,
+  type Guard,
+  parseChange,
+  previewChange,
+} from "./change.ts";
+import { type ChangeFlow, useChange } from "./use-change.ts";
+
+const TEXTS = {
+  add: { title: "Add to", confirm: "Add", label: "Amount", initial: "1" },
+  set: { title: "Set", confirm: "Set", label: "New value", initial: "" },
+  expire: { title: "Change the expiry of", confirm: "Change the expiry", label: "Expires", initial: "" },
+  delete: { title: "Delete", confirm: "Delete", label: undefined, initial: "" },
+} as const;
+
+interface ChangeDialogProps {
+  readonly counterKey: string;
+  readonly kind: Change["kind"];
+  /** The strongest guard that the token allows. */
+  readonly guard: Guard;
+  /** Whether the key has periods, which the change does not affect. */
+  readonly hasPeriods: boolean;
+  /** Receives a sentence about the outcome, unless the user has cancelled. */
+  readonly onClose: (outcome: string | undefined) => void;
+}
+
+export function ChangeDialog({ counterKey, kind, guard, hasPeriods, onClose }: ChangeDialogProps): VNode {
+  const { title, label, initial } = TEXTS[kind];
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [text, setText] = useState<string>(initial);
+  const [isForced, setForced] = useState(false);
+  const flow = useChange(counterKey, (result) => dialog.current?.close(describeOutcome(kind, result)));
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const { before, isBusy, unresolved } = flow;
+  const parsed = before && parseChange(kind, text, { before, guard, nowMs: Date.now() });
+  const change = typeof parsed === "object" ? parsed : undefined;
+  const isSent = unresolved !== undefined || (isBusy === true && before !== undefined);
+  const usedGuard = isForced ? "none" : guard;
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    if (isBusy) return;
+    if (unresolved !== undefined) flow.retry();
+    else if (before === undefined) flow.load();
+    else if (change !== undefined) flow.send(change, usedGuard);
+  };
+  const abandoned = isSent ? "Your change may or may not have been applied. Check the counter." : undefined;
+  return (
+    <dialog
+      class="change"
+      aria-labelledby="change-heading"
+      ref={dialog}
+      onClose={() => onClose(dialog.current?.returnValue || abandoned)}
+    >
+      <form onSubmit={onSubmit}>
+        <h2 id="change-heading">
+          {title} <span class="mono">{visible(counterKey)}</span>
+        </h2>
+        {hasPeriods && <p>This changes only the counter with exactly this key, not its periods.</p>}
+        {label !== undefined && (
+          <Field
+            label={label}
+            text={text}
+            problem={typeof parsed === "string" ? parsed : undefined}
+            isLocked={isSent}
+            onInput={setText}
+          />
+        )}
+        {before === undefined && isBusy && <p class="faint">Reading the counter…</p>}
+        {before !== undefined && <Preview change={change} before={before} guard={usedGuard} />}
+        {label === undefined && typeof parsed === "string" && <p>{parsed}</p>}
+        <div role="alert">{flow.message !== undefined && <p class="change-alert">{flow.message}</p>}</div>
+        {flow.hasConflicted && (
+          <label class="change-force">
+            <input
+              type="checkbox"
+              checked={isForced}
+              disabled={isSent}
+              onChange={() => setForced(!isForced)}
+            />
+            Apply even if the counter changes again. A busy counter needs this.
+          </label>
+        )}
+        <Buttons
+          kind={kind}
+          flow={flow}
+          isValid={change !== undefined}
+          onCancel={() => dialog.current?.close()}
+        />
+      </form>
+    </dialog>
+  );
+}
+
+interface FieldProps {
+  readonly label: string;
+  readonly text: string;
+  readonly problem: string | undefined;
+  readonly isLocked: boolean;
+  readonly onInput: (text: string) => void;
+}
+
+function Field({ label, text, problem, isLocked, onInput }: FieldProps): VNode {
+  const isInvalid = problem !== undefined && text !== "";
+  return (
+    <div class="change-field">
+      <label for="change-input">{label}</label>
+      <input
+        class="field"
+        id="change-input"
+        autocomplete="off"
+        spellcheck={false}
+        value={text}
+        readOnly={isLocked}
+        aria-invalid={isInvalid}
+        aria-describedby="change-problem"
+        onFocus={({ currentTarget }) => currentTarget.select()}
+        onInput={({ currentTarget }) => onInput(currentTarget.value)}
+      />
+      <p id="change-problem" class={isInvalid ? "small one-error" : "small faint"} aria-live="polite">
+        {problem}
+      </p>
+    </div>
+  );
+}
+
+interface PreviewProps {
+  readonly change: Change | undefined;
+  readonly before: Before;
+  readonly guard: Guard;
+}
+
+function Preview({ change, before, guard }: PreviewProps): VNode {
+  const { value, expiry, notes } = previewChange(change, before, Date.now());
+  const row = (name: string, [old, next]: readonly [string, string]): VNode => (
+    <tr>
+      <th scope="row">{name}</th>
+      <td>{old}</td>
+      <td class={old === next || change === undefined ? undefined : "change-new"}>{next}</td>
+    </tr>
+  );
+  return (
+    <>
+      <table class="change-preview" aria-label="Preview">
+        <thead>
+          <tr>
+            <td />
+            <th scope="col">Before</th>
+            <th scope="col">After</th>
+          </tr>
+        </thead>
+        <tbody>
+          {row("Value", value)}
+          {row("Expires", expiry)}
+        </tbody>
+      </table>
+      {notes.map((note) => (
+        <p key={note}>{note}</p>
+      ))}
+      <p class="small faint">{describeGuard(guard, before)}</p>
+    </>
+  );
+}
+
+function describeGuard(guard: Guard, { revision, value }: Before): string {
+  if (guard === "none")
+    return "The change is applied to whatever the counter holds then, so the result may differ from this preview.";
+  if (guard === "value") return `The change is applied only if the value is still ${formatInteger(value)}.`;
+  return revision === 0
+    ? "The change is applied only if the counter still does not exist."
+    : `The change is applied only if the counter is still at revision ${formatInteger(revision)}.`;
+}
+
+interface ButtonsProps {
+  readonly kind: Change["kind"];
+  readonly flow: ChangeFlow;
+  readonly isValid: boolean;
+  readonly onCancel: () => void;
+}
+
+/** Cancel comes first, so that it has the initial focus in the dialog that deletes. */
+function Buttons({ kind, flow, isValid, onCancel }: ButtonsProps): VNode {
+  const { before, isBusy = false, unresolved, isTooLate } = flow;
+  const isRetry = unresolved !== undefined || (before === undefined && !isBusy);
+  const isSent = unresolved !== undefined || (isBusy && before !== undefined);
+  return (
+    <footer>
+      <button class="button" type="button" onClick={onCancel}>
+        {isSent ? "Close" : "Cancel"}
+      </button>
+      {!isTooLate && (
+        <button
+          class={kind === "delete" ? "button danger" : "button primary"}
+          type="submit"
+          aria-disabled={isBusy || !(isValid || isRetry)}
+        >
+          {isRetry ? "Retry" : TEXTS[kind].confirm}
+        </button>
+      )}
+    </footer>
+  );
+}
+
+function describeOutcome(kind: Change["kind"], result: Changed | undefined): string {
+  if (kind === "delete" || result === undefined) return "The counter was deleted.";
+  if (kind === "add") return `Added. The value after your change was ${formatInteger(result.value)}.`;
+  if (kind === "set") return `The counter was set to ${formatInteger(result.value)}.`;
+  return result.expiresAt === undefined
+    ? "The expiry was removed."
+    : `The expiry was set to ${formatTimestamp(result.expiresAt)}.`;
+}

@@ -1,0 +1,132 @@
+/** The changes that a user can make to a counter: their input, their preview, and the operations that apply them. */
+
+import { durationMs, isAmbiguousDuration } from "../../base/index.ts";
+import type { Counter, ExpireOperation, Operation } from "../../client/index.ts";
+import { formatInteger } from "../format.ts";
+
+export type Change =
+  | { readonly kind: "add"; readonly by: bigint }
+  | { readonly kind: "set"; readonly value: bigint }
+  /** `expires` is a duration, a timestamp or "never". */
+  | { readonly kind: "expire"; readonly expires: string }
+  | { readonly kind: "delete" };
+
+/** The state that a preview shows. A counter that does not exist has the value 0 and the revision 0. */
+export interface Before extends Counter {
+  /** Undefined if the holds could not be read. */
+  readonly holds: { readonly count: number; readonly held: bigint } | undefined;
+}
+
+/**
+ * The condition under which a change is applied. Only set, expire and delete can check a revision, and they need the
+ * `write` permission. With `count`, limits can check the value instead. The `increment` permission allows no condition.
+ */
+export type Guard = "revision" | "value" | "none";
+
+/** The largest amount that the `increment` permission allows. */
+const INCREMENT_MAX = 100n;
+const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
+
+/** Returns the change, or a message that says what is wrong with the text. */
+export function parseChange(
+  kind: Change["kind"],
+  input: string,
+  { before, guard, nowMs }: { readonly before: Before; readonly guard: Guard; readonly nowMs: number },
+): Change | string {
+  const text = input.trim();
+  if (before.revision === 0 && (kind === "delete" || kind === "expire")) return "The counter does not exist.";
+  if (kind === "delete") return { kind };
+  if (kind === "expire") return expiryProblem(text, nowMs) ?? { kind, expires: text };
+  if (!/^[+-]?(?:\d{1,30}|\d{1,3}(?:,\d{3}){1,9})$/.test(text)) return "Enter a whole number.";
+  const number = BigInt(text.replaceAll(",", ""));
+  if (!isInt64(number)) return "The number must fit a signed 64-bit integer.";
+  if (kind === "set") return { kind, value: number };
+  if (number === 0n) return "Enter an amount other than 0.";
+  if (guard === "none" && (number < 1n || number > INCREMENT_MAX))
+    return `You may add only 1 to ${INCREMENT_MAX}.`;
+  return isInt64(before.value + number)
+    ? { kind, by: number }
+    : "The result must fit a signed 64-bit integer.";
+}
+
+function isInt64(value: bigint): boolean {
+  return BigInt.asIntN(64, value) === value;
+}
+
+function expiryProblem(text: string, nowMs: number): string | undefined {
+  if (text === "never") return undefined;
+  if (isAmbiguousDuration(text)) return "Write m for minutes. For months, use days, such as 30d.";
+  const atMs = expiryMs(text, nowMs);
+  if (Number.isNaN(new Date(atMs).getTime()))
+    return "Enter a duration such as 90m or 30d, a timestamp such as 2030-01-31T09:30:00Z, or never.";
+  return atMs > nowMs ? undefined : "The expiry must be in the future. To remove the counter now, delete it.";
+}
+
+function expiryMs(text: string, nowMs: number): number {
+  return TIMESTAMP.test(text) ? Date.parse(text) : nowMs + durationMs(text);
+}
+
+/** The operations of one batch, which is applied as a whole or not at all. */
+export function changeOperations(
+  change: Change,
+  { key, value, revision }: Counter,
+  guard: Guard,
+): readonly (Operation | ExpireOperation)[] {
+  const condition = guard === "none" ? {} : { ifRevision: revision };
+  if (change.kind === "set") return [{ op: "set", key, value: change.value, expires: "keep", ...condition }];
+  if (change.kind === "expire") return [{ op: "expire", key, expires: change.expires, ...condition }];
+  if (change.kind === "delete") return [{ op: "delete", key, ...condition }];
+  const add = { key, by: change.by };
+  if (guard === "none") return [add];
+  // An increment takes no revision, so a set that changes nothing checks it.
+  if (guard === "revision") return [{ op: "set", key, value, expires: "keep", ...condition }, add];
+  // Both limits apply to an increment of 0, so it is refused unless the counter has exactly this value.
+  return [{ key, by: 0n, min: value, max: value }, add];
+}
+
+export interface Preview {
+  readonly value: readonly [before: string, after: string];
+  readonly expiry: readonly [before: string, after: string];
+  /** Further consequences, one sentence each. */
+  readonly notes: readonly string[];
+}
+
+/** Without a valid change, the second column is left open. */
+export function previewChange(change: Change | undefined, before: Before, nowMs: number): Preview {
+  const exists = before.revision > 0;
+  const value = exists ? formatInteger(before.value) : "does not exist";
+  const kept = before.expiresAt === undefined ? "never" : formatTimestamp(before.expiresAt);
+  const expiry = exists ? kept : "–";
+  if (change === undefined) return { value: [value, "–"], expiry: [expiry, "–"], notes: [] };
+  const holds = describeHolds(before);
+  const lost = `${holds === undefined ? "" : `${holds} and `}the IDs that it remembers for deduplication (once)`;
+  if (change.kind === "delete") {
+    const notes = [`The counter also loses ${lost}. This cannot be undone.`];
+    return { value: [value, "deleted"], expiry: [expiry, "–"], notes };
+  }
+  if (change.kind === "expire") {
+    if (change.expires === "never") return { value: [value, value], expiry: [expiry, "never"], notes: [] };
+    const at = formatTimestamp(expiryMs(change.expires, nowMs));
+    const after = TIMESTAMP.test(change.expires) ? at : `in ${change.expires}, at about\n${at}`;
+    const notes = [`When the counter expires, it is deleted with ${lost}.`];
+    return { value: [value, value], expiry: [expiry, after], notes };
+  }
+  const after = formatInteger(change.kind === "add" ? before.value + change.by : change.value);
+  const notes =
+    change.kind === "set" && holds !== undefined
+      ? [`The counter keeps ${holds}. A hold that expires or is released is subtracted from the new value.`]
+      : [];
+  return { value: [value, after], expiry: [expiry, kept], notes };
+}
+
+function describeHolds({ holds }: Before): string | undefined {
+  if (holds === undefined) return "any holds";
+  if (holds.count === 0) return undefined;
+  const count = holds.count === 1 ? "1 hold" : `${formatInteger(holds.count)} holds`;
+  return `its ${count} (${formatInteger(holds.held)} in total)`;
+}
+
+/** "2026-12-24 08:15:00 UTC". */
+export function formatTimestamp(time: string | number): string {
+  return `${new Date(time).toISOString().slice(0, -5).replace("T", " ")} UTC`;
+}

@@ -1,0 +1,86 @@
+/** The parts of a counter's page that need no browser: period names, ranges, input, and Redis addresses. */
+
+import { describe, expect, it } from "vitest";
+import { type Before, parseChange } from "../../src/dashboard/counters/change.ts";
+import { historyRange, parseSelection, shiftRange, splitKey } from "../../src/dashboard/counters/periods.ts";
+import { redisSnippet } from "../../src/dashboard/counters/snippets.ts";
+
+const nowMs = Date.parse("2026-12-24T12:00:00Z");
+
+describe("periods", () => {
+  it.each([
+    ["2026", "year"],
+    ["2026-12", "month"],
+    ["2026-02@31T093000", "month"],
+    ["2026-W53", "week"],
+    ["2026-12-24", "day"],
+    ["2026-10-25T02b", "hour"],
+    ["2026-10-25T02b30", "minute"],
+    ["2026-12-24T0000", "minute"],
+    ["2026-13", undefined],
+    ["2026-W54", undefined],
+    ["4711", undefined],
+  ])("takes a:b:%s for a %s", (name, per) => {
+    const { base, period } = splitKey(`a:b:${name}`);
+    expect([base, period?.per]).toEqual([per === undefined ? `a:b:${name}` : "a:b", per]);
+  });
+
+  it("ends the range now for a recent period, and centres it on an old one", () => {
+    const end = (key: string, query = ""): string | undefined =>
+      parseSelection(new URLSearchParams(query), { own: splitKey(key).period, nowMs })?.to;
+    expect(end("a:2026-12-20")).toBeUndefined();
+    expect(end("a:2026-03-01")).toBe("2026-03-16T00:00:00Z");
+    expect(end("a:2026-07-01T1200", "zone=Asia/Kathmandu")).toBe("2026-07-01T06:45:00Z");
+  });
+
+  it("gives an anchor its local time in the zone", () => {
+    const { anchor } = historyRange({ per: "month", anchor: "01T003000", zone: "Europe/Berlin" });
+    expect(anchor).toBe("2025-12-31T23:30:00Z");
+  });
+
+  it("moves a range without skipping a period, and follows the clock again at the end", () => {
+    const shown = { from: "2024-01-01T00:00:00Z", to: "2025-01-01T00:00:00Z", count: 12 };
+    expect(shiftRange({ per: "month" }, shown, -1, nowMs).to).toBe(shown.from);
+    expect(shiftRange({ per: "month" }, shown, 1, nowMs).to).toMatch(/^2025-12-/);
+    expect(
+      shiftRange({ per: "month" }, { ...shown, to: "2026-01-01T00:00:00Z" }, 1, nowMs).to,
+    ).toBeUndefined();
+  });
+});
+
+describe("the input of a change", () => {
+  const before: Before = { key: "a", value: 2n ** 63n - 2n, revision: 1, holds: undefined };
+
+  it.each([
+    ["set", "1.5", /whole number/],
+    ["set", "1,5", /whole number/],
+    ["set", "9223372036854775808", /64-bit/],
+    ["add", "2", /result must fit/],
+    ["expire", "3M", /minutes/],
+    ["expire", "2030-01-01", /Enter a duration/],
+    ["expire", "2026-12-24T12:30:00+01:00", /future/],
+  ] as const)("refuses %s %s", (kind, text, message) => {
+    expect(parseChange(kind, text, { before, guard: "revision", nowMs })).toMatch(message);
+  });
+
+  it("keeps all 64 bits", () => {
+    const change = parseChange("set", "-9,223,372,036,854,775,807", { before, guard: "revision", nowMs });
+    expect(change).toEqual({ kind: "set", value: 1n - 2n ** 63n });
+  });
+});
+
+describe("the redis-cli line", () => {
+  const redis = { redisAddress: "[::]:6379", apiUrl: "https://n1.example:4000", hasDatabases: false };
+  const target = { url: "https://proxy.example", hasToken: false, redis };
+
+  it("names the node instead of a wildcard, and warns if databases may be off", () => {
+    expect(redisSnippet({ kind: "read", key: "__db:15:a" }, target)).toEqual({
+      code: "redis-cli -h n1.example -p 6379 --tls -n 15 GET a",
+      note: expect.stringContaining("databases enable"),
+    });
+  });
+
+  it.each(["__db:0:a", "__db:16:a", "__db:01:a", "__db:1:", "__db:1:.."])("is missing for %s", (key) => {
+    expect(redisSnippet({ kind: "add", key }, target).code).toBeUndefined();
+  });
+});
