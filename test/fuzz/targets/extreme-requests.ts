@@ -35,6 +35,10 @@ const TIMES = [
   ...["0s", "1ms", "1h", "36525d", "36526d", `${2n ** 53n}ms`, "-1s", "keep", "never"],
   ...["1970-01-01T00:00:00Z", "1969-12-31T23:59:59Z", "9999-12-31T23:59:59-23:59", "0000-01-01T00:00:00Z"],
 ];
+const PERIOD_TIMES = [
+  ...["1970-01-01T00:00:00Z", "2024-02-29T23:59:59+14:00", "2026-01-31T09:30:00Z", "2026-01-31"],
+  ...["9998-12-31T23:59:59Z", "9999-12-31T23:59:59-23:59", "1969-12-31T23:59:59Z"],
+];
 const ZONES = ["UTC", "Pacific/Kiritimati", "Etc/GMT+12", "America/Argentina/ComodRivadavia", "+14:00", "x"];
 
 function integer(prng: Prng): bigint {
@@ -148,6 +152,7 @@ function object(prng: Prng, { properties = {}, required = [], additionalProperti
 
 function text(prng: Prng, field: string): string {
   if (/^(expires|hold|next)$/.test(field)) return prng.chance(0.3) ? "1h" : prng.pick(TIMES);
+  if (/^(anchor|at)$/.test(field)) return prng.pick(PERIOD_TIMES);
   if (field === "zone") return prng.pick(ZONES);
   if (field === "operation") return forwardedList(prng);
   return prng.chance(0.15) ? String(integer(prng)) : key(prng);
