@@ -34,7 +34,7 @@ const takeBackup = route({
     "Returns a consistent copy of the data of the node that receives the request. The node keeps serving " +
     "requests during the download. `raftally backup` downloads and verifies the file, and `raftally restore` " +
     "creates a new cluster from it.",
-  help: "download a backup of all counters",
+  help: "download a backup of all counters;\nPUT /v1/backup/last records a backup, and GET /v1/backup/status shows the record",
   responses: {
     200: {
       description: "The backup file. If the download is shorter than `Content-Length`, it was interrupted.",
