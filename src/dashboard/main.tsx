@@ -16,6 +16,7 @@ import { App } from "./app/app.tsx";
 import { ServicesContext } from "./app/services.ts";
 import { Access } from "./live/access.ts";
 import { listen } from "./live/connection.ts";
+import { Recorder } from "./live/recorder.ts";
 import { rankUrls, Writer } from "./live/writer.ts";
 import type { ClusterStore } from "./store.ts";
 import { startTheme } from "./theme.ts";
@@ -25,7 +26,7 @@ const access = new Access(() => rankUrls(store.get(), "leader"));
 const store: ClusterStore = listen(location.origin, access);
 const writer = new Writer(store, access);
 render(
-  <ServicesContext.Provider value={{ store, access, writer }}>
+  <ServicesContext.Provider value={{ store, access, writer, recorder: new Recorder(store) }}>
     <App />
   </ServicesContext.Provider>,
   document.body,

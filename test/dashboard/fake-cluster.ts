@@ -26,9 +26,16 @@ export class FakeCluster {
     for (const node of nodes) node.join(this.seats);
   }
 
-  /** @param host the address on which all of them listen. */
-  static async start(count: number, host: "127.0.0.1" | "::1" = "127.0.0.1"): Promise<FakeCluster> {
-    const nodes = Array.from({ length: count }, (_, at) => new FakeNode(`n${at + 1}`, host));
+  /**
+   * @param host the address on which all of them listen.
+   * @param name returns the ID of a node from its number, which starts at 1.
+   */
+  static async start(
+    count: number,
+    host: "127.0.0.1" | "::1" = "127.0.0.1",
+    name = (number: number): string => `n${number}`,
+  ): Promise<FakeCluster> {
+    const nodes = Array.from({ length: count }, (_, at) => new FakeNode(name(at + 1), host));
     for (const node of nodes) await node.listen();
     return new FakeCluster(nodes);
   }

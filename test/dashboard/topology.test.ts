@@ -2,6 +2,7 @@
 
 import { afterAll, afterEach, describe, expect, it } from "vitest";
 import { showsDots, verdict } from "./browser.ts";
+import { FakeCluster } from "./fake-cluster.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -89,5 +90,39 @@ describe("the picture", { timeout: 180_000 }, () => {
     await page
       .locator('.log-lane[data-node="n3"] .log-away', { hasText: /ends at 300, 9\d\d entries behind/ })
       .waitFor();
+  });
+});
+
+describe("the cluster view", { timeout: 180_000 }, () => {
+  it("shows every column for five nodes with long names in a window of 1280 px", async (context) => {
+    await stage.begin(context, ["patience"]);
+    const cluster = await FakeCluster.start(5, "127.0.0.1", (number) => `raftally-production-${number}`);
+    context.onTestFinished(() => cluster.close());
+    const { page } = await stage.open(cluster.url);
+    await page
+      .locator(".nodes a", { hasText: /^ready$/ })
+      .nth(4)
+      .waitFor();
+    const clipped = await page
+      .locator("#nodes .scroll")
+      .evaluateAll((boxes) => boxes.map((box) => box.scrollWidth - box.clientWidth));
+    expect(clipped).toEqual([0, 0]);
+  });
+
+  it("keeps the data of the charts during a visit to another view, and resumes the animation", async (context) => {
+    const cluster = await stage.recorded(context, 3, "patience");
+    const { page, complaints } = await stage.open(cluster.url);
+    const lines = page.locator(".chart", { hasText: "Entries behind" }).locator(".chart-now > span");
+    await lines.nth(2).waitFor();
+    await page.getByRole("link", { name: "Counters", exact: true }).click();
+    await page.locator("#charts").waitFor({ state: "detached" });
+    cluster.silence("n3");
+    await page.locator("#foot", { hasText: "2 of 3" }).waitFor();
+    await page.goBack();
+    await page.locator("#charts canvas").nth(3).waitFor();
+    // Only the samples from before the visit have a line for n3.
+    expect(await lines.count()).toBe(3);
+    await expect.poll(() => showsDots(page)).toBe(true);
+    expect(complaints).toEqual([]);
   });
 });

@@ -3,6 +3,7 @@
 import { type Context, createContext } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Access, AccessView } from "../live/access.ts";
+import type { Recorder } from "../live/recorder.ts";
 import type { Writer } from "../live/writer.ts";
 import type { ClusterView } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
@@ -11,6 +12,7 @@ export interface Services {
   readonly store: ClusterStore;
   readonly access: Access;
   readonly writer: Writer;
+  readonly recorder: Recorder;
 }
 
 export const ServicesContext: Context<Services | undefined> = createContext<Services | undefined>(undefined);

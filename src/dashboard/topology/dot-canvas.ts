@@ -3,7 +3,6 @@
  * page is open.
  */
 
-import { h, setAttribute, setCssVariables, svg } from "../dom.ts";
 import { cssVariable, onThemeChange } from "../theme.ts";
 import { DotAnimation, type DotRoute } from "./dot-animation.ts";
 import type { MessageCategory } from "./message-dots.ts";
@@ -19,7 +18,7 @@ interface Marker {
 }
 
 /** The shape and colour of each message category, used in both the diagram and the legend. */
-const MARKERS: Readonly<Record<MessageCategory, Marker>> = {
+export const MARKERS: Readonly<Record<MessageCategory, Marker>> = {
   append: { shape: circle(5.5), colour: "--vermillion" },
   heartbeat: { shape: circle(2.5), colour: "--ink-faint" },
   response: { shape: `${circle(4)} ${circle(2)}`, colour: "--green" },
@@ -33,33 +32,23 @@ function circle(radius: number): string {
   return `M${-radius},0 ${half} ${2 * radius},0 ${half} ${-2 * radius},0 Z`;
 }
 
-/** Creates the legend's icon for a message category. */
-export function legendMarker(category: MessageCategory): SVGElement {
-  const { shape, colour } = MARKERS[category];
-  const path = svg("path", { d: shape, "fill-rule": "evenodd" });
-  setCssVariables(path, { "--subject": `var(${colour})` });
-  return svg(
-    "svg",
-    { class: "topology-sign", viewBox: "-6 -6 12 12", width: 12, height: 12, "aria-hidden": "true" },
-    path,
-  );
-}
-
 export class DotCanvas {
-  readonly element: HTMLCanvasElement = h("canvas", { class: "topology-flight", "aria-hidden": "true" });
+  readonly #element: HTMLCanvasElement;
+  readonly #unsubscribe: () => void;
   readonly #animation = new DotAnimation();
   readonly #pens: Map<MessageCategory, { readonly path: Path2D; readonly colour: string }> = new Map();
   #frame = 0;
   #drawnMs = 0;
 
-  constructor() {
-    onThemeChange(() => this.#pens.clear());
+  /** @param element - a canvas whose size is in device pixels. */
+  constructor(element: HTMLCanvasElement) {
+    this.#element = element;
+    this.#unsubscribe = onThemeChange(() => this.#pens.clear());
   }
 
-  /** @param size - in CSS pixels. The canvas is scaled to device pixels. */
-  resize(size: { readonly width: number; readonly height: number }): void {
-    setAttribute(this.element, "width", Math.round(size.width * devicePixelRatio));
-    setAttribute(this.element, "height", Math.round(size.height * devicePixelRatio));
+  close(): void {
+    cancelAnimationFrame(this.#frame);
+    this.#unsubscribe();
   }
 
   start(departures: readonly DotRoute[]): void {
@@ -78,10 +67,10 @@ export class DotCanvas {
 
   #draw(nowMs: number): void {
     this.#drawnMs = nowMs;
-    const context = this.element.getContext("2d");
+    const context = this.#element.getContext("2d");
     if (context === null) return;
     context.resetTransform();
-    context.clearRect(0, 0, this.element.width, this.element.height);
+    context.clearRect(0, 0, this.#element.width, this.#element.height);
     for (const { x, y, category, opacity } of this.#animation.advanceTo(nowMs)) {
       const { path, colour } = this.#pen(category);
       context.setTransform(

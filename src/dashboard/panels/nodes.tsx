@@ -1,0 +1,229 @@
+/** The table of nodes, and the round-trip times between them. */
+
+import type { VNode } from "preact";
+import { Card } from "../app/card.tsx";
+import { NodeDot } from "../app/node-dot.tsx";
+import { isSameJson } from "../app/same-json.ts";
+import { useCluster } from "../app/services.ts";
+import { formatBytes, formatDuration, formatInteger, formatTimeSpan } from "../format.ts";
+import type { ViewedNode } from "../model/view.ts";
+
+/** A clock skew below this many ms is not shown. */
+const CLOCK_SKEW_MIN_MS = 2_000;
+
+interface NodeColumn {
+  readonly title: string;
+  readonly hint?: string;
+  readonly number?: true;
+  readonly text: (node: ViewedNode) => string;
+}
+
+/** Shows a value only while the node responds, because a stale value would be misleading. */
+function whileFresh(text: (node: ViewedNode) => string): (node: ViewedNode) => string {
+  return (node) => (node.fresh ? text(node) : "–");
+}
+
+const COLUMNS: readonly NodeColumn[] = [
+  { title: "Role", text: describeRole },
+  {
+    title: "Term",
+    number: true,
+    text: whileFresh(({ statusSnapshot }) => formatInteger(statusSnapshot?.status.term ?? 0)),
+  },
+  {
+    title: "Committed",
+    hint: "the last log entry that it knows to be on a majority",
+    number: true,
+    text: ({ statusSnapshot }) =>
+      statusSnapshot === undefined ? "–" : formatInteger(statusSnapshot.status.commit),
+  },
+  {
+    title: "Applied",
+    hint: "the last entry whose increments are in its counters",
+    number: true,
+    text: ({ statusSnapshot }) =>
+      statusSnapshot === undefined ? "–" : formatInteger(statusSnapshot.status.applied),
+  },
+  { title: "Lag", number: true, text: ({ lag }) => (lag === undefined ? "–" : formatInteger(lag)) },
+  {
+    title: "Last contact",
+    hint: "time since it heard from a leader",
+    number: true,
+    text: whileFresh(({ statusSnapshot }) =>
+      statusSnapshot?.status.role === "leader"
+        ? "leads"
+        : formatDuration(statusSnapshot?.election?.elapsedMs),
+    ),
+  },
+  {
+    title: "Answered",
+    hint: "when it last answered this page",
+    number: true,
+    text: ({ ageMs }) =>
+      ageMs === undefined ? "never" : ageMs < 1_500 ? "now" : `${formatTimeSpan(ageMs)} ago`,
+  },
+  { title: "fsync p99", number: true, text: whileFresh(({ fsyncWorstMs }) => formatDuration(fsyncWorstMs)) },
+  {
+    title: "Memory",
+    number: true,
+    text: whileFresh(({ statusSnapshot }) => formatBytes(statusSnapshot?.memoryBytes ?? 0)),
+  },
+  {
+    title: "Up for",
+    number: true,
+    text: whileFresh(({ statusSnapshot }) => formatTimeSpan(statusSnapshot?.status.uptimeMs ?? 0)),
+  },
+  { title: "Version", text: ({ statusSnapshot }) => statusSnapshot?.status.version ?? "–" },
+];
+
+const ROLES: Readonly<Record<string, string>> = {
+  leader: "leader",
+  follower: "follower",
+  candidate: "candidate",
+  preCandidate: "asks for votes",
+  learner: "learner",
+};
+
+function describeRole({ fresh, statusSnapshot, membership }: ViewedNode): string {
+  if (!fresh) return "no answer";
+  if (statusSnapshot?.status.state !== "running") return statusSnapshot?.status.state ?? "–";
+  if (membership === "joining" || membership === "leaving")
+    return `${ROLES[statusSnapshot.status.role]}, ${membership}`;
+  return ROLES[statusSnapshot.status.role] ?? statusSnapshot.status.role;
+}
+
+export function NodesPanel(): VNode {
+  return (
+    <Card name="nodes" title="Nodes">
+      <div id="nodes">
+        <div class="scroll nodes-box" tabIndex={0} role="group" aria-labelledby="nodes-heading">
+          <table class="nodes">
+            <caption class="sr">The nodes of the cluster</caption>
+            <thead>
+              <tr>
+                <th scope="col">Node</th>
+                {COLUMNS.map(({ title, hint, number }) => (
+                  <th key={title} scope="col" class={number && "number"} title={hint}>
+                    {title}
+                  </th>
+                ))}
+                <th scope="col">Checks</th>
+              </tr>
+            </thead>
+            <NodeRows />
+          </table>
+        </div>
+        <div class="trips-box">
+          <h3 id="trips-heading">Round trips</h3>
+          <div class="scroll" tabIndex={0} role="group" aria-labelledby="trips-heading">
+            <RoundTrips />
+          </div>
+        </div>
+      </div>
+    </Card>
+  );
+}
+
+function NodeRows(): VNode {
+  const rows = useCluster(({ nodes }) => nodes.map(buildRow), isSameJson);
+  return (
+    <tbody>
+      {rows.map(({ id, fresh, leads, cells, checks }) => (
+        <tr key={id} data-quiet={!fresh || undefined} data-leads={leads || undefined}>
+          <th scope="row">
+            <NodeDot id={id} />
+            {id}
+          </th>
+          {COLUMNS.map(({ title, number }, index) => (
+            <td key={title} class={number && "number"}>
+              {cells[index]}
+            </td>
+          ))}
+          <td>
+            <a
+              href={checks.href}
+              target="_blank"
+              rel="noreferrer"
+              data-failed={checks.failed || undefined}
+              aria-label={`Checks of ${id}: ${checks.text}`}
+            >
+              {checks.text}
+            </a>
+          </td>
+        </tr>
+      ))}
+    </tbody>
+  );
+}
+
+interface NodeRow extends Pick<ViewedNode, "id" | "fresh" | "leads"> {
+  /** The text of each of {@link COLUMNS}. */
+  readonly cells: readonly string[];
+  readonly checks: { readonly href: string; readonly text: string; readonly failed: boolean };
+}
+
+function buildRow(node: ViewedNode): NodeRow {
+  const { id, fresh, leads, statusSnapshot } = node;
+  const failed = (statusSnapshot?.checks ?? []).filter(({ ok }) => !ok).map(({ name }) => name);
+  const state = failed.length === 0 ? "ready" : `not ready: ${failed.join(", ")}`;
+  // Any URL other than the advertised one may lead to another node, so the link then names the node.
+  const isDirect = node.route === "advertised" || node.route === "none";
+  const checks = {
+    href: isDirect ? `${node.url}/readyz?verbose` : `/readyz?verbose&node=${id}`,
+    text: fresh ? state + describeClockSkew(statusSnapshot?.status.clockAheadMs) : "ask it",
+    failed: fresh && failed.length > 0,
+  };
+  return { id, fresh, leads, cells: COLUMNS.map(({ text }) => text(node)), checks };
+}
+
+/** Describes a node's clock skew. Skew does not affect the counts, but the operator should know about it. */
+function describeClockSkew(aheadMs: number = 0): string {
+  if (Math.abs(aheadMs) < CLOCK_SKEW_MIN_MS) return "";
+  return `, clock ${formatTimeSpan(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead" : "behind"}`;
+}
+
+/** Each cell has the round-trip time from the row's node to the column's node. */
+function RoundTrips(): VNode {
+  const rows = useCluster(
+    ({ nodes }) =>
+      nodes.map((from) => ({ id: from.id, trips: nodes.map(({ id }) => ({ to: id, ...trip(from, id) })) })),
+    isSameJson,
+  );
+  return (
+    <table class="trips">
+      <caption class="sr">Round trips between nodes, as the node of the row measures them</caption>
+      <thead>
+        <tr>
+          <td />
+          {rows.map(({ id }) => (
+            <th key={id} scope="col">
+              {id}
+            </th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {rows.map(({ id, trips }) => (
+          <tr key={id}>
+            <th scope="row">{id}</th>
+            {trips.map(({ to, text, state }) => (
+              <td key={to} data-state={state}>
+                {text}
+              </td>
+            ))}
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function trip(from: ViewedNode, to: string): { readonly text: string; readonly state: string } {
+  if (from.id === to) return { text: "·", state: "self" };
+  if (!from.fresh) return { text: "–", state: "unknown" };
+  const peer = from.statusSnapshot?.status.peers.find(({ id }) => id === to);
+  if (peer === undefined) return { text: "–", state: "unknown" };
+  if (!peer.reachable) return { text: "no link", state: "cut" };
+  if (peer.roundTripMs === undefined) return { text: "linked", state: "near" };
+  return { text: formatDuration(peer.roundTripMs), state: peer.roundTripMs > 50 ? "far" : "near" };
+}

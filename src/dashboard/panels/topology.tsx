@@ -1,0 +1,131 @@
+/** The diagram of the cluster: the nodes, the links between them, and the messages in transit. */
+
+import type { VNode } from "preact";
+import { useRef, useState } from "preact/hooks";
+import { Card } from "../app/card.tsx";
+import { isSameJson } from "../app/same-json.ts";
+import { useCluster } from "../app/services.ts";
+import { useWidth } from "../app/width.ts";
+import { findPosition } from "../topology/diagram.ts";
+import { MARKERS } from "../topology/dot-canvas.ts";
+import { layOut } from "../topology/layout.ts";
+import { Links } from "../topology/links.tsx";
+import type { MessageDot } from "../topology/message-dots.ts";
+import { NodeFigure } from "../topology/node-figure.tsx";
+import { buildScene } from "../topology/scene.ts";
+import { useTraffic } from "../topology/traffic.ts";
+
+export function TopologyPanel(): VNode {
+  const root = useRef<HTMLDivElement>(null);
+  const width = useWidth(root);
+  return (
+    <Card name="topology" title="The cluster, live" span={7}>
+      <div id="topology" class="topology" ref={root}>
+        <Picture availableWidth={width} />
+        <Legend />
+        <details class="topology-details">
+          <summary>The picture in words</summary>
+          <Descriptions />
+        </details>
+      </div>
+    </Card>
+  );
+}
+
+/**
+ * The message dots are drawn on a canvas behind the SVG, because an animation inside an SVG repaints the whole SVG in
+ * every frame.
+ */
+function Picture({ availableWidth }: { readonly availableWidth: number }): VNode {
+  const scene = useCluster(buildScene, isSameJson);
+  const diagram = { scene, layout: layOut(scene.nodes.length, availableWidth) };
+  const { width, height, radius } = diagram.layout;
+  const canvas = useRef<HTMLCanvasElement>(null);
+  const rates = useTraffic(canvas, diagram);
+  const [activeId, setActiveId] = useState<string>();
+  const active = scene.nodes.find(({ id }) => id === activeId);
+  return (
+    <>
+      <div class="topology-stage">
+        <canvas
+          ref={canvas}
+          class="topology-flight"
+          aria-hidden="true"
+          width={Math.round(width * devicePixelRatio)}
+          height={Math.round(height * devicePixelRatio)}
+        />
+        <svg
+          class="topology-picture"
+          role="group"
+          aria-label="The nodes and their links"
+          viewBox={`0 0 ${width} ${height}`}
+          width={width}
+          height={height}
+        >
+          <Links diagram={diagram} rates={rates} />
+          {scene.nodes.map((node) => (
+            <NodeFigure
+              key={node.id}
+              node={node}
+              position={findPosition(diagram, node.id)}
+              radius={radius}
+              onEnter={() => setActiveId(node.id)}
+              onLeave={() => setActiveId((id) => (id === node.id ? undefined : id))}
+            />
+          ))}
+        </svg>
+      </div>
+      <p class="topology-told" data-told={active !== undefined || undefined}>
+        {active?.description ?? "Point at a node, or move to it with Tab, to see its status."}
+      </p>
+    </>
+  );
+}
+
+function Descriptions(): VNode {
+  const nodes = useCluster(
+    (view) => buildScene(view).nodes.map(({ id, description }) => ({ id, description })),
+    isSameJson,
+  );
+  return (
+    <ul class="topology-words">
+      {nodes.map(({ id, description }) => (
+        <li key={id}>{description}</li>
+      ))}
+    </ul>
+  );
+}
+
+const LEGEND: readonly { readonly category: MessageDot["category"]; readonly text: string }[] = [
+  { category: "append", text: "entries" },
+  { category: "heartbeat", text: "heartbeat" },
+  { category: "response", text: "response" },
+  { category: "vote", text: "vote" },
+  { category: "read", text: "read" },
+  { category: "snapshot", text: "snapshot" },
+];
+
+function Legend(): VNode {
+  return (
+    <ul class="topology-legend">
+      {LEGEND.map(({ category, text }) => (
+        <li key={category}>
+          <svg class="topology-sign" viewBox="-6 -6 12 12" width={12} height={12} aria-hidden="true">
+            <path
+              d={MARKERS[category].shape}
+              fill-rule="evenodd"
+              style={{ "--subject": `var(${MARKERS[category].colour})` }}
+            />
+          </svg>
+          {text}
+        </li>
+      ))}
+      <li>
+        <svg viewBox="-7 -7 14 14" width={14} height={14} aria-hidden="true">
+          <path class="topology-ring-sign" d="M0,-5 A5,5 0 1 1 -5,0" />
+        </svg>
+        time left before it stands for election
+      </li>
+    </ul>
+  );
+}
