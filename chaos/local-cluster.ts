@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ClientOptions, RaftallyClient } from "../src/client/index.ts";
 import { freePortRange, PEER_PORT_OFFSET } from "./ports.ts";
-import { isAlive, type Running, startProgram } from "./program.ts";
+import { isAlive, type Running, type StartOptions, startProgram } from "./program.ts";
 import type { Node, Target } from "./target.ts";
 
 /** Maximum time for any step on a busy machine, ms. */
@@ -21,6 +21,8 @@ export interface LocalOptions {
   readonly spare?: number;
   /** Environment variables of the launcher. */
   readonly env?: Readonly<Record<string, string>>;
+  /** The path of `bin/raftally.js`, to run another checkout. */
+  readonly executable?: string;
 }
 
 /** The launcher's view of its nodes. */
@@ -36,14 +38,14 @@ export class LocalCluster implements Target {
   /** The port of the first node. The other nodes use the next ones. */
   readonly port: number;
   readonly nodes: readonly Node[];
-  readonly #env: Readonly<Record<string, string>>;
+  readonly #program: StartOptions;
   readonly #launchers: Running[] = [];
 
-  private constructor(directory: string, port: number, { size = 3, env = {} }: LocalOptions) {
+  private constructor(directory: string, port: number, { size = 3, spare: _, ...program }: LocalOptions) {
     this.directory = directory;
     this.data = join(directory, "data");
     this.port = port;
-    this.#env = env;
+    this.#program = { ...program, cwd: directory };
     this.nodes = Array.from({ length: size }, (_, at) => ({
       id: `n${at + 1}`,
       url: `http://127.0.0.1:${port + at}`,
@@ -74,7 +76,7 @@ export class LocalCluster implements Target {
   async launch(...flags: readonly string[]): Promise<Running> {
     // After the first start the ports are in cluster.json.
     const port = existsSync(join(this.data, "cluster.json")) ? [] : ["--port", String(this.port)];
-    const launcher = startProgram(["cluster", ...port, ...flags], { cwd: this.directory, env: this.#env });
+    const launcher = startProgram(["cluster", ...port, ...flags], this.#program);
     this.#launchers.push(launcher);
     await launcher.until(/^Stop: {2}Ctrl-C/m);
     return launcher;

@@ -28,6 +28,8 @@ export interface StartOptions {
   /** The environment besides PATH. Settings of the user who runs this are not passed on. */
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** The path of `bin/raftally.js`, to run another checkout. */
+  readonly executable?: string;
   /** Flags of Node.js itself. */
   readonly node?: readonly string[];
   /** A command that runs the program, whose command line it gets as its last arguments. */
@@ -35,8 +37,8 @@ export interface StartOptions {
 }
 
 export function startProgram(argv: readonly string[], options: StartOptions = {}): Running {
-  const { env = {}, cwd, node = [], under = [] } = options;
-  const [command = "", ...rest] = [...under, process.execPath, ...node, EXECUTABLE, ...argv];
+  const { env = {}, cwd, node = [], under = [], executable = EXECUTABLE } = options;
+  const [command = "", ...rest] = [...under, process.execPath, ...node, executable, ...argv];
   const child = spawn(command, rest, {
     cwd,
     stdio: ["ignore", "pipe", "pipe"],
