@@ -73,3 +73,16 @@ it("offers the buttons and their shortcuts only to a token that may use them", L
   await demo.getByRole("button", { name: "+10" }).click();
   await demo.locator(".counter-result", { hasText: "+10 →" }).waitFor();
 });
+
+it("has a shortcut that leads from the cluster view to the search for counters", LONG, async (context) => {
+  const cluster = await stage.recorded(context, 1, "patience");
+  const { page } = await stage.open(cluster.url);
+  await page.locator(".counter-under", { hasText: /^revision/ }).waitFor();
+  expect(await listShortcuts(page)).toEqual(expect.arrayContaining(["i", "I", "c", "e", "t", "/", "?"]));
+  await page.keyboard.press("/");
+  const field = page.getByRole("searchbox", { name: "Search counters" });
+  await field.and(page.locator(":focus")).waitFor();
+  expect(await field.inputValue()).toBe("");
+  await field.blur();
+  expect((await listShortcuts(page)).filter((key) => key === "/")).toHaveLength(1);
+});

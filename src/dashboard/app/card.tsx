@@ -6,21 +6,19 @@ interface CardProps {
   readonly title: string;
   /** The number of the page's 12 columns that the card takes on a wide screen. By default all. */
   readonly span?: 5 | 7;
-  readonly hidden?: boolean;
   /** Shown beside the heading. */
   readonly actions?: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
 /** A section of a view, with its heading. */
-export function Card({ name, title, span, hidden, actions, children }: CardProps): VNode {
+export function Card({ name, title, span, actions, children }: CardProps): VNode {
   const heading = `${name}-heading`;
   return (
     <section
       class={span === undefined ? "card" : `card span-${span}`}
       id={`${name}-card`}
       aria-labelledby={heading}
-      hidden={hidden}
     >
       <header>
         <h2 id={heading}>{title}</h2>

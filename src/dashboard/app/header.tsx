@@ -1,7 +1,7 @@
 /** The bar at the top of the page: the name, the links to the views, and the page's settings. */
 
 import type { ComponentChildren, VNode } from "preact";
-import { useLayoutEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { hasWorkingUrl } from "../model/view.ts";
 import { currentTheme, onThemeChange, toggleTheme } from "../theme.ts";
 import { usePermissions } from "./permissions.ts";
@@ -60,6 +60,7 @@ function Navigation({ route }: { readonly route: Route }): VNode {
       run: () => navigate(address),
     })),
   );
+  useSearchShortcut(route);
   return (
     <nav class="views" aria-label="Views">
       {views.map(({ view, address, label }) => (
@@ -69,6 +70,22 @@ function Navigation({ route }: { readonly route: Route }): VNode {
       ))}
     </nav>
   );
+}
+
+/** Makes "/" lead to the search field of the counters view. That view handles the key itself. */
+function useSearchShortcut(route: Route): void {
+  const readsCounters = (usePermissions()?.prefixes("read").length ?? 0) > 0;
+  const wantsFocus = useRef(false);
+  const run = (): void => {
+    wantsFocus.current = true;
+    navigate("/counters");
+  };
+  const isEnabled = readsCounters && route.view !== "counters";
+  useShortcuts(isEnabled ? [{ key: "/", description: "search counters", run }] : []);
+  useLayoutEffect(() => {
+    if (wantsFocus.current) document.querySelector<HTMLElement>("main search input")?.focus();
+    wantsFocus.current = false;
+  }, [route]);
 }
 
 /** Links to a node that responds, because the node that served the page may be down. */
