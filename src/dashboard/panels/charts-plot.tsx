@@ -111,6 +111,7 @@ function markLeaderChanges({ ctx, bbox, valToPos }: uPlot, leaders: ChartSeries[
   ctx.strokeStyle = cssVariable("--ink-faint");
   ctx.fillStyle = cssVariable("--ink-soft");
   ctx.lineWidth = devicePixelRatio;
+  ctx.textAlign = "left";
   ctx.setLineDash([2 * devicePixelRatio, 3 * devicePixelRatio]);
   ctx.font = `${10 * devicePixelRatio}px system-ui, sans-serif`;
   for (const { time, id } of leaders) {
