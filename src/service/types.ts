@@ -268,7 +268,13 @@ export interface Backup {
 export interface NodeStatus
   extends Omit<
       Complete<ResponseBody<"NodeStatus">>,
-      "digest" | "configuration" | "electionTimeoutMs" | "writes" | "redisAddress" | "redisRefusals" | "accessRequired"
+      | "digest"
+      | "configuration"
+      | "electionTimeoutMs"
+      | "writes"
+      | "redisAddress"
+      | "redisRefusals"
+      | "accessRequired"
     >,
     Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes" | "redisAddress" | "redisRefusals"> {
   readonly digest: number;
