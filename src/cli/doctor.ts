@@ -38,8 +38,8 @@ export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: 
 function examineCluster(nodes: readonly NodePoll[], urls: readonly string[]): Examined {
   if (nodes.every(({ status }) => status === undefined)) {
     const reasons = nodes.map(({ url, reason = "no answer" }) => `${url}: ${reason}`).join("; ");
-    const subject = urls.length === 1 ? "The node that was named does not answer" : "No node answers";
-    return { ...NOTHING, blind: [`${subject} (${reasons}). With --data its directory can be looked at.`] };
+    const subject = urls.length === 1 ? "The specified node does not answer" : "No node answers";
+    return { ...NOTHING, blind: [`${subject} (${reasons}). Use --data to check its data directory.`] };
   }
   const isHidden = nodes.some(({ status }) => status?.state === "running" && status.digest === undefined);
   const seen = [summary(nodes), ...describeUrlProblems(nodes), ...(isHidden ? [DIGESTS_HIDDEN] : [])];
@@ -67,7 +67,7 @@ function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
   if (wrong.length > 0) terminal.out(`${wrong.join(" and ")}.`);
   else
     terminal.out(
-      blind.length > 0 ? "Nothing wrong was found in what could be looked at." : "Nothing is wrong.",
+      blind.length > 0 ? "No problem was found, but some checks could not run." : "Nothing is wrong.",
     );
 }
 

@@ -89,7 +89,7 @@ function foreignNodes(nodes: readonly RespondingNode[]): {
       code: "wrong-cluster",
       severity: "fault",
       about: status.id,
-      what: `The node at ${url} (${status.id}) belongs to cluster "${status.clusterId}", the others to "${main}".`,
+      what: `The node at ${url} (${status.id}) belongs to cluster "${status.clusterId}", but the other nodes belong to "${main}".`,
       todo:
         "Correct the list of URLs of this command and of every client. If the node was meant to join the other cluster, " +
         "start it with an empty data directory and raftally serve --join.",
@@ -148,12 +148,12 @@ function readiness({ status, failing, url }: RespondingNode, voters: readonly st
         code: "not-in-cluster",
         severity: "warning",
         about: status.id,
-        what: `${status.id} at ${url} takes no part yet: it is ${isStarting ? "starting" : status.state}.`,
+        what: `${status.id} at ${url} is not serving yet: it is ${isStarting ? "starting" : status.state}.`,
         todo: isStarting
           ? "Wait, and run the doctor again: the node reads its log and counters first. If this persists, its log says why."
           : status.state === "joining"
             ? `Add it with raftally member add ${url}, or check its log for the reason why it cannot join.`
-            : "Start the other founders. Its log says which ones it misses.",
+            : "Start the other initial members. This node's log lists the missing members.",
         section: "Add a node",
       },
     ];
@@ -180,8 +180,9 @@ function clocks(nodes: readonly RespondingNode[]): readonly Finding[] {
   const isHere =
     off.length === nodes.length && nodes.length > 1 && Math.max(...ahead) - Math.min(...ahead) < 2_000;
   const unharmed =
-    "Neither counts nor the ends of counters depend on one clock; logs, dates and certificates do.";
-  const todo = "Set the clock by NTP (chrony, systemd-timesyncd), and check that the service runs.";
+    "A single wrong clock does not affect counts or TTLs, but it does affect logs, dates and certificate checks.";
+  const todo =
+    "Synchronize the clock with NTP (chrony or systemd-timesyncd), and check that the service is running.";
   if (isHere) {
     const what = `The clock of this machine is ${formatOffset(-(ahead[0] ?? 0))} those of all nodes. ${unharmed}`;
     return [
@@ -232,8 +233,8 @@ function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
       code: "open-access",
       severity: "note",
       about: exposed.status.id,
-      what: `Access is not required: everybody who reaches ${exposed.status.apiUrl} may read and change every counter, and the members.`,
-      todo: "Give your programs tokens (raftally token create), then close the cluster with raftally access require.",
+      what: `Tokens are not required: anyone who can reach ${exposed.status.apiUrl} can read and change every counter, and add or remove members.`,
+      todo: "Create API tokens for your applications (raftally token create), then run raftally access require.",
       section: "Ask the doctor",
     },
   ];
@@ -247,14 +248,14 @@ function certificates({ status: { id }, certificateMs }: RespondingNode): readon
   const days = (certificateMs ?? Number.POSITIVE_INFINITY) / DAY_MS;
   if (days >= CERTIFICATE_DAYS_MIN) return [];
   const when =
-    days <= 0 ? "has expired" : `ends in ${days < 1 ? "less than a day" : `${Math.floor(days)} days`}`;
+    days <= 0 ? "has expired" : `expires in ${days < 1 ? "less than a day" : `${Math.floor(days)} days`}`;
   return [
     {
       code: "certificate-ends",
       severity: days <= 0 ? "fault" : "warning",
       about: id,
       what: `The certificate of ${id} for https ${when}. Clients refuse a node whose certificate has expired.`,
-      todo: "Renew the files of --tls-cert and --tls-key on its machine. The node takes them over without a restart.",
+      todo: "Renew the --tls-cert and --tls-key files on its machine. The node reloads them without a restart.",
       section: "HTTPS",
     },
   ];
@@ -264,7 +265,7 @@ function disks({ status, snapshot, diskSpace }: RespondingNode): readonly Findin
   const fsync = snapshot?.fsync;
   return [
     ...(diskSpace === undefined ? [] : diskSpaceFinding(status.id, diskSpace)),
-    ...(fsync === undefined ? [] : syncFinding(status.id, fsync, "as the node measured while it was asked")),
+    ...(fsync === undefined ? [] : syncFinding(status.id, fsync, "measured by the node during this check")),
   ];
 }
 
@@ -280,7 +281,7 @@ function versions(nodes: readonly RespondingNode[]): readonly Finding[] {
       severity: "warning",
       about: "the cluster",
       what: `The nodes run different versions: ${groups.join(", ")}.`,
-      todo: "Finish the upgrade: restart the other nodes with the newer version, one after the other, the leader last.",
+      todo: "Finish the upgrade: restart the other nodes with the newer version, one at a time, and the leader last.",
       section: "Rolling restart and upgrade",
     },
   ];
@@ -294,7 +295,7 @@ function upgrade({ status: { version, upgradeAwaits } }: RespondingNode): readon
       code: "upgrade-waits",
       severity: "warning",
       about: "the cluster",
-      what: `The cluster does not use yet what version ${version} adds: ${listed(upgradeAwaits)} ${are} an older one.`,
+      what: `The features of version ${version} are not enabled yet: ${listed(upgradeAwaits)} ${are} an older version.`,
       todo: "Upgrade and start each of them, or remove it from the cluster.",
       section: "Rolling restart and upgrade",
     },

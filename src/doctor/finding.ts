@@ -107,9 +107,9 @@ export function syncFinding(about: string, { p50, p99, count }: Syncs, how: stri
       about,
       what:
         `The disk of ${about} is slow to sync: half of ${count} syncs took ${p50.toFixed(0)} ms or more, ` +
-        `one in a hundred ${p99.toFixed(0)} ms or more (${how}). Every write waits for the syncs of a majority.`,
+        `and 1% took ${p99.toFixed(0)} ms or more (${how}). Every write waits for the syncs of a majority.`,
       todo:
-        "Check what else writes to this disk, or move the data directory to an SSD of its own. " +
+        "Check what else writes to this disk, or move the data directory to a dedicated SSD. " +
         timeoutAdvice(p99),
       section: "Ask the doctor",
     },
@@ -124,6 +124,6 @@ const STEP_MS = 100;
 export function timeoutAdvice(syncMs: number): string {
   const neededMs = Math.ceil(syncMs / SYNC_TIMEOUTS / STEP_MS) * STEP_MS;
   if (neededMs <= ELECTION_TIMEOUT_MS)
-    return `The default --election-timeout of ${ELECTION_TIMEOUT_MS}ms copes with such syncs.`;
+    return `The default --election-timeout of ${ELECTION_TIMEOUT_MS}ms is long enough for these syncs.`;
   return `If it stays this slow, start every node with --election-timeout ${neededMs}ms or more, or elections will fail.`;
 }

@@ -13,9 +13,9 @@ export function idempotencyFindings(nodes: readonly RespondingNode[]): readonly 
   return nodes.flatMap(({ status: { id, idempotencyWindowMs = IDEMPOTENCY_WINDOW_MS, role } }): Finding[] => {
     if (idempotencyWindowMs >= IDEMPOTENCY_WINDOW_MS || role !== "leader") return [];
     const what =
-      `There are so many idempotency keys that each is kept for ${Math.round(idempotencyWindowMs / 1_000)} s only ` +
+      `There are so many idempotency keys that each is kept for only ${Math.round(idempotencyWindowMs / 1_000)} s ` +
       `instead of ten minutes. A later retry would count twice. ${describeSenders(nodes)}`;
-    const todo = "Let clients that write a lot use sessions or batches.";
+    const todo = "Use sessions or batches in the clients that write the most.";
     return [{ code: "short-window", severity: "warning", about: id, what, todo, section: "Ask the doctor" }];
   });
 }

@@ -53,9 +53,9 @@ function diagnose(
   const gained = status.applied - (before?.applied ?? status.applied);
   if (gained <= 0) {
     const todo =
-      "Run the doctor again: restoring a large snapshot takes a while. If the node still does not move, check its " +
+      "Run the doctor again: restoring a large snapshot takes a while. If the node still makes no progress, check its " +
       "link to the leader, its disk and its log.";
-    return { ...waiting, severity: "fault", what: "It does not move.", todo };
+    return { ...waiting, severity: "fault", what: "It is making no progress.", todo };
   }
   const leader = nodes.find((other) => other.status.role === "leader");
   const committed = leader?.before === undefined ? 0 : leader.status.commit - leader.before.commit;

@@ -17,8 +17,8 @@ export function quorum(
         code: "forming",
         severity: "warning",
         about,
-        what: "The cluster does not exist yet: its nodes wait for each other, or to be added.",
-        todo: "Start the other founders, or add the node with raftally member add. The log of the node says which one it misses.",
+        what: "The cluster has not formed yet: its nodes are waiting for each other, or waiting to be added.",
+        todo: "Start the other initial members, or add the node with raftally member add. The node's log says what it is waiting for.",
         section: "Add a node",
       },
     ];
@@ -29,7 +29,7 @@ export function quorum(
         code: "no-leader",
         severity: "fault",
         about,
-        what: `No node leads, although ${best.length} of ${voters.length} voters reach each other. Their disks may be too slow for an election.`,
+        what: `There is no leader, although ${best.length} of ${voters.length} voters reach each other. Their disks may be too slow for an election.`,
         todo: "Check the disks of the voters, and their logs.",
         section: "Look first",
       },
@@ -70,7 +70,7 @@ export function quorum(
         `Unreachable: ${listed(gone)}. ${effect}`,
       todo:
         `${caveat}Start the nodes that are down, with their own data directories: then nothing is lost. Only if a majority is ` +
-        "lost for good, continue from one survivor with raftally recover.",
+        "permanently lost, run raftally recover on one surviving node.",
       section: "Lost majority",
     },
   ];
@@ -140,10 +140,10 @@ export function silentUrls(
       code: "silent-url",
       severity: "warning",
       about: url,
-      what: `${url} was named, and no node answers there: ${reason}. No member of the cluster has that URL.`,
+      what: `${url} was specified, but no node answers there: ${reason}. No member of the cluster has that URL.`,
       todo:
         "Correct the list of URLs of this command and of every client. If a node should run there, start it. If it was " +
-        "removed from the cluster, it cannot come back.",
+        "removed from the cluster, it cannot rejoin.",
       section: "Look first",
     }),
   );
@@ -180,24 +180,25 @@ export function configurationFindings(reference: PolledStatus): readonly Finding
   const about = "the cluster";
   if (outgoing.length > 0) {
     const what =
-      "The voters are changing. Until that is over, both the old and the new voters need a majority.";
-    const todo = "Wait until raftally member list shows no change. That takes moments if all nodes are up.";
+      "A membership change is in progress. Until it completes, writes need a majority of both the old and the new voters.";
+    const todo =
+      "Wait until raftally member list shows no change. The change completes quickly if all nodes are up.";
     found.push({ code: "change-under-way", severity: "note", about, what, todo, section: "Look first" });
   }
   if (voters.length % 2 === 0 && voters.length > 0 && outgoing.length === 0) {
     const what = `There are ${voters.length} voters, an even number. They tolerate no more failures than ${voters.length - 1} would.`;
-    const todo = "Add one more with raftally member promote, or remove one.";
+    const todo = "Add a voter with raftally member promote, or remove a voter.";
     found.push({ code: "even-voters", severity: "note", about, what, todo, section: "Add a node" });
   }
   if (voters.length === 1) {
     const what =
-      "There is only one voter. If it fails, nothing is served. If its disk is lost, so is every count.";
+      "There is only one voter. If it fails, the cluster is unavailable. If its disk is lost, all counters are lost.";
     const todo = "Add two more nodes.";
     found.push({ code: "one-voter", severity: "note", about, what, todo, section: "Add a node" });
   }
   for (const id of learners) {
-    const what = `${id} is a learner: it copies every count and has no vote.`;
-    const todo = `To give it a vote, run raftally member promote ${id}. If it is not needed, run raftally member remove ${id}.`;
+    const what = `${id} is a learner: it replicates all counters, but does not vote.`;
+    const todo = `To make it a voter, run raftally member promote ${id}. If it is not needed, run raftally member remove ${id}.`;
     found.push({ code: "learner", severity: "note", about: id, what, todo, section: "Add a node" });
   }
   return [...found, ...oneHost(members, voters)];

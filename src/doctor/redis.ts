@@ -37,7 +37,7 @@ const TEXTS: Readonly<
     code: "redis-refused-select",
     noun: "refused SELECT",
     consequence:
-      "Most clients carry on in database 0, where applications can overwrite or delete each other's counters.",
+      "Most clients then continue in database 0, where applications can overwrite or delete each other's counters.",
     todo: "Use a database from 0 to 15. In an upgraded cluster, first enable the databases as docs/reference/redis.md describes.",
   },
 };

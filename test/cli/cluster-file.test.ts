@@ -83,11 +83,10 @@ describe("cluster.json", () => {
   it("refuses another number of nodes or another port than it was made with", () => {
     savePlan(data, plan());
     expect(refusal(() => plan("--nodes", "5"))).toBe(
-      "DATA holds a cluster of 3 nodes, and 5 were asked for: leave --nodes out, or choose another --data.",
+      "DATA holds a cluster of 3 nodes, not 5: omit --nodes, or choose another --data.",
     );
     expect(refusal(() => plan("--port", "4001"))).toBe(
-      "DATA holds a cluster whose ports begin at 4000, and 4001 was asked for: leave --port out, " +
-        "or choose another --data.",
+      "DATA holds a cluster whose ports begin at 4000, not 4001: omit --port, " + "or choose another --data.",
     );
   });
 
@@ -132,7 +131,7 @@ describe("cluster.json", () => {
   it("refuses a directory with nodes in it and no file", () => {
     mkdirSync(join(data, "n1"));
     expect(refusal(() => plan())).toBe(
-      "DATA holds n1 but no cluster.json, so it is not a local cluster's: choose another --data.",
+      "DATA holds n1 but no cluster.json, so it does not belong to a local cluster: choose another --data.",
     );
   });
 

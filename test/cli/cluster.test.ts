@@ -136,7 +136,7 @@ describe("a local cluster", () => {
     const second = await launch();
     expect(second.running.text()).toMatch(/^ {2}n2 +stopped /m);
     expect(second.running.text()).toMatch(
-      /^n2 does not start, and the others go on without it: \S+ was wiped or replaced/m,
+      /^n2 does not start, and the other nodes continue without it: \S+ was wiped or replaced/m,
     );
     expect(await increment(second.rows[0]?.url ?? "", "visits")).toBe(2);
     second.running.child.kill("SIGTERM");
@@ -162,7 +162,7 @@ describe("a local cluster", () => {
     await running.until(/n2 does not start\. Waiting for the others .*: n1 is starting, n3 is starting\./);
     for (const { pid } of slow) process.kill(pid, "SIGCONT");
     const [, advice = ""] = await running.until(
-      /^n2 does not start, and the others go on without it: .*`raftally (local wipe n2 --data .*)` in another/m,
+      /^n2 does not start, and the other nodes continue without it: .*`raftally (local wipe n2 --data .*)` in another/m,
     );
     await running.until(/Stop: {2}Ctrl-C/);
     expect(await run(advice.split(" "))).toMatchObject({ exitCode: 0, error: "" });
@@ -181,7 +181,10 @@ describe("a local cluster", () => {
     const plan = JSON.parse(readFileSync(path, "utf8")) as object;
     rmSync(join(cluster.data, "n1"), { recursive: true });
     const lost = await run(["cluster", "--data", cluster.data]);
-    expect(lost).toMatchObject({ exitCode: 2, error: expect.stringMatching(/n1: no node of .* any more\./) });
+    expect(lost).toMatchObject({
+      exitCode: 2,
+      error: expect.stringMatching(/n1: all nodes of .* have lost their data\./),
+    });
 
     writeFileSync(path, JSON.stringify({ ...plan, founding: true }));
     const { running, rows } = await launch();
@@ -248,7 +251,9 @@ describe("a local cluster", () => {
       const plan = { format: 1, clusterId: "c", secret: "0123456789abcdef0123456789abcdef", members };
       mkdirSync(cluster.data, { recursive: true });
       writeFileSync(join(cluster.data, "cluster.json"), JSON.stringify(plan));
-      expect(await refused()).toMatch(/^raftally: .*n1, .*n2, .*n3: no node of the cluster in .* any more\./);
+      expect(await refused()).toMatch(
+        /^raftally: .*n1, .*n2, .*n3: all nodes of the cluster in .* have lost their data\./,
+      );
     });
 
     it("of another incarnation: that of a node whose disk was lost", async (context) => {
@@ -257,7 +262,7 @@ describe("a local cluster", () => {
       rmSync(join(cluster.data, "n1"), { recursive: true });
       const sentence = await refused();
       expect(sentence).toMatch(
-        /^raftally: n1: .*incarnation\): too few are left to go on without it \(n2 of 2\)\./,
+        /^raftally: n1: .*incarnation\): too few nodes are left to continue without it \(n2 of 2\)\./,
       );
       const [, advice = ""] = /`raftally (recover --data [^`]*)`/.exec(sentence) ?? [];
       const recovered = await run([...advice.split(" "), "--yes-lose-data"]);

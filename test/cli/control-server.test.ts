@@ -67,7 +67,7 @@ describe("the control server", () => {
       const { status, type, text } = await ask(url, { Authorization: authorization });
       expect([status, type]).toEqual([401, "application/problem+json"]);
       expect((JSON.parse(text) as { detail: string }).detail).toMatch(
-        /^The token of this start is missing or wrong/,
+        /^The control token is missing or wrong/,
       );
     }
     // Not in the URL either, where it would be written down.
@@ -187,7 +187,7 @@ describe("a rolling restart", () => {
     expect(await requestRestart(data, (line) => lines.push(line))).toBe("n2 is down.");
     expect(lines).toEqual(["one", "two"]);
     removeControlFile(data);
-    await expect(requestRestart(data, () => {})).rejects.toThrow("no launcher runs");
+    await expect(requestRestart(data, () => {})).rejects.toThrow("is not running: raftally cluster");
   });
 
   it("is for the owner of control.json only, by POST", async () => {
@@ -220,7 +220,7 @@ describe("a rolling restart", () => {
     first.end();
     await until(() => heard.length === 1, "the first request is heard");
     expect(await requestRestart(data, () => {})).toBe(
-      "a rolling restart of this cluster is under way already.",
+      "a rolling restart of this cluster is already in progress.",
     );
     first.destroy();
     await until(() => heard[0]?.aborted === true, "the launcher notices");
@@ -229,10 +229,10 @@ describe("a rolling restart", () => {
   it("is not asked for where control.json is damaged, or another program has the launcher's port", async () => {
     publish(() => Promise.resolve(undefined));
     writeControlFile(data, { url: server.url, token: "of an earlier launcher" }, false);
-    await expect(requestRestart(data, () => {})).rejects.toThrow("no launcher runs");
+    await expect(requestRestart(data, () => {})).rejects.toThrow("is not running: raftally cluster");
     writeFileSync(join(data, "control.json"), '{"port":1}');
     await expect(requestRestart(data, () => {})).rejects.toThrow(
-      /control\.json is damaged: start the cluster again/,
+      /control\.json is damaged: restart the cluster/,
     );
   });
 });

@@ -2,8 +2,8 @@ import { expect, it } from "vitest";
 import { timeoutAdvice } from "../../src/doctor/finding.ts";
 
 it.each([
-  [210, "The default --election-timeout of 300ms copes with such syncs."],
-  [900, "The default --election-timeout of 300ms copes with such syncs."],
+  [210, "The default --election-timeout of 300ms is long enough for these syncs."],
+  [900, "The default --election-timeout of 300ms is long enough for these syncs."],
   [
     901,
     "If it stays this slow, start every node with --election-timeout 400ms or more, or elections will fail.",

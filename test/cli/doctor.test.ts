@@ -156,7 +156,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "node-behind",
       with_("n3", { status: { applied: 20, commit: 20 } }),
       {},
-      "n3 is 30 entries behind the others. It does not move.",
+      "n3 is 30 entries behind the others. It is making no progress.",
     ],
     [
       "node-behind",
@@ -244,7 +244,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "upgrade-waits",
       with_("n1", { status: { upgradeAwaits: ["n3"] } }),
       {},
-      "The cluster does not use yet what version 1.0.0 adds: n3 is down or runs an older one.",
+      "The features of version 1.0.0 are not enabled yet: n3 is down or runs an older version.",
     ],
     [
       "not-ready",
@@ -262,13 +262,13 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "not-in-cluster",
       with_("n3", { status: { state: "joining", clusterId: "" } }),
       { voters: ["n1", "n2", "n4"] },
-      "takes no part yet: it is joining.",
+      "is not serving yet: it is joining.",
     ],
     [
       "not-in-cluster",
       with_("n3", { status: { state: "forming", configuration: {}, peers: [] } }),
       {},
-      "takes no part yet: it is starting. do: Wait, and run the doctor again: the node reads its log and counters first.",
+      "is not serving yet: it is starting. do: Wait, and run the doctor again: the node reads its log and counters first.",
     ],
   ];
 
@@ -303,7 +303,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const report = await doctor(await cluster(with_("n1", { status })));
     expect(report).toMatchObject({ exitCode: 0, codes: ["open-access"] });
     expect(report.text).toContain(
-      "everybody who reaches http://10.0.0.1:4000 may read and change every counter",
+      "anyone who can reach http://10.0.0.1:4000 can read and change every counter",
     );
     const closed = { ...status, accessRequired: true };
     expect((await doctor(await cluster(with_("n1", { status: closed })))).codes).toEqual([]);
@@ -338,7 +338,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const report = await doctor([...(await cluster(WELL)), ...other]);
     expect(report.codes).toContain("wrong-cluster");
     expect(report.text).toContain(
-      `The node at ${other[0]} (x1) belongs to cluster "other", the others to "c".`,
+      `The node at ${other[0]} (x1) belongs to cluster "other", but the other nodes belong to "c".`,
     );
     expect(report.text).toContain(
       'n1, n2 and n3 of cluster "c" answered, as did x1 of "other", and n1 leads term 4.',
@@ -356,7 +356,9 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const nowhere = await deadUrl();
     const report = await doctor([nowhere, ...(await cluster(WELL))]);
     expect(report).toMatchObject({ exitCode: 1, codes: ["silent-url"] });
-    expect(report.text).toContain(`${nowhere} was named, and no node answers there: nothing listens there.`);
+    expect(report.text).toContain(
+      `${nowhere} was specified, but no node answers there: nothing listens there.`,
+    );
   });
 
   it("says who is missing when there is no majority, and what not to do", async (context) => {

@@ -36,8 +36,8 @@ describe("the links between groups", () => {
 
   it("are refused for groups that make no sense", () => {
     expect(shown([["n1"], ["n9"]])).toBe("There is no node n9 in this cluster: it has n1, n2, n3.");
-    expect(shown([["n1"], ["n2", "n1"]])).toBe("n1 is named twice: a node belongs to one group.");
-    expect(shown([["n1"], []])).toBe("A group without a node cannot be cut off.");
+    expect(shown([["n1"], ["n2", "n1"]])).toBe("n1 is listed twice: a node can be in only one group.");
+    expect(shown([["n1"], []])).toBe("Each group needs at least one node.");
   });
 });
 

@@ -77,7 +77,7 @@ describe("a local cluster with --chaos", () => {
       const killed = await local("kill", "leader");
       expect(killed).toMatchObject({ exitCode: 0, error: "" });
       expect(killed.out).toMatch(
-        new RegExp(`^${first} was killed \\(process \\d+\\)\\. It is started again in 10 s`),
+        new RegExp(`^${first} was killed \\(process \\d+\\)\\. It restarts in 10 s`),
       );
       const down = (await view()).nodes.find(({ id }) => id === first);
       expect(down).toMatchObject({ state: "stopped", backInMs: expect.any(Number) });
@@ -147,7 +147,7 @@ describe("a local cluster with --chaos", () => {
       expect((await others.increment("k")).value).toBe(3n);
       expect([await passed(lead, a), await passed(a, lead)]).toEqual(cutOff);
 
-      expect((await local("heal")).out).toBe("Every link is whole.");
+      expect((await local("heal")).out).toBe("All links are working.");
       expect((await clientAt(at).get("k"))?.value).toBe(3n);
       expect((await clientAt(at).increment("k")).value).toBe(4n);
       await interrupt(launcher);
@@ -237,7 +237,7 @@ describe("a local cluster with --chaos", () => {
       expect(await problem(await ask("/v1/local/nodes/n1/wipe", { method: "POST" }))).toEqual([
         409,
         expect.objectContaining({
-          detail: expect.stringMatching(/^n1 is not wiped: of 2 voters 2 must hold/),
+          detail: expect.stringMatching(/^n1 was not wiped: 2 of 2 voters must have/),
         }),
       ]);
 
@@ -296,7 +296,7 @@ describe("a local cluster with --chaos", () => {
       const [a = "", b = ""] = ["n1", "n2", "n3"].filter((id) => id !== lead);
       const wipe = await local("wipe", a);
       expect(wipe).toMatchObject({ exitCode: 1, out: "" });
-      expect(wipe.error).toMatch(`raftally: ${a} is not wiped: of 3 voters 2 must hold every count`);
+      expect(wipe.error).toMatch(`raftally: ${a} was not wiped: 2 of 3 voters must have all data`);
       expect(wipe.error).toMatch(new RegExp(`: ${b}\\.$`));
       expect(existsSync(join(cluster.data, a))).toBe(true);
 
@@ -376,7 +376,7 @@ describe("a local cluster with --chaos", () => {
       );
       expect(await local("status")).toMatchObject({
         exitCode: 2,
-        error: expect.stringMatching(/no launcher runs/),
+        error: expect.stringMatching(/is not running: raftally cluster/),
       });
     },
     PROCESS_MS,
@@ -408,7 +408,7 @@ describe("a local cluster without --chaos", () => {
       await interrupt(launcher);
       expect(await run(["local", "status", "--data", cluster.data])).toMatchObject({
         exitCode: 2,
-        error: expect.stringMatching(/no launcher runs/),
+        error: expect.stringMatching(/is not running: raftally cluster/),
       });
     },
     PROCESS_MS,

@@ -155,7 +155,10 @@ describe("waiting for a newcomer", () => {
     const script = new Script([catching, new Unavailable("NO_LEADER", "no leader", []), electing, learner()]);
     const { change, said } = play(script);
     await change.waitForCatchUp("n4");
-    expect(said).toEqual(["n4 is catching up, 50 %", "no leader tells how far n4 is; waiting"]);
+    expect(said).toEqual([
+      "n4 is catching up, 50 %",
+      "the progress of n4 is unknown because there is no leader; waiting",
+    ]);
   });
 
   it("ends when the time is over, and says that the newcomer goes on by itself", async () => {

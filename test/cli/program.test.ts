@@ -136,7 +136,7 @@ describe("a refusal to start", () => {
       const data = join(directory, "busy");
       expect(await refused(["cluster", "--port", String(port), "--data", data])).toBe(
         `raftally: port ${port + 101} of 127.0.0.1 is in use by another program: ` +
-          "end that program, or choose --port (raftally status shows whether a cluster runs already).\n",
+          "stop that program, or choose another --port (raftally status shows whether a cluster is already running).\n",
       );
     } finally {
       server.close();

@@ -150,13 +150,15 @@ describe("a rolling restart", () => {
     const removed = await run(["member", "remove", follower, "--url", cluster.urls.join(",")]);
     expect(removed.exitCode).toBe(0);
     await launcher.until(
-      new RegExp(`${follower} refuses to start again, and the others go on without it: .*removed`),
+      new RegExp(`${follower} refuses to start again, and the other nodes continue without it: .*removed`),
     );
     const ended = await run(["rolling-restart", ...where()]);
     expect(ended).toMatchObject({ exitCode: 0, error: "" });
     const [first = "", second = "", ...lines] = ended.out.trim().split("\n");
-    expect(first).toBe(`${follower} is no member any more.`);
-    expect(second).toBe("A cluster of 2 cannot spare a node: requests wait while each restarts.");
+    expect(first).toBe(`${follower} is no longer a member.`);
+    expect(second).toBe(
+      "A cluster of 2 has no majority while a node is down, so requests wait during each restart.",
+    );
     expect(lines.at(-1)).toMatch(/^All 2 nodes were restarted/);
     await stop(launcher);
 
@@ -202,11 +204,11 @@ describe("a rolling restart", () => {
     const none = await run(["rolling-restart", ...where()]);
     expect(none).toMatchObject({ exitCode: 2, out: "" });
     expect(none.error).toBe(
-      `raftally: ${cluster.data} holds no local cluster: name the directory of one with --data.\n`,
+      `raftally: ${cluster.data} holds no local cluster: specify the cluster's directory with --data.\n`,
     );
 
     const refused = new RegExp(
-      `^raftally: no launcher runs the cluster in ${cluster.data}: raftally cluster --data`,
+      `^raftally: the local cluster in ${cluster.data} is not running: raftally cluster --data`,
     );
     await stop(await cluster.launch("--nodes", "1"));
     const stopped = await run(["rolling-restart", ...where()]);

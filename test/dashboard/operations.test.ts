@@ -80,7 +80,7 @@ async function createToken(page: Page): Promise<string> {
   await dialog.getByLabel("Rate limit").fill("500");
   await dialog.getByLabel("Per seconds").fill("2");
   await dialog.getByRole("button", { name: "Create" }).click();
-  await dialog.getByRole("alert").filter({ hasText: "there is a token named admin" }).waitFor();
+  await dialog.getByRole("alert").filter({ hasText: "a token named admin already exists" }).waitFor();
   expect(await violations(page)).toEqual([]);
   await dialog.getByLabel("Name").fill("shop");
   await page.keyboard.press("Enter");

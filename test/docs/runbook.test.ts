@@ -264,8 +264,8 @@ function damageLog(machine: string): void {
 }
 
 /** What `npm start` prints. */
-const LAUNCHED = `Starting 3 nodes in ./data; a busy machine needs a while.
-raftally 0.3.0: made a cluster of 3 in ./data
+const LAUNCHED = `Starting 3 nodes in ./data; this can take a while on a busy machine.
+raftally 0.3.0: created a cluster of 3 in ./data
 
   node  role      url                      pid
   n1    follower  http://127.0.0.1:4000  13530
@@ -304,7 +304,7 @@ function patient(shell: (command: string) => Promise<Printed>): (command: string
   return async (command) => {
     let ran = await shell(command);
     const deadline = performance.now() + 30_000;
-    const mayPass = (): boolean => (isStarted ? ran.exitCode !== 0 : ran.all.includes("no node leads"));
+    const mayPass = (): boolean => (isStarted ? ran.exitCode !== 0 : ran.all.includes("without a leader"));
     while (mayPass() && performance.now() < deadline) ran = await shell(command);
     isStarted ||= command.startsWith("raftally local start");
     return ran;

@@ -63,13 +63,13 @@ function damage({ directory, damage }: DirectoryReport): readonly Finding[] {
       };
     }
     if (error.name === "IdentityError") {
-      const todo = "Start the node with its own data directory, or the directory with its own node.";
+      const todo = "Check --data, --id and --cluster-id: a data directory belongs to exactly one node.";
       return { ...base, code: "wrong-directory", severity: "fault", todo, section: "Replace a lost disk" };
     }
     if (error.name === "CorruptionError") {
       const todo =
-        "Do not delete or repair single files, and never restore an older copy of this directory. The message says what to do " +
-        "about this damage. If the cluster has other nodes, they have every count. If this is the only one, keep the " +
+        "Do not delete or repair single files, and never restore an older copy of this directory. Follow the advice in the message " +
+        "above. If the cluster has other nodes, they have every count. If this is the only node, keep the " +
         "directory and restore a backup.";
       return { ...base, code: "corruption", severity: "fault", todo, section: "Replace a lost disk" };
     }
@@ -105,7 +105,7 @@ function failingEntries({ directory, failing }: DirectoryReport): readonly Findi
         what: `Log entry ${index} ${fails} This node does not know yet whether the entry is committed.`,
         todo:
           `If the doctor prints a skip-entry command for entry ${index} on another node, run that command here too. ` +
-          "Otherwise start the nodes, and ask the doctor again if they stop.",
+          "Otherwise start the nodes, and run the doctor again if they stop.",
       };
     }
     const late = failsAtCommit

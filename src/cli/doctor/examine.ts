@@ -112,7 +112,7 @@ function compare({ report }: DirectoryInspection, polls: readonly NodePoll[]): r
         code: "wrong-cluster",
         severity: "fault",
         about: directory,
-        what: `${directory} belongs to node ${id} of cluster "${clusterId}", and the nodes that were asked to "${one.clusterId}".`,
+        what: `${directory} belongs to node ${id} of cluster "${clusterId}", but the running nodes belong to "${one.clusterId}".`,
         todo: "Correct --data or --url. Nodes of different clusters never mix.",
         section: "Add a node",
       },
@@ -124,7 +124,7 @@ function compare({ report }: DirectoryInspection, polls: readonly NodePoll[]): r
   const why =
     member === undefined
       ? `the cluster has no member ${id}`
-      : `the cluster knows ${id} with another incarnation`;
+      : `the cluster knows ${id} with a different data directory`;
   return [
     {
       code: "not-a-member",

@@ -87,7 +87,7 @@ function toResult(located: Located<Sample>): StatusResult {
 }
 
 /** What to do about nodes that answer with 401 or 403. */
-const TOKEN_ADVICE = "give --secret-file with the secret of the cluster, or --token";
+const TOKEN_ADVICE = "specify --secret-file with the secret of the cluster, or --token";
 
 function describeFailure(error: NoResponse | BadResponse, timeoutMs: number): string {
   if (error instanceof NoResponse) {
@@ -95,7 +95,7 @@ function describeFailure(error: NoResponse | BadResponse, timeoutMs: number): st
   }
   return error.status === 401 || error.status === 403
     ? `it requires a token for this: ${TOKEN_ADVICE}`
-    : `something other than a node answers there (${error.status})`;
+    : `the server there is not a Raftally node (${error.status})`;
 }
 
 /**

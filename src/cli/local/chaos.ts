@@ -69,7 +69,7 @@ export class Chaos {
     if (refusal !== undefined) return refusal;
     const id = named === "leader" ? await this.#leader() : named;
     if (id === undefined)
-      return { status: 409, detail: "No node leads just now: try again in a moment.", command };
+      return { status: 409, detail: "There is no leader right now: try again in a moment.", command };
     const found = this.#options.nodes.find(id);
     if (found === undefined) {
       const ids = this.#options.nodes.all.map(({ member }) => member.id).join(", ");
@@ -92,7 +92,7 @@ export class Chaos {
     if (typeof ways === "string") return { status: 400, detail: ways, command };
     links.cut(ways);
     this.#changed();
-    if (ways.length === 0) return { command, detail: "Every link is whole." };
+    if (ways.length === 0) return { command, detail: "All links are working." };
     const cuts = ways.map(({ from, to }) => `${ids[from]} to ${ids[to]}`).join(", ");
     return done({ command }, `Cut: ${cuts}.`, `Heal them with: ${this.#line("heal")}`);
   }
@@ -103,20 +103,20 @@ export class Chaos {
     const so = (what: string, next?: string): LocalResult => done({ command, node: id }, what, next);
     if (state === "gone")
       return no(
-        `${id} does not start any more: ${this.#options.nodes.explain(id, child.lastSentence ?? "see its log.")}`,
+        `${id} fails to start: ${this.#options.nodes.explain(id, child.lastSentence ?? "see its log.")}`,
       );
     const down = `${id} is down: ${this.#line(`start ${id}`)} starts it.`;
     switch (action) {
       case "kill": {
         const { pid } = child;
         if (!(await child.killFor(DOWN_MS))) return no(down);
-        const back = `It is started again in ${DOWN_MS / 1_000} s, or by: ${this.#line(`start ${id}`)}`;
+        const back = `It restarts in ${DOWN_MS / 1_000} s, or when you run: ${this.#line(`start ${id}`)}`;
         return so(`${id} was killed (process ${pid}).`, back);
       }
       case "pause":
         if (state === "paused") return no(`${id} is paused already.`);
         if (!child.pause()) return no(down);
-        return so(`${id} is paused.`, `It answers nobody until: ${this.#line(`resume ${id}`)}`);
+        return so(`${id} is paused.`, `It does not respond until you run: ${this.#line(`resume ${id}`)}`);
       case "resume":
         if (!child.resume()) return no(`${id} is not paused.`);
         return so(`${id} goes on.`);
@@ -128,7 +128,7 @@ export class Chaos {
         void child.restart();
         return so(
           `${id} is being restarted.`,
-          "It hands leadership over if it has it, stops, and starts again.",
+          "It transfers leadership if it is the leader, stops, and starts again.",
         );
     }
   }
@@ -140,7 +140,7 @@ export class Chaos {
     const pending = nodes.all.find(({ replaces }) => replaces !== undefined);
     if (this.#wiping) return no("Another node is being wiped: wait until that is done.");
     if (pending !== undefined) {
-      return no(`${pending.member.id} is taking the place of ${pending.replaces}: wait until it has.`);
+      return no(`${pending.member.id} is replacing ${pending.replaces}: wait until that is done.`);
     }
     this.#wiping = true;
     try {
@@ -154,12 +154,12 @@ export class Chaos {
       await child.retire();
       const directory = join(data, old);
       await rm(directory, { recursive: true, force: true, maxRetries: 3 }).catch((error: unknown) => {
-        print(`${directory}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);
+        print(`${directory} is no longer needed, but could not be deleted: ${systemReason(error)}.`);
       });
       if (signal.aborted) return no(STOPPING);
       nodes.admit(position);
       void replaceNode({ nodes, signal, print }, old, by);
-      const next = `${by} joins in its place, copies everything, and gets its vote.`;
+      const next = `${by} joins in its place, copies the data, and becomes a voter.`;
       return done({ command, node: by, replaces: old }, `${old} was killed and its data deleted.`, next);
     } catch (error) {
       if (!(error instanceof StartRefusal)) throw error;
@@ -202,7 +202,7 @@ export class Chaos {
     const { signal } = this.#options;
     if (signal.aborted) return { status: 409, detail: STOPPING, command };
     if (this.#ready) return undefined;
-    return { status: 409, detail: "The cluster is still coming up: try again in a moment.", command };
+    return { status: 409, detail: "The cluster is still starting: try again in a moment.", command };
   }
 
   #line(words: string): string {
@@ -311,8 +311,8 @@ export function waysBetween(
   const unknown = named.find((id) => !ids.includes(id));
   if (unknown !== undefined) return `There is no node ${unknown} in this cluster: it has ${ids.join(", ")}.`;
   const twice = named.find((id, at) => named.indexOf(id) !== at);
-  if (twice !== undefined) return `${twice} is named twice: a node belongs to one group.`;
-  if (groups.some((group) => group.length === 0)) return "A group without a node cannot be cut off.";
+  if (twice !== undefined) return `${twice} is listed twice: a node can be in only one group.`;
+  if (groups.some((group) => group.length === 0)) return "Each group needs at least one node.";
   const rest = ids.filter((id) => !named.includes(id));
   const all = groups.length === 1 ? [...groups, rest] : groups;
   const ways: Direction[] = [];

@@ -277,9 +277,9 @@ export class ChildNode {
    */
   async restart(): Promise<Restarted> {
     const child = this.#process;
-    if (child === undefined || this.#stopping) return { kind: "failed", sentence: "it does not run." };
+    if (child === undefined || this.#stopping) return { kind: "failed", sentence: "it is not running." };
     if (this.#pendingRestart !== undefined)
-      return { kind: "failed", sentence: "it is being restarted already." };
+      return { kind: "failed", sentence: "it is already being restarted." };
     const late = setTimeout(() => child.kill("SIGKILL"), RESTART_KILL_AFTER_MS);
     const restarted = new Promise<Restarted>((settle) => {
       this.#pendingRestart = { requestedAt: performance.now(), stop: undefined, settle };
@@ -359,7 +359,7 @@ export class ChildNode {
       return this.#giveUp();
     }
     if (code === EXIT.refused) {
-      print(`${this.id} refuses to start again, and the others go on without it: ${why}`);
+      print(`${this.id} refuses to start again, and the other nodes continue without it: ${why}`);
       this.#finishRestart({ kind: "failed", sentence: `it refuses to start again: ${why}` });
       this.#giveUp();
       return;
@@ -375,7 +375,7 @@ export class ChildNode {
    */
   #stayDown(ms: number): void {
     this.#finishRestart({ kind: "failed", sentence: "it was killed meanwhile." });
-    this.#options.print(`${this.id} was killed as asked, and is started again in ${ms / 1_000} s.`);
+    this.#options.print(`${this.id} was killed on request, and restarts in ${ms / 1_000} s.`);
     this.#startAfter(ms);
   }
 

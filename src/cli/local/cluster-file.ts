@@ -67,13 +67,13 @@ export function planCluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): ClusterPl
   }
   const count = stored.members.length;
   if (parsed.source("nodes") !== "default" && nodes !== count) {
-    const sentence = `${data} holds a cluster of ${count} nodes, and ${nodes} were asked for`;
-    throw new StartRefusal(`${sentence}: leave --nodes out, or choose another --data.`);
+    const sentence = `${data} holds a cluster of ${count} nodes, not ${nodes}`;
+    throw new StartRefusal(`${sentence}: omit --nodes, or choose another --data.`);
   }
   const first = portOf(stored.members[0]);
   if (parsed.source("port") !== "default" && port !== first) {
-    const sentence = `${data} holds a cluster whose ports begin at ${first}, and ${port} was asked for`;
-    throw new StartRefusal(`${sentence}: leave --port out, or choose another --data.`);
+    const sentence = `${data} holds a cluster whose ports begin at ${first}, not ${port}`;
+    throw new StartRefusal(`${sentence}: omit --port, or choose another --data.`);
   }
   refuseUnwritable([data, ...stored.members.map((member) => join(data, member.id))]);
   return stored;
@@ -140,7 +140,7 @@ function refuseForeign(data: string): void {
   for (const name of ["identity.json", "n1"]) {
     if (!existsSync(join(data, name))) continue;
     const found = `${data} holds ${name} but no ${FILE}`;
-    throw new StartRefusal(`${found}, so it is not a local cluster's: choose another --data.`);
+    throw new StartRefusal(`${found}, so it does not belong to a local cluster: choose another --data.`);
   }
 }
 
@@ -173,7 +173,7 @@ function checkPlan(path: string, content: unknown): ClusterPlan {
     const found = `${path} has format ${format}, and this version reads ${FORMAT}`;
     throw new StartRefusal(`${found}: it was written by a newer version of raftally, so start that one.`);
   }
-  const wrong = (name: string): StartRefusal => damaged(path, `its field ${name} is missing or wrong`);
+  const wrong = (name: string): StartRefusal => damaged(path, `its field ${name} is missing or invalid`);
   if (format !== FORMAT) throw wrong("format");
   if (typeof clusterId !== "string") throw wrong("clusterId");
   if (typeof secret !== "string") throw wrong("secret");

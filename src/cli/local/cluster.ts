@@ -44,7 +44,7 @@ export async function cluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>, terminal
   if (!plan.existed) savePlan(data, plan);
   const count = plan.members.length;
   terminal.error(
-    `Starting ${count === 1 ? "1 node" : `${count} nodes`} in ${data}; a busy machine needs a while.`,
+    `Starting ${count === 1 ? "1 node" : `${count} nodes`} in ${data}; this can take a while on a busy machine.`,
   );
   await buildPageIfMissing((sentence) => terminal.error(sentence));
   const running = new AbortController();
@@ -80,7 +80,8 @@ export async function cluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>, terminal
     await local.close();
     ignore();
   }
-  if (exitCode === EXIT.done) terminal.out("Stopped. Every count is kept: start again to go on.");
+  if (exitCode === EXIT.done)
+    terminal.out("Stopped. All counters are saved, and will be there at the next start.");
   return exitCode;
 }
 
@@ -124,9 +125,9 @@ async function refuseLost({ existed, founding, members }: ClusterPlan, data: str
   const lost = await Promise.all(directories.map((each) => holdsNothing(each).catch(() => false)));
   if (lost.includes(false)) return;
   throw new StartRefusal(
-    `${directories.join(", ")}: no node of the cluster in ${data} is there any more. Bring the data back if it was moved ` +
-      "or is not mounted; if the disk is lost, so are the counts, unless there is a backup, which raftally restore makes " +
-      "a node of. To begin with no counts, choose another --data.",
+    `${directories.join(", ")}: all nodes of the cluster in ${data} have lost their data. Bring the data back if it was moved ` +
+      "or is not mounted. If the disk is lost, restore a backup with raftally restore. " +
+      "To start an empty cluster, choose another --data.",
   );
 }
 
@@ -139,10 +140,10 @@ async function refuseBusyPorts(plan: ClusterPlan): Promise<void> {
   const inUse = busy.problem === "EADDRINUSE";
   const why = inUse ? "is in use by another program" : `cannot be listened on (${busy.problem})`;
   const choice = plan.existed
-    ? "this cluster needs it, so end that program"
-    : "end that program, or choose --port";
+    ? "this cluster needs it, so stop that program"
+    : "stop that program, or choose another --port";
   throw new StartRefusal(
-    `port ${busy.port} of 127.0.0.1 ${why}: ${choice} (raftally status shows whether a cluster runs already).`,
+    `port ${busy.port} of 127.0.0.1 ${why}: ${choice} (raftally status shows whether a cluster is already running).`,
   );
 }
 
@@ -178,10 +179,10 @@ async function announce(
   });
   const led = seen.some(({ view }) => view?.leader !== undefined);
   const lines = [
-    `raftally ${version()}: ${plan.existed ? "going on with" : "made"} a cluster of ${urls.length} in ${data}`,
+    `raftally ${version()}: ${plan.existed ? "resumed" : "created"} a cluster of ${urls.length} in ${data}`,
     "",
     ...table(COLUMNS, rows).map((line) => `  ${line}`),
-    ...(led ? [] : ["", `No node leads yet; the logs are ${join(data, "*.log")}`]),
+    ...(led ? [] : ["", `There is no leader yet; see the logs in ${join(data, "*.log")}`]),
     "",
     ...(hasPage() ? [`Open:  ${urls[0]}`] : []),
     `Try:   curl -L -X POST ${urls[0]}/v1/counters/visits/increment`,
@@ -227,7 +228,7 @@ async function continueWithout(failed: Failed, nodes: LocalNodes, launcher: Laun
     void child.started.then((how) => {
       if (how.kind !== "failed") return;
       const why = nodes.explain(how.id, how.why);
-      launcher.terminal.error(`${how.id} does not start, and the others go on without it: ${why}`);
+      launcher.terminal.error(`${how.id} does not start, and the other nodes continue without it: ${why}`);
     });
   }
   return true;
@@ -281,12 +282,12 @@ function hopelessSentence({ why }: Failed, nodes: LocalNodes, data: string): str
   return why.replace(LOST_ADVICE, () => {
     const [first] = left;
     if (first === undefined)
-      return "without a node that is whole, only a backup brings the counts back (`raftally restore`)";
+      return "no intact node is left, so only a backup can restore the counters (`raftally restore`)";
     const size = nodes.all.length;
     return (
-      `too few are left to go on without it (${left.join(", ")} of ${size}). Bring its data back if it was moved; if it is ` +
-      `lost for good, \`raftally recover --data ${join(data, first)}\` makes a new cluster of what ${first} holds, and says ` +
-      "first what may be missing"
+      `too few nodes are left to continue without it (${left.join(", ")} of ${size}). Bring its data back if it was moved; if it is ` +
+      `permanently lost, \`raftally recover --data ${join(data, first)}\` creates a new cluster from the data of ${first}, after ` +
+      "showing what may be missing"
     );
   });
 }

@@ -68,7 +68,7 @@ export function readControlFile(data: string): Endpoints {
   } catch {
     // Invalid JSON: fall through to the error below.
   }
-  throw new StartRefusal(`${path} is damaged: start the cluster again, which writes it anew.`);
+  throw new StartRefusal(`${path} is damaged: restart the cluster to recreate it.`);
 }
 
 /**
@@ -87,8 +87,8 @@ export function isLaunched(data: string): boolean {
 
 export function notRunning(data: string): StartRefusal {
   return new StartRefusal(
-    `no launcher runs the cluster in ${data}: raftally cluster --data ${data} starts it (add --chaos for raftally local). ` +
-      "Restart nodes that you started one by one with SIGTERM, one after the other.",
+    `the local cluster in ${data} is not running: raftally cluster --data ${data} starts it (add --chaos for raftally local). ` +
+      "If you started the nodes separately, restart them one at a time with SIGTERM.",
   );
 }
 

@@ -138,13 +138,13 @@ export class ControlServer {
     response.setHeader("Cache-Control", "no-store");
     response.setHeader("X-Content-Type-Options", "nosniff");
     if (!isHere(incoming.headers.host)) {
-      return refuse(response, 403, "This is only for this machine: ask for 127.0.0.1 or localhost.");
+      return refuse(response, 403, "This server accepts only local requests: use 127.0.0.1 or localhost.");
     }
     const { origin } = incoming.headers;
     response.setHeader("Vary", "Origin");
     if (origin !== undefined) {
       if (!this.#origins.has(origin)) {
-        const detail = `Pages of ${origin} may not control this cluster: only those of its nodes.`;
+        const detail = `Pages of ${origin} may not control this cluster: only its own dashboard may.`;
         return refuse(response, 403, detail);
       }
       allow(response, origin);
@@ -152,12 +152,11 @@ export class ControlServer {
     if (incoming.method === "OPTIONS") return void response.writeHead(204).end();
     if (!this.#isTrusted(incoming)) {
       response.setHeader("WWW-Authenticate", "Bearer");
-      const detail =
-        "The token of this start is missing or wrong: control.json in the data directory has it.";
+      const detail = "The control token is missing or wrong: it is in control.json in the data directory.";
       return refuse(response, 401, detail);
     }
     if (this.#controlled === undefined) {
-      return refuse(response, 409, "The cluster is still coming up: try again in a moment.");
+      return refuse(response, 409, "The cluster is still starting: try again in a moment.");
     }
     await this.#route(incoming, response, this.#controlled);
   }
@@ -203,7 +202,7 @@ export class ControlServer {
     const write = (line: RestartLine): void => void response.write(`${JSON.stringify(line)}\n`);
     response.writeHead(200, { "Content-Type": "application/x-ndjson", Connection: "close" });
     if (this.#isRestarting) {
-      write({ kind: "end", refusal: "a rolling restart of this cluster is under way already." });
+      write({ kind: "end", refusal: "a rolling restart of this cluster is already in progress." });
     } else {
       const gone = new AbortController();
       response.once("close", () => gone.abort());
@@ -321,7 +320,7 @@ interface Links {
   readonly oneWay: boolean;
 }
 
-const FORM = 'the body must be {"groups":[["n1"],["n2","n3"]]}, with "oneWay":true or without';
+const FORM = 'the body must be {"groups":[["n1"],["n2","n3"]]}, optionally with "oneWay":true';
 
 /**
  * Parses the body of PUT /v1/local/links. Returns an error message as a string if the body is invalid.
@@ -335,11 +334,11 @@ export function readLinks(body: string | undefined): Links | string {
   } catch {
     return `The body is not JSON: ${FORM}.`;
   }
-  if (typeof content !== "object" || content === null) return `The body is no object: ${FORM}.`;
+  if (typeof content !== "object" || content === null) return `The body is not an object: ${FORM}.`;
   const { groups, oneWay = false, ...others }: Readonly<Record<string, unknown>> = { ...content };
   const [stray] = Object.keys(others);
   if (stray !== undefined) return `There is no field "${stray}": ${FORM}.`;
-  if (!isGroups(groups) || typeof oneWay !== "boolean") return `The fields are not right: ${FORM}.`;
+  if (!isGroups(groups) || typeof oneWay !== "boolean") return `The fields are invalid: ${FORM}.`;
   return { groups, oneWay };
 }
 

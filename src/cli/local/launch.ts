@@ -100,7 +100,7 @@ function linesFor(parsed: ParsedBy<typeof CLUSTER_OPTIONS>): {
     ? ""
     : `stop this cluster, and start it with \`${program} cluster --chaos${suffix}\`; then `;
   const lostAdvice = (id: string): string =>
-    `${first}\`${local(`wipe ${id}`)}\` in another terminal puts a fresh node in its place`;
+    `${first}\`${local(`wipe ${id}`)}\` in another terminal replaces it with a new node`;
   return { local, lostAdvice };
 }
 
@@ -150,7 +150,7 @@ function resumeReplacements({ nodes, data, signal, print }: Resuming): void {
     // Delete the replaced node's directory, in case the earlier `raftally cluster` exited before doing so.
     const left = join(data, replaces);
     void rm(left, { recursive: true, force: true }).catch((error: unknown) => {
-      print(`${left}, which nobody needs any more, could not be deleted: ${systemReason(error)}.`);
+      print(`${left} is no longer needed, but could not be deleted: ${systemReason(error)}.`);
     });
     void replaceNode({ nodes, signal, print }, replaces, member.id);
   }

@@ -56,7 +56,7 @@ export async function replaceNode(
     // A failure to save cluster.json is harmless: the next `raftally cluster` will find that the replacement is
     // complete.
     if (!(error instanceof StartRefusal)) throw error;
-    print(`${by} has taken the place of ${old}, but that could not be written down: ${error.message}`);
+    print(`${by} has taken the place of ${old}, but the change could not be saved: ${error.message}`);
   }
 }
 
@@ -103,12 +103,12 @@ function nextStep(
   members: readonly MemberView[],
 ): "done" | string | MembershipChange {
   const [leaver, newcomer] = [old, by].map((id) => members.find((member) => member.id === id));
-  if (newcomer === undefined) return `${by} is asking to be let in`;
-  if (newcomer.role === "joining" || leaver?.role === "leaving") return `${by} is about to vote`;
+  if (newcomer === undefined) return `${by} is joining`;
+  if (newcomer.role === "joining" || leaver?.role === "leaving") return `${by} is becoming a voter`;
   if (newcomer.role === "voter") return leaver === undefined ? "done" : { kind: "remove", id: old };
   const waits = formatCatchUp(newcomer);
   if (waits !== undefined) return waits;
-  if (newcomer.match === undefined) return `no leader tells how far ${by} is`;
+  if (newcomer.match === undefined) return `the progress of ${by} is unknown because there is no leader`;
   // If the old node has already been removed by hand, the new node only needs to be promoted.
   return leaver === undefined ? { kind: "promote", id: by } : { kind: "replace", id: old, by };
 }
@@ -120,7 +120,7 @@ function nextStep(
 export async function wipeProblem(nodes: LocalNodes, old: string): Promise<string | undefined> {
   const members = await fetchMembers(nodes);
   if (members === undefined)
-    return `${old} is not wiped: no node leads, so nothing says what the others hold.`;
+    return `${old} was not wiped: without a leader, it is unknown whether the other nodes have all data.`;
   const voters = members.filter(({ role }) => role !== "learner");
   const needed = Math.floor(voters.length / 2) + 1;
   const votes = voters.some(({ id }) => id === old);
@@ -128,7 +128,7 @@ export async function wipeProblem(nodes: LocalNodes, old: string): Promise<strin
   if (others.length >= needed || (!votes && others.length > 0)) return undefined;
   const have = others.length === 0 ? "none" : others.map(({ id }) => id).join(", ");
   return (
-    `${old} is not wiped: of ${voters.length} voters ${needed} must hold every count, and without ${old} only these ` +
+    `${old} was not wiped: ${needed} of ${voters.length} voters must have all data, and without ${old} only these ` +
     `would be up: ${have}.`
   );
 }

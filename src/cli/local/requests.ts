@@ -128,7 +128,7 @@ export async function requestRestart(
 
 function refuseWithoutCluster(data: string): void {
   if (storedPlan(data) !== undefined) return;
-  throw new StartRefusal(`${data} holds no local cluster: name the directory of one with --data.`);
+  throw new StartRefusal(`${data} holds no local cluster: specify the cluster's directory with --data.`);
 }
 
 /**
@@ -175,7 +175,7 @@ const COLUMNS: readonly Column[] = [
 function showView({ nodes, links }: LocalView): readonly string[] {
   const rows = nodes.map(({ id, state, pid, api, backInMs, replaces, progress }) => {
     const back = backInMs === undefined ? [] : [`started again in ${Math.ceil(backInMs / 1_000)} s`];
-    const exchange = replaces === undefined ? [] : [progress ?? `is to take the place of ${replaces}`];
+    const exchange = replaces === undefined ? [] : [progress ?? `is replacing ${replaces}`];
     return [id, state, pid === undefined ? "" : String(pid), api, [...back, ...exchange].join("; ")];
   });
   const pairs = [

@@ -56,7 +56,8 @@ export async function restartAll(options: RollingRestart): Promise<string | unde
   const count = left.length;
   // Count all members of the cluster, including nodes that this `raftally cluster` process did not start.
   const size = memberIds(before.statuses).size;
-  if (size < 3) print(`A cluster of ${size} cannot spare a node: requests wait while each restarts.`);
+  if (size < 3)
+    print(`A cluster of ${size} has no majority while a node is down, so requests wait during each restart.`);
   while (left.length > 0) {
     const seen = await settled(rolling);
     const done = `${count - left.length} of ${count} nodes were restarted.`;
@@ -110,7 +111,7 @@ function members(
 ): readonly Restartable[] {
   const known = memberIds(statuses);
   const ours = new Set(nodes.map(({ member }) => member.id));
-  for (const id of ours) if (!known.has(id)) print(`${id} is no member any more.`);
+  for (const id of ours) if (!known.has(id)) print(`${id} is no longer a member.`);
   for (const id of known) if (!ours.has(id)) print(`${id} was started elsewhere, and is not restarted.`);
   return nodes.filter(({ member }) => known.has(member.id));
 }
@@ -227,11 +228,11 @@ async function poll({ nodes, token }: RollingRestart, pollMs: number): Promise<S
   const unready = await Promise.all(answers.map((answer) => unreadiness(answer, pollMs)));
   const guide = bestInformed(statuses);
   const health = judgeHealth(observe(answers, guide?.members ?? []), guide);
-  const leaderless = health.state === "led" ? undefined : "No node leads a majority.";
+  const leaderless = health.state === "led" ? undefined : "There is no leader with a majority.";
   // Look for a voter from which there is no status. A newly added voter can appear in the configuration before its URL
   // is known, and is then not polled.
   const unseen = guide?.voters.find((id) => !statuses.some((status) => status.id === id));
-  const unknown = unseen === undefined ? undefined : `${unseen} has a vote and does not answer.`;
+  const unknown = unseen === undefined ? undefined : `${unseen} is a voter and does not answer.`;
   const problem = [...silence, ...unready, leaderless, unknown].find((sentence) => sentence !== undefined);
   const leader = statuses.find(({ id }) => id === health.leader);
   return { problem, silent: missing.flatMap(({ node }) => node ?? []), statuses, leader };
