@@ -8,12 +8,12 @@ export interface CertificateProblem {
 }
 
 const UNKNOWN_AUTHORITY: CertificateProblem = {
-  reason: "its certificate was issued by an authority that is not trusted here",
-  todo: "name the file with the authority's certificate in --tls-ca, in NODE_EXTRA_CA_CERTS, or as `ca` of the client",
+  reason: "its certificate was issued by an untrusted certificate authority",
+  todo: "specify the authority's certificate with --tls-ca, NODE_EXTRA_CA_CERTS, or the client's `ca` option",
 };
 
 const NOT_TLS: CertificateProblem = {
-  reason: "it answers http there, not https",
+  reason: "it serves http, not https, on that port",
   todo: "use a URL that begins with http://, or start the node with --tls-cert and --tls-key",
 };
 
@@ -25,14 +25,14 @@ const PROBLEMS: Readonly<Record<string, CertificateProblem>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_AUTHORITY,
   CERT_HAS_EXPIRED: {
     reason: "its certificate has expired",
-    todo: "renew the file of --tls-cert on that node, which takes it over by itself",
+    todo: "renew the --tls-cert file on that node, which reloads it automatically",
   },
   CERT_NOT_YET_VALID: {
     reason: "its certificate is not valid yet",
     todo: "check the clocks of both machines",
   },
   ERR_TLS_CERT_ALTNAME_INVALID: {
-    reason: "its certificate is for another name than the one in the URL",
+    reason: "its certificate does not match the host name in the URL",
     todo: "use a name from the certificate, or get a certificate with this name",
   },
   ERR_SSL_WRONG_VERSION_NUMBER: NOT_TLS,

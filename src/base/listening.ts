@@ -1,8 +1,8 @@
 /** The error for a server that cannot listen on its address. */
 
 const REASONS: Readonly<Record<string, string>> = {
-  EADDRINUSE: "the port is in use by another program, or by another node",
-  EACCES: "this user may not open the port (those below 1024 usually need more rights)",
+  EADDRINUSE: "the port is in use by another program or node",
+  EACCES: "permission denied (ports below 1024 usually need root)",
   EADDRNOTAVAIL: "this machine does not have that address",
   ENOTFOUND: "this host name is not known",
 };

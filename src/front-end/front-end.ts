@@ -153,7 +153,7 @@ export async function connectThread(
   let isClosing = false;
   const exited = new Promise<void>((resolve) => {
     const lost = (why: string, cause?: unknown): void => {
-      const error = new Error(`the thread that serves HTTP has ended: ${why}`, { cause });
+      const error = new Error(`the HTTP thread has exited: ${why}`, { cause });
       frontEnd.fail(error);
       if (!isClosing) hooks.onFatal(error);
       isClosing = true;

@@ -15,12 +15,12 @@ export class RemovedFromCluster extends Error {
 }
 
 export function removedMessage(id: NodeId): string {
-  return `${id} was removed from its cluster and cannot come back: its data directory can be deleted. To let this machine take part again, start it on an empty data directory under a new id, with --join.`;
+  return `${id} was removed from its cluster and cannot rejoin, so you can delete its data directory. To add this machine again, start it on an empty data directory under a new id, with --join.`;
 }
 
 /** The message for when `peer` has recorded a different data directory (incarnation) for this node's ID. */
 export function disownedMessage(directory: string, self: NodeId, peer: NodeId): string {
-  return `${directory} was wiped or replaced since ${peer} came to know ${self} (it holds another incarnation): ${LOST_ADVICE}.`;
+  return `${directory} was wiped or replaced after ${peer} first connected to ${self} (its incarnation has changed): ${LOST_ADVICE}.`;
 }
 
 interface PeerRefusal {
@@ -43,9 +43,9 @@ export function refusalError({ peer, refusal, detail, directory, self }: PeerRef
     case "unknownNode": {
       // Peers accept an unknown node that is already running, so this refusal means that this node is bootstrapping a
       // new cluster. The peer that it has reached belongs to a different cluster.
-      const what = `${peer} belongs to a cluster of which ${self} is no member`;
+      const what = `${peer} belongs to a cluster that does not include ${self}`;
       return new RefusedByPeer(
-        `${what}. If the cluster is to be new, give all its nodes the same list of members; if it runs already, start this node on an empty data directory with --join, under an id that was never used.`,
+        `${what}. To create a new cluster, give all its nodes the same list of members. To join a running cluster, start this node with --join, an empty data directory and an unused id.`,
       );
     }
     case "incarnation":
@@ -58,5 +58,5 @@ export function refusalError({ peer, refusal, detail, directory, self }: PeerRef
 export function asError(error: unknown): Error {
   return error instanceof Error
     ? error
-    : new InvariantViolation(`something that is no error was thrown: ${String(error)}`);
+    : new InvariantViolation(`a value that is not an Error was thrown: ${String(error)}`);
 }

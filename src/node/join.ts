@@ -163,8 +163,8 @@ export class JoinHandler {
     if (member === undefined && gone === undefined) return undefined;
     const detail =
       member === undefined
-        ? `${id} was removed from this cluster, and an id is never used twice: join under a new id.`
-        : `${id} is a member with another data directory, and an id is never used twice: join under a new id, and let it take the place of the old one with "raftally member replace ${id} NEW".`;
+        ? `${id} was removed from this cluster, and an id cannot be reused: join under a new id.`
+        : `${id} is already a member with a different data directory, and an id cannot be reused: join under a new id, and then run "raftally member replace ${id} NEW".`;
     return { kind: "refused", code: "idUsed", detail };
   }
 
@@ -190,7 +190,7 @@ export class JoinHandler {
 function redirect(configuration: Configuration, leader: NodeId): JoinReply {
   const peer = memberOf(configuration, leader)?.peer;
   return peer === undefined
-    ? later(`${leader} leads, and is not known here yet`)
+    ? later(`${leader} is the leader, but this member does not know its address yet`)
     : { kind: "redirect", peer };
 }
 

@@ -48,10 +48,8 @@ export class NoticeFilter {
       if (this.#written.size <= REMEMBERED_MAX) break;
       this.#written.delete(oldest);
     }
-    return more > 0
-      ? { ...notice, detail: `${notice.detail} (${more} times more since it was said)` }
-      : notice;
+    return more > 0 ? { ...notice, detail: `${notice.detail} (repeated ${more} more times)` } : notice;
   }
 }
 
-const SUPPRESSION_NOTE = `(this comes again and again: for ${WINDOW_MS / 60_000} min it is only counted)`;
+const SUPPRESSION_NOTE = `(repeats of this message are only counted for the next ${WINDOW_MS / 60_000} min)`;

@@ -450,7 +450,7 @@ export class LocalService implements NodeService, NodeView {
       {
         name: "state",
         ok: !reducer.diverged,
-        detail: reducer.alarm ?? "no difference to another node was seen",
+        detail: reducer.alarm ?? "no divergence from other nodes was detected",
       },
       {
         name: "serving",
@@ -486,14 +486,14 @@ const STARTING: NodeRefusal = {
 const JOINING: NodeRefusal = {
   kind: "failed",
   code: "NO_LEADER",
-  detail: "this node is not a member of a cluster yet; it asks to join, or waits until somebody adds it",
+  detail: "this node is not a member of a cluster yet; it is joining, or waiting to be added",
   retryAfterMs: 1_000,
 };
 
 const CATCHING_UP: NodeRefusal = {
   kind: "failed",
   code: "NO_LEADER",
-  detail: "this node is new and has not caught up with the cluster yet; ask another one",
+  detail: "this node is new and has not caught up with the cluster yet; ask another node",
   retryAfterMs: 500,
 };
 
@@ -568,7 +568,7 @@ export function diskCheck({ writeAgeMs, diskSpace }: Disk): Check {
     const seconds = (writeAgeMs / 1_000).toFixed(1);
     return { name, ok: false, detail: `a write to the log has been waiting for ${seconds} s` };
   }
-  if (diskSpace === undefined) return { name, ok: true, detail: "how much room is left is not known" };
+  if (diskSpace === undefined) return { name, ok: true, detail: "the free disk space is unknown" };
   const { freeBytes, totalBytes } = diskSpace;
   const left = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free`;
   if (freeBytes < FREE_BYTES_MIN) return { name, ok: false, detail: `full: ${left}` };

@@ -343,8 +343,8 @@ export class SnapshotKeeper {
     const what = `The snapshot at index ${suspect.index}`;
     this.#options.onAlarm(
       isIntact
-        ? `${what} was sent to ${peer} several times in vain, although its file is sound here. Check the disk of ${peer} and the network to it.`
-        : `${what} was damaged on this node's disk and is taken again. Check the disk.`,
+        ? `${what} could not be delivered to ${peer} after several attempts, although the local file is intact. Check the disk of ${peer} and the network to it.`
+        : `${what} was damaged on this node's disk, so a new snapshot is being taken. Check the disk.`,
     );
     if (this.#options.mayTake()) await this.takeWithRoom();
   }

@@ -505,7 +505,7 @@ export class Formation {
       this.#hasListened = true;
       this.#check();
     }, this.#listenMs);
-    const stop = (): void => this.#reject(new Error("stopped before all members had met"));
+    const stop = (): void => this.#reject(new Error("stopped before all initial members had connected"));
     signal.addEventListener("abort", stop, { once: true });
     if (signal.aborted) stop();
     try {
@@ -521,9 +521,9 @@ export class Formation {
 function formatAdvice(awaited: readonly NodeId[]): string {
   const names = awaited.join(", ");
   return (
-    `still waiting for ${names}: all initial members have to meet once. If ${names} is gone for good and the others ` +
-    "do not count yet, stop them all, delete their data directories and start them with a list of members without " +
-    `it. If the others count already, remove ${names} there ("raftally member remove") as well as this node, and ` +
-    "start this one on an empty data directory under a new id with --join"
+    `still waiting for ${names}: all initial members must connect once. If ${names} is permanently lost and the other nodes ` +
+    "are not serving yet, stop them all, delete their data directories, and start them with a member list that omits " +
+    `it. If the other nodes are already serving, remove both ${names} and this node ("raftally member remove"), and ` +
+    "start this node on an empty data directory under a new id with --join"
   );
 }

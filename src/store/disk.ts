@@ -75,7 +75,7 @@ class RealFile implements DiskFile {
       const wrote = await call<number>((end) => fs.write(this.#fd, bytes, done, left, offset + done, end));
       // Fail if nothing was written, or this loop would never end. A partial write (full disk, file size limit) needs
       // no check: the next iteration writes the remainder and gets the real error.
-      if (wrote === 0) throw new Error("the system wrote nothing and gave no reason");
+      if (wrote === 0) throw new Error("the write call wrote 0 bytes without reporting an error");
       done += wrote;
     }
     if (this.#syncsWrites) await this.sync();

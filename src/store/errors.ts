@@ -23,12 +23,11 @@ interface CorruptionDetails {
  * directory is unsafe, because the copy lacks votes and entries that the node has since acknowledged.
  */
 export const LOST_ADVICE: string =
-  "start a fresh node under a new id on an empty directory with `raftally serve --join`, and then put it in the " +
-  "place of this one with `raftally member replace OLD NEW`";
+  "start a node with a new ID and an empty directory using `raftally serve --join`, and then " +
+  "run `raftally member replace OLD NEW`";
 
 const CORRUPTION_ADVICE: string =
-  "this node may have forgotten something it acknowledged, so do not start it again on this directory: " +
-  LOST_ADVICE;
+  "this node may have lost data that it acknowledged, so do not restart it on this directory: " + LOST_ADVICE;
 
 /**
  * Data that the node has acknowledged is damaged or missing. The node must not serve, vote, or
@@ -59,7 +58,7 @@ export class NewerFormatError extends Error {
   constructor(file: string, found: string) {
     super(
       `${file}: ${found}; it was written by a newer version of Raftally, so start that version ` +
-        "(going back to an older one is not possible on this directory).",
+        "(this directory cannot be downgraded).",
     );
     this.file = file;
   }
@@ -74,7 +73,7 @@ export class NoRoom extends Error {
   constructor({ neededBytes, freeBytes }: Room) {
     const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20).toLocaleString("en")} MiB`;
     super(
-      `the disk has no room for a copy of the state: it takes ${mib(neededBytes)}, and ${mib(freeBytes)} are free`,
+      `the disk has no room for a copy of the state: the copy needs ${mib(neededBytes)}, and ${mib(freeBytes)} are free`,
     );
   }
 }
@@ -94,9 +93,12 @@ export class StorageFailure extends Error {
   /** @param action - the operation that failed, such as "write log/00000000000000000001.wal". */
   constructor(action: string, cause: unknown) {
     const reason = cause instanceof Error ? cause.message : String(cause);
-    super(`could not ${action} (${reason}); the process must exit, and a restart reads what is on disk.`, {
-      cause,
-    });
+    super(
+      `could not ${action} (${reason}); the process must exit, and will recover from its files when it restarts.`,
+      {
+        cause,
+      },
+    );
   }
 }
 
@@ -159,8 +161,8 @@ export function toStoreError(action: string, error: unknown): Error {
 
 /** Advice for a damaged state.db, which can always be rebuilt from the snapshot and the log. */
 export const STATE_ADVICE: string =
-  "stop the node, remove state.db, state.db-wal and state.db-shm, and start it again: it then rebuilds its state " +
-  `from its latest snapshot and its log; if that is refused, ${LOST_ADVICE}`;
+  "stop the node, remove state.db, state.db-wal and state.db-shm, and restart it to rebuild its state " +
+  `from its latest snapshot and its log; if that fails, ${LOST_ADVICE}`;
 
 /** Creates the error for a damaged state.db. `found` describes the damage. */
 export function stateDamage(file: string, found: string, cause?: unknown): CorruptionError {
@@ -170,7 +172,7 @@ export function stateDamage(file: string, found: string, cause?: unknown): Corru
 /** Converts any error from an operation on state.db to one of the store's error types. */
 export function stateFailure(path: string, action: string, error: unknown): Error {
   if (error instanceof Error && "code" in error && /^SQLITE_(CORRUPT|NOTADB)/.test(String(error.code))) {
-    return stateDamage(path, `SQLite finds it damaged (${error.message})`, error);
+    return stateDamage(path, `SQLite reports it as damaged (${error.message})`, error);
   }
   return toStoreError(action, error);
 }

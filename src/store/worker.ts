@@ -74,7 +74,7 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
     const worker = startThread(module, { workerData, name });
     this.#link = new Link(worker, sendAtOnce);
     this.#link.serve<OwnerCalls>({ failed: (error) => this.fail(deserializeError(error)) });
-    const lost = (cause: unknown): void => this.fail(new StorageFailure(`go on with ${subject}`, cause));
+    const lost = (cause: unknown): void => this.fail(new StorageFailure(`continue using ${subject}`, cause));
     worker.on("messageerror", lost);
     worker.on("error", lost);
     this.#exited = new Promise((resolve) => {

@@ -62,7 +62,7 @@ export async function acceptLink(
     const { json, secret } = unsealAny(context.secret, "hello", [challenge], payload);
     if (secret === undefined) {
       channel.end(unsealed(encodeJson({ kind: "refused", refusal: "secret", detail: "refused" })));
-      const detail = "A handshake without the right secret was refused.";
+      const detail = "A handshake with the wrong secret was refused.";
       context.handlers.onNotice({ event: "strangerRefused", remote, detail });
       return undefined;
     }
@@ -104,7 +104,7 @@ export async function acceptLink(
 
 const MALFORMED: RefusedHandshake = {
   refusal: "malformed",
-  detail: "The handshake could not be understood.",
+  detail: "The handshake could not be parsed.",
 };
 
 function advertisedAddress({ address }: Hello, { secret }: Context): HostPort | undefined {

@@ -138,7 +138,8 @@ export class HandshakeChannel {
    * must not be mistaken for the peer's first packet.
    */
   #expectNoData(): void {
-    if (this.#unread !== undefined || this.#reader.heldBytes > 0) this.fail("the peer spoke before its turn");
+    if (this.#unread !== undefined || this.#reader.heldBytes > 0)
+      this.fail("the peer sent unexpected data during the handshake");
     if (this.#failure !== undefined) throw this.#failure;
   }
 
@@ -157,7 +158,7 @@ export class HandshakeChannel {
     this.#waiting = undefined;
     if (waiting !== undefined) waiting.resolve(payload);
     else if (this.#unread === undefined) this.#unread = payload;
-    else this.fail("the peer spoke before its turn");
+    else this.fail("the peer sent unexpected data during the handshake");
     return this.#failure === undefined;
   }
 

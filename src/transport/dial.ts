@@ -115,7 +115,7 @@ async function runHandshake(
   const { clusterId, self, settings, versions, roster } = context;
   const challengeJson = await channel.next();
   const challenge = decodeChallenge(challengeJson);
-  if (challenge === undefined) return failed(channel, "its challenge could not be understood");
+  if (challenge === undefined) return failed(channel, "its challenge could not be parsed");
   const json = encodeJson({
     ...versions,
     clusterId,
@@ -132,7 +132,7 @@ async function runHandshake(
   const payload = await channel.next();
   const { json: answerJson, proved } = unseal(secret, "answer", [challengeJson, hello], payload);
   const answer = decodeHandshakeReply(answerJson);
-  if (answer === undefined) return failed(channel, "its answer could not be understood");
+  if (answer === undefined) return failed(channel, "its answer could not be parsed");
   if (answer.kind === "refused") {
     channel.fail("refused");
     const { refusal, detail } = answer;
@@ -141,9 +141,9 @@ async function runHandshake(
   if (!proved) return failed(channel, "it could not prove that it knows the secret");
   const { version, from, incarnation } = answer;
   if (version !== commonVersion(challenge, versions)) {
-    return failed(channel, `it wants to speak version ${version} of the protocol`);
+    return failed(channel, `it requested unsupported protocol version ${version}`);
   }
-  if (from !== target.id) return failed(channel, `it says that it is ${from}`);
+  if (from !== target.id) return failed(channel, `it identifies itself as ${from}`);
   const detail = await roster.pins.verify(target.id, incarnation);
   if (detail !== undefined) return failed(channel, detail);
   const key = deriveKey(secret, [challengeJson, hello, payload]);

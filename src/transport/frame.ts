@@ -96,7 +96,7 @@ export class FrameReader {
     if (bytes.length < 4) return undefined;
     const length = bytes.readUInt32BE(0);
     if (length === 0) return "a frame without a payload";
-    if (length > this.#limit) return `a frame of ${length} bytes where ${this.#limit} are allowed`;
+    if (length > this.#limit) return `a frame of ${length} bytes exceeds the limit of ${this.#limit}`;
     return FRAME_HEADER_BYTES + length;
   }
 

@@ -241,7 +241,7 @@ export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | und
   if (commonVersion(hello, self.versions) === undefined) {
     return {
       refusal: "version",
-      detail: `${self.id} speaks protocol versions ${self.versions.min} to ${self.versions.max}, and ${hello.from} ${hello.min} to ${hello.max}.`,
+      detail: `${self.id} supports protocol versions ${self.versions.min} to ${self.versions.max}, and ${hello.from} ${hello.min} to ${hello.max}.`,
     };
   }
   if (hello.clusterId !== self.clusterId) {
@@ -260,7 +260,7 @@ export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | und
     return { refusal: "removed", detail: `${hello.from} was removed from cluster ${self.clusterId}.` };
   }
   if (status === "unknown" || (status === "admissible" && !mayBeUnknownPeer(hello))) {
-    return { refusal: "unknownNode", detail: `${self.id} knows no node ${hello.from}.` };
+    return { refusal: "unknownNode", detail: `${self.id} does not know node ${hello.from}.` };
   }
   return undefined;
 }

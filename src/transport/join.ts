@@ -58,7 +58,7 @@ import { JOIN_PATH, STOPPED, upgrade } from "./upgrade.ts";
  * requests.
  */
 const REDIRECTS_MAX = 4;
-const OTHER_SECRET = "it has another secret";
+const OTHER_SECRET = "it has a different secret";
 /**
  * The space reserved in a request's frame for the MAC, the nonce, the versions and the field names.
  */
@@ -101,11 +101,13 @@ export async function askToJoin(options: AskToJoinOptions): Promise<JoinOutcome>
       address = answer.peer;
     }
   }
-  return later ?? { kind: "unreachable", detail: failures.join(" ") || "The members point to each other." };
+  return (
+    later ?? { kind: "unreachable", detail: failures.join(" ") || "The members redirect to each other." }
+  );
 }
 
 function check({ addresses, secret, request, detours, settings }: AskToJoinOptions): TransportSettings {
-  expect(addresses.length > 0, "To join, the address of at least one member is needed.");
+  expect(addresses.length > 0, "Joining requires the address of at least one member.");
   const hosts = addresses.map((address) => checkAddress("a member", address).host);
   checkSecret(secret, [...hosts, checkAddress(request.id, request.peer).host, ...checkDetours(detours)]);
   const fault = requestFault(request, secret);
@@ -172,7 +174,7 @@ async function exchange(
 ): Promise<JoinAttempt> {
   const challenge = await channel.next();
   const theirs = decodeChallenge(challenge);
-  if (theirs === undefined) return failed("its challenge could not be understood");
+  if (theirs === undefined) return failed("its challenge could not be parsed");
   if (isEncrypted(commonVersion(theirs, VERSIONS) ?? FIRST_VERSION)) {
     const payload = seal(secret, "join", [challenge, encodeJson({ ...VERSIONS, ask: ENCRYPTION })]);
     channel.send(payload);
@@ -195,11 +197,12 @@ async function exchange(
   );
   if (!proved) return unproved(answerJson);
   const answer = decodeJoinReply(answerJson);
-  if (answer === undefined) return failed("its answer could not be understood");
+  if (answer === undefined) return failed("its answer could not be parsed");
   if (answer.kind === "member") {
     const { id, incarnation, clusterId = answer.clusterId } = request;
     const own = answer.members.find((member) => member.id === id);
-    if (own?.incarnation !== incarnation) return failed(`its list of members does not name ${id} as it is`);
+    if (own?.incarnation !== incarnation)
+      return failed(`its list of members does not include ${id} with this data directory`);
     if (answer.clusterId !== clusterId) return failed(`it answered for cluster ${answer.clusterId}`);
   }
   return answer;
@@ -260,7 +263,7 @@ export class JoinAcceptor {
       }
       if (secret === undefined) {
         channel.end(unsealed(encodeJson({ kind: "refused", code: "secret", detail: "refused" })));
-        this.#notice("strangerRefused", remote, "A request to join without the right secret was refused.");
+        this.#notice("strangerRefused", remote, "A join request with the wrong secret was refused.");
         return;
       }
       channel.extend(settings.joinMsMax + REPLY_MS);
@@ -274,12 +277,12 @@ export class JoinAcceptor {
   }
 
   async #decide(request: JoinRequest | undefined, remote: string): Promise<JoinReply> {
-    if (request === undefined) return refused("malformed", "The request to join could not be understood.");
+    if (request === undefined) return refused("malformed", "The request to join could not be parsed.");
     const { clusterId, secret, versions } = this.#context;
     const { id } = request;
     if (commonVersion(request.versions, versions) === undefined) {
       const theirs = `${request.versions.min} to ${request.versions.max}`;
-      const detail = `This cluster speaks protocol versions ${versions.min} to ${versions.max}, and ${id} ${theirs}.`;
+      const detail = `This cluster supports protocol versions ${versions.min} to ${versions.max}, and ${id} ${theirs}.`;
       return refused("version", detail);
     }
     if (request.clusterId !== undefined && request.clusterId !== clusterId) {
@@ -291,7 +294,7 @@ export class JoinAcceptor {
     const fault = requestFault(request, secret);
     if (fault !== undefined)
       return refused(requestFault(request, "any") === undefined ? "secret" : "malformed", fault);
-    if (this.#busy >= JOINS_MAX) return later("Too many nodes ask to join at this moment.");
+    if (this.#busy >= JOINS_MAX) return later("Too many nodes are joining at the same time.");
     this.#busy++;
     try {
       return await this.#callOnJoin(request, remote);
@@ -308,12 +311,12 @@ export class JoinAcceptor {
     const { handlers, settings } = this.#context;
     const answering = (handlers.onJoin?.(request) ?? Promise.resolve(NOT_YET)).catch((error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
-      this.#notice("joinFailed", remote, `No answer for ${request.id}, which asks to join: ${why}`);
+      this.#notice("joinFailed", remote, `The join request of ${request.id} failed: ${why}`);
       return later("This node cannot answer at the moment.");
     });
     let timer: NodeJS.Timeout | undefined;
     const tooLate = new Promise<JoinReply>((resolve) => {
-      const slow = later("The cluster has not decided about this node yet.");
+      const slow = later("The cluster has not processed the join request yet.");
       timer = setTimeout(() => resolve(slow), settings.joinMsMax);
       // The timer must not keep the process alive after the transport has closed.
       timer.unref();
@@ -331,7 +334,7 @@ export class JoinAcceptor {
   #limitSize(answer: JoinReply, remote: string): JoinReply {
     // The frame also holds a 32-byte MAC.
     if (encodeJson(answer).length + 32 <= JOIN_REPLY_BYTES_MAX) return answer;
-    const detail = "The list of the members is too long for an answer to a node that asks to join.";
+    const detail = "The list of members is too long for a join response.";
     this.#notice("joinFailed", remote, detail);
     return later(detail);
   }
@@ -358,14 +361,14 @@ const RETRY_MS_MAX = 60_000;
 /** The reply of a node that is not part of a running cluster yet. */
 export const NOT_YET: JoinReply = {
   kind: "later",
-  detail: "This node does not take part in a cluster yet.",
+  detail: "This node is not a member of a cluster yet.",
   retryMs: 1000,
 };
 
 /** Validates a join request. Returns an error message, or undefined if the request is valid. */
 export function requestFault(request: Omit<JoinRequest, "versions">, secret: Secret): string | undefined {
   const { id, incarnation, peer, api } = request;
-  if (!isNodeId(id)) return `"${id}" cannot be the id of a node.`;
+  if (!isNodeId(id)) return `"${id}" is not a valid node ID.`;
   if (!isIncarnation(incarnation)) return "The incarnation of a node must be 32 hex digits.";
   if (!isApi(api))
     return `The API of a node, "${api}", is not a URL of at most ${API_LENGTH_MAX} characters.`;

@@ -159,7 +159,7 @@ export class OutboundLink {
     const frame = encodeFrame(packet);
     if (frame.length - FRAME_HEADER_BYTES > frameBytesMax) {
       this.#dropped++;
-      const detail = `A packet of ${frame.length} bytes for ${this.peer} was dropped: ${frameBytesMax} are allowed.`;
+      const detail = `A packet of ${frame.length} bytes for ${this.peer} was dropped: the limit is ${frameBytesMax}.`;
       this.#notice("packetTooLong", detail, link.address);
       return;
     }
@@ -260,10 +260,11 @@ export class OutboundLink {
       if (content.kind === "undecodable" && content.unknownKind === true && link.newer) {
         this.#reportNewerVersion(
           link,
-          `${this.peer} speaks a newer version; some of it is passed over: ${content.why}.`,
+          `${this.peer} uses a newer protocol version, so part of a message was ignored: ${content.why}.`,
         );
       } else if (content.kind !== "pong") {
-        const why = content.kind === "undecodable" ? content.why : `a ${content.kind} where only pongs come`;
+        const why =
+          content.kind === "undecodable" ? content.why : `received a ${content.kind} instead of a pong`;
         this.#abort(link, "badFrame", why);
       } else if (content.sequence === link.pingSequence) {
         this.#roundTripMs = performance.now() - link.pingedAt;
@@ -357,7 +358,7 @@ export class OutboundLink {
     } else if (outcome.proved) {
       this.#context.handlers.onRefused(this.peer, outcome.refusal, outcome.detail);
     } else {
-      const detail = `Someone at the address of ${this.peer} refused this node's handshake (${outcome.refusal}).`;
+      const detail = `The process at the address of ${this.peer} refused this node's handshake (${outcome.refusal}).`;
       this.#notice("dialRefused", detail, address);
     }
   }
@@ -498,7 +499,7 @@ export class InboundLink {
         this.#pong(content.sequence);
         break;
       case "pong":
-        this.#abort("badFrame", "a pong that nobody asked for");
+        this.#abort("badFrame", "an unexpected pong");
         break;
       case "raft": {
         const { from, to } = content.message;
@@ -542,7 +543,7 @@ export class InboundLink {
     this.#silentIntervals = this.#received ? 0 : this.#silentIntervals + 1;
     this.#received = false;
     if (this.#silentIntervals < SILENT_INTERVALS_MAX) return;
-    this.#abort("linkSilent", `nothing came for ${SILENT_INTERVALS_MAX} keepalive intervals`);
+    this.#abort("linkSilent", `nothing arrived for ${SILENT_INTERVALS_MAX} keepalive intervals`);
   }
 
   /** @param sequence - the ping's sequence number, or 0 for an unsolicited pong. */
@@ -556,7 +557,10 @@ export class InboundLink {
   #ignoreUnknown(why: string): void {
     if (this.#unknownReported) return;
     this.#unknownReported = true;
-    this.#notice("unknownPacket", `${this.peer} speaks a newer version; some of it is passed over: ${why}.`);
+    this.#notice(
+      "unknownPacket",
+      `${this.peer} uses a newer protocol version, so part of a message was ignored: ${why}.`,
+    );
   }
 
   #abort(event: string, why: string): void {

@@ -37,7 +37,7 @@ export function checkOptions(options: TransportOptions): CheckedOptions {
     clusterId.length > 0 && clusterId.length <= CLUSTER_ID_LENGTH_MAX,
     `The cluster id must have 1 to ${CLUSTER_ID_LENGTH_MAX} characters.`,
   );
-  expect(isNodeId(self.id), `"${self.id}" cannot be the id of a node.`);
+  expect(isNodeId(self.id), `"${self.id}" is not a valid node ID.`);
   expect(isIncarnation(self.incarnation), "The incarnation of this node must be 32 hex digits.");
   expect(
     Number.isInteger(listen.port) && listen.port >= 0 && listen.port <= 65_535,
@@ -92,14 +92,14 @@ export function checkPeers(peers: readonly Peer[], self: NodeId, secret: Secret)
     checked.set(peer.id, peer);
     const fault = addressFault(peer.address, secret);
     if (fault !== undefined)
-      faults.push(`${peer.id} is not dialled: its address "${peer.address}" ${fault}.`);
+      faults.push(`${peer.id} cannot be contacted: its address "${peer.address}" ${fault}.`);
     targets.set(peer.id, fault === undefined ? parseAddress(peer.address) : undefined);
   }
   return { peers: [...checked.values()], targets, faults };
 }
 
 function checkPeer(peer: Peer): HostPort {
-  expect(isNodeId(peer.id), `"${peer.id}" cannot be the id of a node.`);
+  expect(isNodeId(peer.id), `"${peer.id}" is not a valid node ID.`);
   expect(
     peer.incarnation === undefined || isIncarnation(peer.incarnation),
     `The incarnation of ${peer.id} must be 32 hex digits.`,
@@ -135,7 +135,7 @@ export function checkSecret(secret: Secret, hosts: readonly string[]): void {
   if (isNeeded(secret) || exposed === undefined) return;
   throw new TransportError(
     "secretRequired",
-    `A cluster secret is required, because "${exposed}" is not a loopback address: without one anybody on the network could take part in the cluster.`,
+    `A cluster secret is required, because "${exposed}" is not a loopback address: without a secret, anyone on the network could join the cluster.`,
   );
 }
 

@@ -216,6 +216,6 @@ class Pins {
   }
 
   #mismatch(node: NodeId, incarnation: string): string {
-    return `${node} is known with incarnation ${this.of(node)}, not ${incarnation}: its data directory is another one than before.`;
+    return `${node} is known with incarnation ${this.of(node)}, not ${incarnation}: its data directory was wiped or replaced.`;
   }
 }

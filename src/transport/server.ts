@@ -69,7 +69,7 @@ export class PeerServer {
     });
     this.#server.on("drop", (dropped) => {
       const remote = `${dropped?.remoteAddress}:${dropped?.remotePort}`;
-      const detail = "A connection to the peer port was closed unread: there are too many.";
+      const detail = "A connection to the peer port was refused: there are too many connections.";
       this.#context.handlers.onNotice({ event: "tooManyConnections", remote, detail });
     });
     this.#server.on("request", (request, response) => this.#onRequest(request, response));
@@ -151,7 +151,7 @@ export class PeerServer {
     const known = [LINK_PATH, REQUESTS_PATH, FETCH_PATH, JOIN_PATH].some((path) => path === url);
     if (method !== "GET" || !known || headers.upgrade !== LINK_PROTOCOL) {
       socket.end("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n", () => socket.destroy());
-      this.#refuse(socket, "an upgrade to something else than a link");
+      this.#refuse(socket, "it requested an upgrade to an unknown protocol");
       return;
     }
     socket.setTimeout(0);

@@ -175,7 +175,8 @@ export async function fetchInto(
 ): Promise<string | undefined> {
   const start = sink.offset;
   if (start === offer.bytes) return undefined;
-  if (start > offer.bytes) return `${start} bytes are here already, of a snapshot of ${offer.bytes}`;
+  if (start > offer.bytes)
+    return `${start} bytes were already downloaded, but the snapshot has only ${offer.bytes}`;
   try {
     const { request } = await import("undici");
     const { statusCode, headers, body } = await request(`http://${address}${SNAPSHOT_PATH}${offer.token}`, {

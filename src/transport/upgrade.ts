@@ -53,14 +53,14 @@ export function upgrade(
     dialling.on("error", (error) => fail(describeError(error)));
     dialling.on("response", (response) => {
       response.on("error", () => undefined);
-      fail(`the answer was not a link but HTTP status ${response.statusCode}`);
+      fail(`the peer responded with HTTP status ${response.statusCode}`);
     });
     dialling.on("upgrade", (response, socket, head) => {
       settle();
       socket.on("error", () => undefined);
       if (!(socket instanceof Socket) || response.headers.upgrade !== LINK_PROTOCOL) {
         socket.destroy();
-        fail("the answer was another protocol");
+        fail("the peer responded with a different protocol");
         return;
       }
       socket.setNoDelay(true);
@@ -71,4 +71,4 @@ export function upgrade(
 }
 
 /** The failure reason for a cancelled handshake. */
-export const STOPPED = "this node has given it up";
+export const STOPPED = "this node canceled it";

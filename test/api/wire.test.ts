@@ -314,7 +314,7 @@ describe("a server", () => {
     await expect(serveApi(bench.api, { host: "127.0.0.1", port: server.port })).rejects.toMatchObject({
       name: "ListenError",
       code: "EADDRINUSE",
-      message: `cannot listen on 127.0.0.1:${server.port}: the port is in use by another program, or by another node`,
+      message: `cannot listen on 127.0.0.1:${server.port}: the port is in use by another program or node`,
     });
   });
 

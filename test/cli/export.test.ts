@@ -147,7 +147,7 @@ describe("raftally export", () => {
     expect(await raftally(["export", "--from-backup", none])).toMatchObject(refused);
     expect(await raftally(["export", "--from-backup", directory.path])).toMatchObject({
       ...refused,
-      error: expect.stringContaining("is a directory; name a backup in it, such as the latest."),
+      error: expect.stringContaining("is a directory; specify a backup file in it, such as the latest."),
     });
   });
 

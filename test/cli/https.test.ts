@@ -91,7 +91,9 @@ it("goes on counting for clients with http until they are refused, and with http
   const unknown = await run(["incr", "a", "--url", urlOf("n1", "https")]);
   expect([unknown.exitCode, unknown.error]).toEqual([
     1,
-    expect.stringMatching(/why: .*not trusted here.*\n {2}try: name the file/),
+    expect.stringMatching(
+      /why: .*untrusted certificate authority.*\n {2}try: specify the authority's certificate/,
+    ),
   ]);
   expect((await run(["health", "--url", urlOf("n1", "http")])).exitCode).toBe(0);
   expect((await run(["doctor", "--url", urlOf("n1", "https"), ...ca])).out).toContain("Asked 3 nodes");

@@ -95,7 +95,7 @@ describe("raftally serve", () => {
         exitCode: 2,
         signal: undefined,
         out: "",
-        error: `raftally: cannot listen on 127.0.0.1:${port}: the port is in use by another program, or by another node\n`,
+        error: `raftally: cannot listen on 127.0.0.1:${port}: the port is in use by another program or node\n`,
       });
       expect(existsSync(data())).toBe(false);
     } finally {

@@ -37,8 +37,12 @@ describe("a client that is given the authority", () => {
   });
 
   it.each([
-    ["has expired", { begins: new Date(0), ends: new Date(DAY_MS) }, "has expired: |renew the file"],
-    ["is for another name", { names: ["n1.example"] }, "another name than the one in the URL.*use a name"],
+    [
+      "has expired",
+      { begins: new Date(0), ends: new Date(DAY_MS) },
+      "has expired: |renew the --tls-cert file",
+    ],
+    ["is for another name", { names: ["n1.example"] }, "does not match the host name in the URL.*use a name"],
     ["is not valid yet", { begins: new Date(Date.now() + DAY_MS) }, "not valid yet.*check the clocks"],
   ])("says at once what to do if the certificate %s", async (_, wishes, sentence) => {
     const error = await failureOf(await node(wishes), AUTHORITY.cert);
@@ -55,7 +59,9 @@ describe("a client that does not know the authority", () => {
     const error = await failureOf(await node(), ca);
     // Nothing was sent, so it is certain that nothing has changed.
     expect(error).toBeInstanceOf(Unavailable);
-    expect(error.message).toMatch(/issued by an authority that is not trusted here .*; name the file with/);
+    expect(error.message).toMatch(
+      /issued by an untrusted certificate authority .*; specify the authority's certificate with/,
+    );
   });
 });
 
@@ -69,5 +75,7 @@ it("says that a node answers http only", async () => {
   const server = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => server.close(0));
   const error = await failureOf(`https://127.0.0.1:${server.port}`);
-  expect(error.message).toMatch(/it answers http there, not https .*; use a URL that begins with http:/);
+  expect(error.message).toMatch(
+    /it serves http, not https, on that port .*; use a URL that begins with http:/,
+  );
 });

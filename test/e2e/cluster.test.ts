@@ -179,7 +179,9 @@ describe("what is left of a cluster", { timeout: PATIENT_MS }, () => {
     rmSync(join(cluster.directory, "n3"), { recursive: true });
     const refused = await run(cluster.args("n3"));
     expect(refused.exitCode).toBe(2);
-    expect(refused.error).toMatch(/^raftally: .*n3 was wiped or replaced since n[12] came to know n3 .*\n$/);
+    expect(refused.error).toMatch(
+      /^raftally: .*n3 was wiped or replaced after n[12] first connected to n3 .*\n$/,
+    );
     expect((await cluster.client().increment("after")).value).toBe(1n);
     const status = await run(["status", "--url", cluster.urls.join(",")]);
     expect(status.out).toContain(`down: nothing listens there  ${cluster.node("n3").url}`);

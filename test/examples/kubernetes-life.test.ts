@@ -143,7 +143,7 @@ it(
     const lost = await startPod(1).ended;
     pods.delete(1);
     expect(lost.exitCode).toBe(2);
-    expect(lost.out + lost.error).toMatch(/wiped or replaced since .+ `raftally member replace OLD NEW`/);
+    expect(lost.out + lost.error).toMatch(/wiped or replaced after .+ `raftally member replace OLD NEW`/);
     rmSync(join(volumes, "1"), { recursive: true, force: true });
     startPod(1, "raftally-1b");
     await member("replace", "raftally-1", "raftally-1b");

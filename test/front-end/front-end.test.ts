@@ -111,7 +111,7 @@ describe("the thread that serves HTTP", () => {
     await expect(startFrontEnd(startingService(), optionsFor(port))).rejects.toMatchObject({
       name: "ListenError",
       code: "EADDRINUSE",
-      message: `cannot listen on 127.0.0.1:${port}: the port is in use by another program, or by another node`,
+      message: `cannot listen on 127.0.0.1:${port}: the port is in use by another program or node`,
     });
     other.close();
   });
@@ -121,7 +121,7 @@ describe("the thread that serves HTTP", () => {
     const worker = new Worker("throw new RangeError('out of ideas')", { eval: true, stderr: true });
     await expect(connectThread(worker, startingService(), optionsFor(0, fatal))).rejects.toThrow(/has ended/);
     expect(fatal.map(({ message }) => message)).toEqual([
-      "the thread that serves HTTP has ended: RangeError: out of ideas",
+      "the HTTP thread has exited: RangeError: out of ideas",
     ]);
   });
 
@@ -187,7 +187,7 @@ describe("probes at an address of their own", () => {
   it("say that the thread that serves HTTP hangs", async () => {
     expect(await textOf(await probes(() => 29_999), "/livez")).toBe("200 ok\n");
     expect(await textOf(await probes(() => 31_000), "/livez")).toBe(
-      "503 [-]http failed: the thread that serves HTTP has not answered for 31 s\nlivez check failed\n",
+      "503 [-]http failed: the HTTP thread has not responded for 31 s\nlivez check failed\n",
     );
   });
 

@@ -86,7 +86,7 @@ describe("the first start of a cluster", { timeout: PATIENT_MS }, () => {
     const alone = await cluster.start("n2");
     await alone.noticed("forming", /n1, n3/);
     await cluster.crash("n2");
-    expect((await refusal(alone)).message).toContain("stopped before all members had met");
+    expect((await refusal(alone)).message).toContain("stopped before all initial members had connected");
     // Everything was let go of: the same directory and ports can be used again.
     await cluster.startAll();
     expect(cluster.machines.length).toBe(3);
@@ -115,7 +115,7 @@ describe("a data directory that is not this node's", { timeout: PATIENT_MS }, ()
     const wiped = await refusal(await cluster.start("n3"));
     expect(wiped.name).toBe("RefusedByPeer");
     expect(wiped.message).toMatch(
-      /^\S*n3 was wiped or replaced since n[12] came to know n3 \(.*incarnation\): start a fresh node under a new id .*member replace OLD NEW`\.$/,
+      /^\S*n3 was wiped or replaced after n[12] first connected to n3 \(.*incarnation\): start a node with a new ID .*member replace OLD NEW`\.$/,
     );
     expect(wiped.message.split("\n").length).toBe(1);
     await cluster.crash("n3");

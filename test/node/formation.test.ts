@@ -85,7 +85,7 @@ describe("the formation of a cluster", () => {
       vi.advanceTimersByTime(2 * LATE_MS);
       expect(advice).toHaveLength(2);
       expect(advice[0]).toMatch(
-        /^still waiting for n3: .*gone for good.*delete their data directories.*--join$/,
+        /^still waiting for n3: .*permanently lost.*delete their data directories.*--join$/,
       );
       formation.met(THREE);
       await done;

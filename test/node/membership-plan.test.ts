@@ -78,20 +78,20 @@ describe("a judgement", () => {
     const cluster = { ...THREE, removed: ["n4"] };
     const wiped = { ...memberNamed("n3"), incarnation: "f".repeat(32) };
     expect(verdict(cluster, { kind: "add", member: wiped })).toMatch(
-      /^ID_USED: n3 is a member with another data directory.*"raftally member replace n3 NEW"\.$/,
+      /^ID_USED: n3 is already a member with a different data directory.*"raftally member replace n3 NEW"\.$/,
     );
     expect(verdict(cluster, { kind: "add", member: memberNamed("n4") })).toMatch(
       /^ID_USED: n4 was removed.*new id\.$/,
     );
     const renamed = { ...memberNamed("n5"), incarnation: memberNamed("n4").incarnation };
-    expect(verdict(cluster, { kind: "add", member: renamed })).toMatch(/^ID_USED: .* is that of n4/);
+    expect(verdict(cluster, { kind: "add", member: renamed })).toMatch(/^ID_USED: .* was already used by n4/);
     expect(verdict(cluster, { kind: "move", member: wiped })).toMatch(/^INVALID_CHANGE: n3 is known with/);
   });
 
   it("names the members when one is meant that is none", () => {
     const cluster = { ...THREE, removed: ["n4"] };
     expect(verdict(cluster, promote("n9"))).toBe(
-      "MEMBER_NOT_FOUND: n9 is no member of this cluster; its members are n1, n2, n3.",
+      "MEMBER_NOT_FOUND: n9 is not a member of this cluster; its members are n1, n2, n3.",
     );
     expect(verdict(cluster, promote("n4"))).toMatch(/^MEMBER_NOT_FOUND: n4 was removed/);
     expect(verdict(cluster, remove("n9"))).toMatch(/^MEMBER_NOT_FOUND/);
@@ -101,23 +101,21 @@ describe("a judgement", () => {
 
   it("promotes nobody who has not caught up, and says how far it is", () => {
     const cluster = { ...THREE, learners: ["n4"], behind: ["n4"] };
-    expect(verdict(cluster, promote("n4"))).toMatch(
-      /^NOT_CAUGHT_UP: n4 is known to hold 1200 of 5000 entries/,
-    );
+    expect(verdict(cluster, promote("n4"))).toMatch(/^NOT_CAUGHT_UP: n4 has 1200 of 5000 log entries/);
     expect(verdict(cluster, replace("n3", "n4"))).toMatch(/^NOT_CAUGHT_UP/);
     expect(verdict({ ...cluster, behind: [] }, replace("n3", "n4"))).toBe("change");
   });
 
-  it("promotes nobody who does not answer now, though it was there a moment ago", () => {
+  it("promotes nobody who is not responding, though it was there a moment ago", () => {
     const cluster = { ...THREE, learners: ["n4"], silent: ["n4"] };
-    expect(verdict(cluster, promote("n4"))).toMatch(/^NOT_CAUGHT_UP: n4 does not answer now/);
-    expect(verdict(cluster, replace("n3", "n4"))).toMatch(/^NOT_CAUGHT_UP: n4 does not answer now/);
+    expect(verdict(cluster, promote("n4"))).toMatch(/^NOT_CAUGHT_UP: n4 is not responding/);
+    expect(verdict(cluster, replace("n3", "n4"))).toMatch(/^NOT_CAUGHT_UP: n4 is not responding/);
     expect(verdict({ ...cluster, silent: ["n3"] }, promote("n4"))).toBe("change");
   });
 
   it("moves nobody who is running, for it says itself where it is", () => {
     const moved: MembershipRequest = { kind: "move", member: { ...memberNamed("n2"), api: "http://b" } };
-    expect(verdict(THREE, moved)).toMatch(/^INVALID_CHANGE: n2 is running and says its addresses itself/);
+    expect(verdict(THREE, moved)).toMatch(/^INVALID_CHANGE: n2 is running and advertises its own addresses/);
     expect(plan(THREE, moved).refusal?.code).toBe("INVALID_CHANGE");
     expect(verdict({ ...THREE, down: ["n2"] }, moved)).toBe("change");
   });
@@ -130,8 +128,8 @@ describe("a judgement", () => {
 
   it("makes no change after which, or during which, no majority could be reached", () => {
     expect(verdict({ ...THREE, down: ["n3"] }, remove("n2"))).toBe(
-      "WOULD_LOSE_QUORUM: After this change 2 of 2 voters would have to answer, and 1 can be reached now (not n3). " +
-        "Bring n3 back first, or remove or replace it before any other.",
+      "WOULD_LOSE_QUORUM: After this change, 2 of 2 voters must be available, but only 1 can be reached (not n3). " +
+        "First restart, remove or replace n3.",
     );
     expect(verdict({ ...THREE, down: ["n3"] }, remove("n3"))).toBe("change");
     expect(verdict({ ...THREE, learners: ["n4"], down: ["n3"] }, replace("n3", "n4"))).toBe("change");
@@ -145,8 +143,8 @@ describe("a judgement", () => {
     const one = { voters: ["n1"], learners: ["n2", "n3"] };
     expect(verdict(one, remove("n1"))).toMatch(/^INVALID_CHANGE: n1 is the only voter/);
     expect(verdict(one, replace("n1", "n2"))).toBe("change");
-    expect(verdict(one, replace("n2", "n3"))).toMatch(/^INVALID_CHANGE: n2 has no vote/);
-    expect(verdict(one, replace("n1", "n1"))).toMatch(/^INVALID_CHANGE: n1 cannot take its own place/);
+    expect(verdict(one, replace("n2", "n3"))).toMatch(/^INVALID_CHANGE: n2 is not a voter/);
+    expect(verdict(one, replace("n1", "n1"))).toMatch(/^INVALID_CHANGE: n1 cannot replace itself/);
   });
 
   it("lets a voter take the place of another one by removing that", () => {

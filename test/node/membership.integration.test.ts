@@ -116,7 +116,7 @@ describe("a node that does not come back", { timeout: PATIENT_MS }, () => {
     await cluster.leader();
     await (await cluster.join("n2", "learner")).started;
     await cluster.crash("n2");
-    await leader.noticed("autoremove", /^n2 was not heard of for 1 s/);
+    await leader.noticed("autoremove", /^n2 has not responded for 1 s/);
     await until(() => leader.service.status().configuration.removed[0]?.id === "n2", "it is removed");
   });
 });

@@ -30,7 +30,7 @@ it("names everyone of a configuration, and who leaves it", () => {
 it("warns of a member that is removed for its silence, and passes over what nobody reads", () => {
   expect(noticeOf({ kind: "autoremove", peer: nodeId("n3"), silentMs: 61_400 })).toMatchObject({
     level: "warn",
-    detail: "n3 was not heard of for 61 s, so this leader removes it from the cluster",
+    detail: "n3 has not responded for 61 s, so this leader is removing it from the cluster",
   });
   expect(noticeOf({ kind: "leader", leader: undefined, term: term(2) })).toBeUndefined();
   expect(noticeOf({ kind: "entry", commands: 1, bytes: 10 })).toBeUndefined();
@@ -51,9 +51,9 @@ describe("a line that comes again and again", () => {
   it("is said five times, and then every ten minutes with a count", () => {
     expect(written(() => unlinked, 21 * MINUTE_MS)).toEqual([
       ...Array.from({ length: 4 }, () => "n2 is not reachable"),
-      "n2 is not reachable (this comes again and again: for 10 min it is only counted)",
-      "n2 is not reachable (115 times more since it was said)",
-      "n2 is not reachable (119 times more since it was said)",
+      "n2 is not reachable (repeats of this message are only counted for the next 10 min)",
+      "n2 is not reachable (repeated 115 more times)",
+      "n2 is not reachable (repeated 119 more times)",
     ]);
   });
 

@@ -28,7 +28,7 @@ describe("a change of the membership", () => {
     });
     expect(ask(cluster, leader, { kind: "promote", id: id("n2") })).toMatchObject({
       code: "NOT_CAUGHT_UP",
-      detail: expect.stringMatching(/^n2 is known to hold 0 of 2 entries/),
+      detail: expect.stringMatching(/^n2 has 0 of 2 log entries/),
     });
     cluster.cut.clear();
     cluster.tick(30);

@@ -283,9 +283,7 @@ describe("a read that asks for an index", () => {
       expect(leader.answer(id)).toMatchObject({
         kind: "failed",
         code: "READ_TIMEOUT",
-        detail: expect.stringMatching(
-          /applied entry 1000000; .* applied up to 2 and knows that 2 is committed/,
-        ),
+        detail: expect.stringMatching(/requires entry 1000000, .* applied only up to 2 \(commit index: 2\)/),
       });
     }
     cluster.step(leader, { kind: "stop" });

@@ -58,24 +58,21 @@ describe("what happens to a node is told in a sentence", () => {
         index: index(9),
         configuration: { ...configuration, outgoing: [nodeId("n3")] },
       },
-      [
-        "configuration",
-        "n1 knows the voters n1, n2; until the change is through also n3; the learners n4 (entry 9)",
-      ],
+      ["configuration", "n1 now has the voters n1, n2; the outgoing voters n3; the learners n4 (entry 9)"],
     ],
     [
       { kind: "autoremove", peer: nodeId("n3"), silentMs: 90_000 },
-      ["configuration", "n1 removes n3, which was not heard of for 90 s"],
+      ["configuration", "n1 removes n3, which has not responded for 90 s"],
     ],
     [
       { kind: "install", index: index(50) },
-      ["snapshot", "n1 puts a snapshot at entry 50 in the place of its log"],
+      ["snapshot", "n1 replaces its log with the snapshot at entry 50"],
     ],
     [
       { kind: "progress", peer: nodeId("n3"), state: "snapshot" },
       ["snapshot", "n3 is so far behind that n1 sends it a snapshot"],
     ],
-    [{ kind: "transfer", to: nodeId("n2"), ended: false }, ["role", "n1 hands its leadership over to n2"]],
+    [{ kind: "transfer", to: nodeId("n2"), ended: false }, ["role", "n1 transfers leadership to n2"]],
     [{ kind: "alarm", text: "The states differ." }, ["alarm", "The states differ."]],
   ];
   it.each(cases)("%j", (trace, expected) => {

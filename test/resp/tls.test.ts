@@ -74,6 +74,6 @@ it("says that a follower does not trust the certificate of its leader", async ()
   const follower = await serveMemory({ service });
   onTestFinished(() => follower.close(0));
   expect(await plainClient(follower).ask("INCR", "a")).toMatch(
-    /^-CLUSTERDOWN Nothing was changed, .* not trusted here\. To do: name the file/,
+    /^-CLUSTERDOWN Nothing was changed, .* untrusted certificate authority\. To do: specify the authority's certificate/,
   );
 });

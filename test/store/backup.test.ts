@@ -109,13 +109,15 @@ describe("a backup", { timeout: 180_000 }, () => {
   it("is refused if its rows do not add up to its digest, though every checksum is right", async () => {
     const { digest, meta } = backup.manifest;
     const wrong = withHeader((json) => json.replace(`"digest":${digest}`, `"digest":${digest + 1}`));
-    expect((await refusal(wrong)).message).toMatch(/state inside is not what it says: .*another digest/);
+    expect((await refusal(wrong)).message).toMatch(
+      /state does not match its manifest: .*digest does not match/,
+    );
     const moved = withHeader((json) => json.replace(`"chain":${meta.chain}`, `"chain":${meta.chain + 1}`));
     expect((await refusal(moved)).message).toMatch(/another position/);
     const nobody = withHeader((json) =>
       json.replace(/"voters":\[[^\]]*\]/, '"voters":[]').replace(/"members":\[[^\]]*\]/, '"members":[]'),
     );
-    expect((await refusal(nobody)).message).toMatch(/names no member/);
+    expect((await refusal(nobody)).message).toMatch(/lists no cluster members/);
     expect((await refusal(withHeader(() => "{}"))).code).toBe("damaged");
   });
 
@@ -123,7 +125,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     const foreign = await refusal(Buffer.from("\u007fELF something else entirely"));
     expect(foreign.code).toBe("foreign");
     expect(foreign.message).toMatch(
-      /is not a backup of Raftally; name a file that `raftally backup` wrote\.$/,
+      /is not a Raftally backup; specify a file that `raftally backup` wrote\.$/,
     );
     const newer = await refusal(withHeader((json) => json, 2));
     expect(newer.code).toBe("newerFormat");
@@ -170,15 +172,15 @@ describe("a backup", { timeout: 180_000 }, () => {
     const own = Buffer.from(bytes);
     own.write("\r\n", bytes.readUInt32LE(12) + 5_000);
     expect((await refusal(Buffer.from(change(own.toString("latin1")), "latin1"))).message).toMatch(
-      new RegExp(`copied as a text, which changed ${what}; copy the original again in binary mode`),
+      new RegExp(`copied in text mode, which changed ${what}; copy the original again in binary mode`),
     );
   });
 
-  it("says that it was saved as a text", async () => {
+  it("says that it was irreversibly converted to text", async () => {
     const lossy = bytes.toString("utf8");
     expect((await refusal(Buffer.from(lossy))).message).toContain("which changed its characters;");
     for (const saved of [Buffer.from(`\ufeff${lossy}`), Buffer.from(`\ufeff${lossy}`, "utf16le")]) {
-      expect((await refusal(saved)).message).toContain("is a backup that was saved as a text");
+      expect((await refusal(saved)).message).toContain("is a backup that was irreversibly converted to text");
     }
   });
 

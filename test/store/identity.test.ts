@@ -96,7 +96,7 @@ describe("the identity of a data directory", () => {
     writeFileSync(segment, Buffer.concat([readFileSync(segment), Buffer.from("something was promised")]));
     const again = new IdentityFile(data, { ...formed, formed: false });
     await expect(again.form()).rejects.toThrow(
-      /there is a log, though identity.json says that it was never begun/,
+      /a log exists, although identity.json says that it was never created/,
     );
   });
 
@@ -144,7 +144,7 @@ describe("the identity of a data directory", () => {
       expect(await loadIdentity(data)).toEqual(made);
     }
     writeFileSync(path, text.replace('"formed": false', '"formed": "no"'));
-    expect((await refusal(loadIdentity(data))).message).toContain("(its field formed is missing or wrong)");
+    expect((await refusal(loadIdentity(data))).message).toContain("(its field formed is missing or invalid)");
   });
 
   it("is never drawn over what another node left", async () => {

@@ -205,7 +205,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     };
     const asInitial = await refusal(openDirectory(start as Parameters<typeof openDirectory>[0]));
     expect(asInitial.code).toBe("joining");
-    expect(asInitial.message).toMatch(/is no member yet; start it with `--join` as before/);
+    expect(asInitial.message).toMatch(/is not a member yet; start it with `--join` as before/);
     const renamed = await refusal(joinDirectory({ directory: data, id: nodeId("n5") }));
     expect(renamed.message).toMatch(/belongs to node "n4", not to "n5"/);
     const initial = join(directory.path, "n1");
@@ -307,6 +307,6 @@ describe("a formed node's list of members", () => {
     const [n1, n2] = MEMBERS;
     if (n1 === undefined || n2 === undefined) throw new Error("there are members");
     const error = await refusal(openDirectory({ ...start, members: [n1, n2] }));
-    expect(error.message).toMatch(/was made for the members n1=.*not for n1=/);
+    expect(error.message).toMatch(/was created with the members n1=.*not n1=/);
   });
 });

@@ -171,7 +171,7 @@ describe("a store", { timeout: 180_000 }, () => {
     const error = await refusal(open());
     expect(error).toBeInstanceOf(CorruptionError);
     expect(String(error)).toMatch(
-      /holds the entries up to 0, the log begins after 20, and no snapshot closes the gap/,
+      /holds the entries up to 0, but the log begins after 20, and no snapshot covers the gap/,
     );
   });
 

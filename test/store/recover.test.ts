@@ -100,7 +100,7 @@ describe("the parts of a data directory, checked against each other", () => {
     [
       "a state older than the log with too old a snapshot",
       found(10, 20, 4, [snapshot(9)]),
-      /no snapshot closes the gap/,
+      /no snapshot covers the gap/,
     ],
     [
       "a log that ends before what state.db has applied",
@@ -115,7 +115,7 @@ describe("the parts of a data directory, checked against each other", () => {
     [
       "a state of another history",
       { ...found(0, 20, 0), state: { ...at(12), chain: 1 } },
-      /state.db: up to entry 12 it holds another history/,
+      /state.db: up to entry 12 it holds a different history/,
     ],
     [
       "a state of another history at the base",

@@ -177,11 +177,11 @@ describe("a recovery", { timeout: 120_000 }, () => {
     const untouched = contentsOf(data);
     const lock = lockDirectory(data);
     expect((await refusal(recoverDirectory(options()))).message).toMatch(
-      /in use by another process; stop that one first/,
+      /in use by another process; stop that process first/,
     );
     lock.release();
     expect((await refusal(recoverDirectory(options({ clusterId: "c1" })))).message).toMatch(
-      /belongs to cluster "c1" now.*recover it under another cluster id\.$/,
+      /belongs to cluster "c1" now.*specify a different cluster ID\.$/,
     );
     expect(contentsOf(data)).toEqual(untouched);
     const joining = join(directory.path, "n9");
@@ -196,7 +196,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     const empty = await refusal(recoverDirectory(options({ directory: joining })));
     expect(empty).toBeInstanceOf(IdentityError);
     expect((await refusal(recoveryOutlook(joining))).message).toBe(empty.message);
-    expect(empty.message).toMatch(/has received nothing of it yet; recover the directory of another node\.$/);
+    expect(empty.message).toMatch(/has not received any data yet; recover the directory of another node\.$/);
   });
 
   it("refuses a damaged directory and changes nothing in it", async () => {
@@ -207,7 +207,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     const error = await refusal(recoverDirectory(options()));
     expect(error).toBeInstanceOf(CorruptionError);
     expect(error.message).toMatch(
-      /wal at byte \d+: .*; a damaged directory is not recovered.* recover that of another surviving node, or restore a backup with `raftally restore`\.$/,
+      /wal at byte \d+: .*; a damaged directory cannot be recovered.* recover the directory of another surviving node, or restore a backup with `raftally restore`\.$/,
     );
     expect(contentsOf(data)).toEqual(damaged);
   });
@@ -236,9 +236,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
           openDirectory({ directory: path, clusterId: "c1", id: nodeId("n1"), members: MEMBERS }),
           joinDirectory({ directory: path, id: nodeId("n1") }),
         ]) {
-          expect((await refusal(start)).message).toMatch(
-            /run `raftally recover` on it again, which finishes it/,
-          );
+          expect((await refusal(start)).message).toMatch(/run `raftally recover` on it again to finish/);
         }
         const { resumed, identity } = await recoverDirectory(options({ directory: path }));
         expect(resumed).toBe(true);
@@ -280,7 +278,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     for (const name of ["log/00000000000000000001.wal", "state.db"]) rmSync(join(path, name));
     expect(await recoveryOutlook(path)).toBeUndefined();
     const error = await refusal(recoverDirectory(options({ directory: path, clusterId: "c3" })));
-    expect(error.message).toMatch(/to cluster "c2" had been interrupted and is finished now/);
+    expect(error.message).toMatch(/to cluster "c2" was interrupted and has now been completed/);
     expect((await opened(path)).hits).toBe(7n);
 
     const other = copies().findLast((copy) => existsSync(join(copy, "recovered"))) ?? "";

@@ -158,7 +158,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     const { file } = await oldBackup(directory.path, 3);
     const same = await refusal(restoreBackup(options(file, { clusterId: "c1" })));
     expect(same).toMatchObject({ code: "otherCluster" });
-    expect(same.message).toMatch(/is of cluster "c1" itself.*restore it under another cluster id\.$/);
+    expect(same.message).toMatch(/was taken from cluster "c1".*restore it with a different cluster ID\.$/);
     expect(existsSync(data)).toBe(false);
     await expect(restoreBackup(options(file, { clusterId: "a b" }))).rejects.toThrow(RangeError);
     mkdirSync(data);
@@ -171,7 +171,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     lock.release();
     await restoreBackup(options(file));
     expect((await refusal(restoreBackup(options(file)))).message).toMatch(
-      /is the data directory of a node already/,
+      /is already the data directory of a node/,
     );
     expect((await opened(data)).hits).toBe(2n);
   });
@@ -196,9 +196,7 @@ describe("a restore", { timeout: 120_000 }, () => {
         if (wasBegun) {
           const error = await refusal(open);
           expect(error).toBeInstanceOf(IdentityError);
-          expect(error.message).toMatch(
-            /holds a restore that was interrupted.*`raftally restore` on it again\.$/,
-          );
+          expect(error.message).toMatch(/holds an interrupted restore.*`raftally restore` on it again\.$/);
           seen.refused += 1;
         } else {
           // Nothing but the lock and a file that was never named: as good as empty.

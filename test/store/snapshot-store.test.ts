@@ -56,7 +56,7 @@ describe("taking a snapshot", () => {
     await state.apply(new LogMaker(30).many(100), false);
     const full = await openSnapshots("full", realDisk, { spareBytes: 2 ** 60 });
     await expect(full.take(state)).rejects.toThrow(
-      /^the disk has no room for a copy of the state: it takes .+ MiB/,
+      /^the disk has no room for a copy of the state: the copy needs .+ MiB/,
     );
     expect([full.failure, filesOf("full"), full.latest()]).toEqual([undefined, [], undefined]);
     const roomy = await openSnapshots();
@@ -203,9 +203,9 @@ describe("taking a snapshot", () => {
     const behind = new Sqlite(join(directory, "state.db"));
     behind.exec("DELETE FROM counters WHERE key = 'a0000003'");
     behind.close();
-    await expect(snapshots.take(state)).rejects.toThrow(/state\.db: its rows do not add up to its digest/);
+    await expect(snapshots.take(state)).rejects.toThrow(/state\.db: its rows do not match its digest/);
     expect(snapshots.failure?.name).toBe("CorruptionError");
-    await expect(snapshots.take(state)).rejects.toThrow(/do not add up/);
+    await expect(snapshots.take(state)).rejects.toThrow(/do not match its digest/);
     expect(filesOf().some((name) => name.endsWith(".json"))).toBe(false);
   });
 });
@@ -258,7 +258,7 @@ describe("a folder of snapshots", () => {
     ["a newer format", (path) => replaceIn(`${path}.json`, /"format": 1/, '"format": 2'), /newer version/],
     ["a missing file", (path) => rmSync(`${path}.db`), /db: it is missing/],
     ["a shorter file", (path) => writeFileSync(`${path}.db`, "x"), /it has 1 bytes and not \d+/],
-    ["another name", (path) => renamed(path), /another snapshot's name/],
+    ["another name", (path) => renamed(path), /belongs to a different snapshot/],
   ])("is refused at open for %s", async (_name, spoil, sentence) => {
     cpSync(join(source, "snapshots"), join(directory, "snapshots"), { recursive: true });
     expect((await openSnapshots()).latest()).toEqual({ manifest, origin: "taken" });

@@ -76,7 +76,7 @@ describe("a damaged state", () => {
     tamper(sql);
     const failure = failureOf(() => openHere());
     expect(failure.name).toBe("CorruptionError");
-    expect(failure.message).toMatch(/state\.db: .*remove state\.db, .* rebuilds its state/);
+    expect(failure.message).toMatch(/state\.db: .*remove state\.db, .* rebuild its state/);
   });
 
   it.each([

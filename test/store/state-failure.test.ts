@@ -91,6 +91,6 @@ it("gives up on the other thread after a minute: nobody hears of its death while
   const thread = new CommitThread({ path, walBytesMax: 1_000_000, pollMs: 0.01, onFailure: () => undefined });
   // It takes longer than 60 looks to start.
   thread.send({ kind: "checkpoint" });
-  expect(() => thread.waitUntilIdle()).toThrow("does not answer");
+  expect(() => thread.waitUntilIdle()).toThrow("is not responding");
   thread.stop();
 });

@@ -294,8 +294,8 @@ describe("a state that has failed", () => {
       ...pending.map(() => "rejected"),
     ]);
     expect(results.at(-1)).toMatchObject({ reason: { name: "StorageFailure" } });
-    await expect(state.totals()).rejects.toThrow(/go on with state\.db/);
-    await expect(state.restore("x", {} as never)).rejects.toThrow(/go on with state\.db/);
+    await expect(state.totals()).rejects.toThrow(/continue using state\.db/);
+    await expect(state.restore("x", {} as never)).rejects.toThrow(/continue using state\.db/);
     expect(failures).toHaveLength(1);
     await state.close();
 

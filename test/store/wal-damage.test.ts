@@ -176,7 +176,7 @@ describe("a log with damage", () => {
     expect(await verdict(extended)).toEqual({ contents: whole, tornBytes: 0 });
     const start = [...ends.keys()].sort((a, b) => a - b)[1] ?? 0;
     const holed = damaged(LAST, (copy) => copy.fill(0, start, [...ends.keys()].sort((a, b) => a - b)[2]));
-    await expect(read(holed)).rejects.toThrow(/nothing but zeros|no append begins|checksum/);
+    await expect(read(holed)).rejects.toThrow(/only zeros follow|append header is missing|checksum/);
     expect(await verdict(holed)).toBe(CorruptionError);
     const sealed = damaged(MIDDLE, (copy) => Buffer.concat([copy, Buffer.alloc(64)]));
     expect(await verdict(sealed)).toBe(CorruptionError);
@@ -189,12 +189,12 @@ describe("a log with damage", () => {
     );
     const none = sound.copy();
     for (const path of SEGMENTS) none.poke(path, undefined);
-    await expect(read(none)).rejects.toThrow(/the log is missing, though identity.json/);
+    await expect(read(none)).rejects.toThrow(/the log is missing, although identity.json/);
   });
 
   it("is refused with a segment in another's place", async () => {
     const swapped = damaged(MIDDLE, () => sound.peek(FIRST));
-    await expect(read(swapped)).rejects.toThrow(/this is segment 1 under another's name/);
+    await expect(read(swapped)).rejects.toThrow(/this is segment 1 with the wrong file name/);
   });
 
   it("is refused with an older copy of its last segment but one", async () => {
@@ -228,7 +228,7 @@ describe("a log with damage", () => {
     const others: [LogRecord, RegExp][] = [
       [
         { ...restated, hardState: { ...hardState, vote: nodeId("n2") } },
-        /restates another term, vote or commit/,
+        /term, vote or commit index differs/,
       ],
       [{ ...restated, last: { ...last, index: index(last.index + 1) } }, /the log before it ends at entry/],
       [{ ...restated, base: { ...base, chain: 1 } }, /the log before it begins after entry/],
@@ -252,7 +252,7 @@ describe("a log with damage", () => {
     expect((error as CorruptionError).file).toBe("log/00000000000000000002.wal");
     expect((error as CorruptionError).offset).toBe(80);
     expect((error as Error).message).toMatch(
-      /^log\/0+2\.wal at byte 80: append \d+ is damaged or missing \(.+\), and .+; this node .+ do not start it again .+ `raftally member replace OLD NEW`\.$/,
+      /^log\/0+2\.wal at byte 80: append \d+ is damaged or missing \(.+\), and .+; this node .+ do not restart it .+ `raftally member replace OLD NEW`\.$/,
     );
   });
 
@@ -320,8 +320,8 @@ describe("a log that is intact but wrong", () => {
       throw new Error("the fixture is no command");
     const altered: LogRecord = { kind: "entry", entry: { ...first.entry, data: new Uint8Array(40).fill(9) } };
     const broken: [readonly (readonly LogRecord[])[], RegExp, number[]?][] = [
-      [[[state, first], [second]], /append 4 stands where append 3 should/, [2, 4]],
-      [[[state, first], [second]], /append 2 stands where append 3 should/, [2, 2]],
+      [[[state, first], [second]], /found append 4 instead of append 3/, [2, 4]],
+      [[[state, first], [second]], /found append 2 instead of append 3/, [2, 2]],
       [[[state, first, third]], /entry 3 follows entry 1/],
       [[[state, altered]], /data of entry 1 does not match its own checksum/],
       [[[first, second]], /entry 2 has term 1, which is after the node's own term 0/],
@@ -339,7 +339,7 @@ describe("a log that is intact but wrong", () => {
       ],
       [
         [[state, first, { kind: "compact", base: { ...INITIAL_BASE, index: index(1), term: term(1) } }]],
-        /another chain hash/,
+        /chain hash that does not match/,
       ],
     ];
     for (const [appends, message, numbers] of broken) {

@@ -107,6 +107,8 @@ describe("a whole table", () => {
     const { rememberedKeys } = JSON.parse(
       database.prepare<[], string>("SELECT totals FROM meta").pluck().get() ?? "",
     ) as typeof totals;
-    expect(() => openWorkingSet({ ...totals, rememberedKeys })).toThrow(/other outcomes than it counts/);
+    expect(() => openWorkingSet({ ...totals, rememberedKeys })).toThrow(
+      /number of remembered responses is wrong/,
+    );
   });
 });

@@ -130,7 +130,7 @@ describe("garbage", () => {
       header.writeUInt32BE(length);
       peer.socket.write(header);
       await peer.end();
-      expect(b.heard.notices.at(-1)?.detail).toContain(`${length} bytes where 4096 are allowed`);
+      expect(b.heard.notices.at(-1)?.detail).toContain(`${length} bytes exceeds the limit of 4096`);
     }
     for (const length of [FRAME_MAX + 1, 0xffffffff]) {
       const peer = await welcomed();
@@ -138,7 +138,7 @@ describe("garbage", () => {
       header.writeUInt32BE(length);
       peer.socket.write(header);
       await peer.end();
-      expect(b.heard.notices.at(-1)?.detail).toContain(`${length} bytes where ${FRAME_MAX} are allowed`);
+      expect(b.heard.notices.at(-1)?.detail).toContain(`${length} bytes exceeds the limit of ${FRAME_MAX}`);
     }
     await expectOthersUnaffected();
   });

@@ -55,10 +55,10 @@ describe("the handshake, from the outside", () => {
     ["version", { min: 5, max: 6 }, /versions 2 to 4, and n1 5 to 6/],
     ["version", { min: 1, max: 1 }, /versions 2 to 4, and n1 1 to 1/],
     ["cluster", { clusterId: "cluster-b" }, /cluster-b/],
-    ["unknownNode", { from: "n7" }, /knows no node n7/],
+    ["unknownNode", { from: "n7" }, /does not know node n7/],
     ["wrongNode", { to: "n3" }, /This is node n2/],
     ["wrongNode", { toIncarnation: incarnationOf("before") }, /another|not the one that n1 knows/],
-    ["incarnation", { fromIncarnation: incarnationOf("other") }, /another one than before/],
+    ["incarnation", { fromIncarnation: incarnationOf("other") }, /was wiped or replaced/],
     ["malformed", { from: "N 1" }, /understood/],
     ["malformed", { nonce: 5 }, /understood/],
     ["malformed", { fromIncarnation: "1234" }, /understood/],
@@ -154,7 +154,9 @@ describe("the handshake, from the outside", () => {
     await introduce(b.transport.port, hello(), "guess");
     gate.open();
     await peer.end();
-    await until(() => b.heard.notices.some((notice) => /before its turn/.test(notice.detail)));
+    await until(() =>
+      b.heard.notices.some((notice) => /unexpected data during the handshake/.test(notice.detail)),
+    );
   });
 });
 
@@ -185,15 +187,15 @@ describe("the handshake, as the dialler", () => {
 
   it.each<[string, Record<string, unknown>, string, RegExp]>([
     ["without the secret", welcome, "guess", /could not prove/],
-    ["of another node", { ...welcome, from: "n3" }, SECRET, /says that it is n3/],
+    ["of another node", { ...welcome, from: "n3" }, SECRET, /identifies itself as n3/],
     [
       "of another incarnation",
       { ...welcome, incarnation: incarnationOf("x") },
       SECRET,
-      /another one than before/,
+      /was wiped or replaced/,
     ],
     ["in another version", { ...welcome, version: 4 }, SECRET, /version 4/],
-    ["that makes no sense", { kind: "welcome" }, SECRET, /could not be understood/],
+    ["that makes no sense", { kind: "welcome" }, SECRET, /could not be parsed/],
   ])("gives up on a welcome %s", async (_title, fields, secret, why) => {
     acceptor = await RawAcceptor.open(sealedAnswer(secret, fields));
     const a = await dialAt(acceptor, { pins: { n2: incarnationOf("n2") } });
@@ -232,9 +234,7 @@ describe("the handshake, as the dialler", () => {
     await acceptor.close();
     acceptor = await RawAcceptor.open(() => undefined, { min: "one" });
     const b = await dialAt(acceptor);
-    await until(() =>
-      b.heard.notices.some((notice) => /challenge could not be understood/.test(notice.detail)),
-    );
+    await until(() => b.heard.notices.some((notice) => /challenge could not be parsed/.test(notice.detail)));
   });
 });
 

@@ -117,7 +117,7 @@ describe("a member that is asked", () => {
     const mute = await world.open("n2", { peers: [] });
     expect(await ask([world.relay("n2").address])).toMatchObject({
       kind: "later",
-      detail: expect.stringMatching(/not take part/),
+      detail: expect.stringMatching(/not a member of a cluster yet/),
     });
     expect(mute.heard.notices).toEqual([]);
     const failing = await memberThat(world, () => Promise.reject(new Error("the disk is on fire")));
@@ -186,26 +186,22 @@ describe("a member that is asked", () => {
 
 describe("an answer", () => {
   it.each<[string, Record<string, unknown>, RegExp]>([
-    ["of no known kind", { kind: "welcome" }, /could not be understood/],
-    ["without its members", { kind: "member", clusterId: "cluster-a" }, /could not be understood/],
+    ["of no known kind", { kind: "welcome" }, /could not be parsed/],
+    ["without its members", { kind: "member", clusterId: "cluster-a" }, /could not be parsed/],
     [
       "with a member that is none",
       { ...MEMBER, members: [{ ...member("n9"), id: "?" }] },
-      /could not be understood/,
+      /could not be parsed/,
     ],
-    ["that does not name the node", { ...MEMBER, members: [member("n1")] }, /does not name n9/],
+    ["that does not name the node", { ...MEMBER, members: [member("n1")] }, /does not include n9/],
     [
       "that names its earlier life",
       { ...MEMBER, members: [{ ...member("n9"), incarnation: incarnationOf("x") }] },
-      /does not name n9/,
+      /does not include n9/,
     ],
     ["for another cluster", { ...MEMBER, clusterId: "cluster-b" }, /answered for cluster cluster-b/],
-    ["with a way to nowhere", { kind: "redirect", peer: "nowhere" }, /could not be understood/],
-    [
-      "that may never be asked again",
-      { kind: "later", detail: "x", retryMs: "soon" },
-      /could not be understood/,
-    ],
+    ["with a way to nowhere", { kind: "redirect", peer: "nowhere" }, /could not be parsed/],
+    ["that may never be asked again", { kind: "later", detail: "x", retryMs: "soon" }, /could not be parsed/],
   ])("%s counts for nothing", async (_title, fields, why) => {
     const raw = await someoneThat(sealedAnswer(SECRET, fields, JOIN));
     const request = { ...REQUEST, clusterId: "cluster-a" };

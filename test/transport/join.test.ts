@@ -57,7 +57,7 @@ describe("asking to join", () => {
     const two = await memberThat(world, { kind: "redirect", peer: one.address }, "n2");
     expect(await ask([one.address])).toEqual({
       kind: "unreachable",
-      detail: "The members point to each other.",
+      detail: "The members redirect to each other.",
     });
     expect([one.asked.length, two.asked.length]).toEqual([1, 1]);
   });
@@ -68,7 +68,7 @@ describe("asking to join", () => {
     expect(outcome).toEqual({
       kind: "unreachable",
       detail: expect.stringMatching(
-        /^127\.0\.0\.1:1: .*ECONNREFUSED.*\. 127\.0\.0\.1:\d+: it has another secret\.$/,
+        /^127\.0\.0\.1:1: .*ECONNREFUSED.*\. 127\.0\.0\.1:\d+: it has a different secret\.$/,
       ),
     });
     expect(stranger.asked).toEqual([]);
@@ -85,7 +85,7 @@ describe("asking to join", () => {
     const asking = ask([address, world.relay("n2").address], { signal: stop.signal });
     await until(() => asked.length === 1);
     stop.abort();
-    expect(await asking).toMatchObject({ kind: "unreachable", detail: expect.stringMatching(/given it up/) });
+    expect(await asking).toMatchObject({ kind: "unreachable", detail: expect.stringMatching(/canceled it/) });
     expect(await ask([address], { signal: stop.signal })).toMatchObject({ kind: "unreachable" });
     expect(asked).toHaveLength(1);
     gate.open();

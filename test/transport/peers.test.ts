@@ -144,7 +144,9 @@ describe("changing the peers", () => {
     a.transport.setPeers([{ id: nodeId("n7"), address: "nowhere", incarnation: undefined }], []);
     expect(JSON.stringify(a.heard)).toBe(said);
     await until(() => a.heard.links.at(-1) === "-n2");
-    expect(noticesOf(a, "badPeer")).toEqual(['n7 is not dialled: its address "nowhere" is not host:port.']);
+    expect(noticesOf(a, "badPeer")).toEqual([
+      'n7 cannot be contacted: its address "nowhere" is not host:port.',
+    ]);
   });
 
   it("passes over itself, a second mention, and an address that needs a secret that is not there", async () => {
@@ -157,7 +159,7 @@ describe("changing the peers", () => {
     a.transport.setPeers(list, []);
     await until(() => isUp(a, "n2") && isUp(b, "n1"));
     const sentence =
-      'n3 is not dialled: its address "10.0.0.7:4100" is not a loopback address, and the cluster has no secret.';
+      'n3 cannot be contacted: its address "10.0.0.7:4100" is not a loopback address, and the cluster has no secret.';
     expect(noticesOf(a, "badPeer")).toEqual([sentence]);
   });
 
@@ -205,7 +207,7 @@ describe("the incarnation of a peer", () => {
     for (let time = 0; time < 2; time++) a.transport.setPeers([world.peer("n2", incarnationOf("other"))], []);
     await until(() => noticesOf(a, "badPeer").length > 0);
     expect(noticesOf(a, "badPeer")).toEqual([
-      expect.stringMatching(/^n2 is known with incarnation .* another one than before\.$/),
+      expect.stringMatching(/^n2 is known with incarnation .* was wiped or replaced\.$/),
     ]);
     await expectPacketFrom(a, b, 1);
     await expectPacketFrom(b, a, 2);

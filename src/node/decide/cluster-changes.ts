@@ -339,7 +339,7 @@ export class ClusterChanges {
 const NO_LEADER_NOW: NodeRefusal = {
   kind: "failed",
   code: "NO_LEADER",
-  detail: "No leader is known now, and only a leader can tell. Try again when a majority of voters is up.",
+  detail: "This request needs the leader, and no leader is known. Try again when a majority of voters is up.",
   retryAfterMs: 1_000,
 };
 
@@ -450,7 +450,7 @@ class MembershipQueue {
       case "committed":
         return this.#committed(change, outcome.at);
       case "unknown":
-        return this.#respond(change, unknown("its entry is hidden behind a snapshot"));
+        return this.#respond(change, unknown("a snapshot replaced its log entry"));
       case "rejected":
         return this.#rejected(change, outcome.reason);
     }
@@ -545,14 +545,14 @@ function unknown(why: string): NodeRefusal {
   return {
     kind: "failed",
     code: "OUTCOME_UNKNOWN",
-    detail: `The membership may or may not be changed: ${why}. Look at "raftally member list", or ask for the same again, which does no harm.`,
+    detail: `The membership may or may not have changed: ${why}. Check with "raftally member list", or repeat the request, which is safe.`,
     retryAfterMs: 500,
   };
 }
 
 /** The refusal for a change that this node, although it is the leader, could not start in time. */
 function notYet(heldMs: number): MembershipRefusal {
-  const detail = `This leader could not begin with the change for ${heldMs} ms, because it has only just taken office, hands over, or hears too seldom of the member concerned. Nothing was changed; try again.`;
+  const detail = `The leader could not start the change within ${heldMs} ms, because it was just elected, is transferring leadership, or gets too few responses from the affected member. Nothing was changed; try again.`;
   return { kind: "failed", code: "ALREADY_CHANGING", detail, retryAfterMs: 1_000 };
 }
 

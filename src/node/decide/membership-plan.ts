@@ -63,7 +63,7 @@ export function judgeOperatorRequest(view: LeaderView, request: Change): Judgeme
   return {
     kind: "refused",
     refusal: invalid(
-      `${id} is running and says its addresses itself, so that this would be undone at once: restart it with other ones (--advertise, --advertise-peer).`,
+      `${id} is running and advertises its own addresses, which would undo this change: restart it with the new addresses (--advertise, --advertise-peer).`,
     ),
   };
 }
@@ -178,7 +178,7 @@ function contradiction(configuration: Configuration, request: Change): Membershi
       const unknown = unknownMember(configuration, id);
       if (unknown !== undefined || memberOf(configuration, id)?.incarnation === incarnation) return unknown;
       return invalid(
-        `${id} is known with another data directory than the one that moved; a node that lost its disk joins under a new id and takes the old one's place with "raftally member replace ${id} NEW".`,
+        `${id} is a member with a different data directory. If it lost its disk, join it under a new id and run "raftally member replace ${id} NEW".`,
       );
     }
   }
@@ -188,19 +188,19 @@ function idUsed(configuration: Configuration, { id, incarnation }: Member): Memb
   const used = (detail: string): MembershipRefusal => refusal("ID_USED", detail);
   if (memberOf(configuration, id) !== undefined) {
     return used(
-      `${id} is a member with another data directory, and an id is never used twice: start the new node under a new id. If ${id} lost its disk, the new one takes its place with "raftally member replace ${id} NEW".`,
+      `${id} is already a member with a different data directory, and an id cannot be reused: start the new node under a new id. If ${id} lost its disk, then run "raftally member replace ${id} NEW".`,
     );
   }
   if (configuration.removed.some((gone) => gone.id === id)) {
     return used(
-      `${id} was removed from this cluster, and an id is never used twice: start the node on an empty data directory under a new id.`,
+      `${id} was removed from this cluster, and an id cannot be reused: start the node on an empty data directory under a new id.`,
     );
   }
   const all = [...configuration.members, ...configuration.removed];
   const other = all.find((one) => one.incarnation === incarnation);
   if (other === undefined) return undefined;
   return used(
-    `The data directory of ${id} is that of ${other.id}, which this cluster knows: start ${id} on an empty one.`,
+    `The data directory of ${id} was already used by ${other.id} in this cluster: start ${id} on an empty directory.`,
   );
 }
 
@@ -208,14 +208,14 @@ function unknownMember(configuration: Configuration, id: NodeId): MembershipRefu
   if (memberOf(configuration, id) !== undefined) return undefined;
   const wasRemoved = configuration.removed.some((gone) => gone.id === id);
   const names = configuration.members.map((member) => member.id).join(", ");
-  const what = wasRemoved ? `${id} was removed from this cluster` : `${id} is no member of this cluster`;
+  const what = wasRemoved ? `${id} was removed from this cluster` : `${id} is not a member of this cluster`;
   return refusal("MEMBER_NOT_FOUND", `${what}; its members are ${names}.`);
 }
 
 function lastVoter({ voters }: Configuration, id: NodeId): MembershipRefusal | undefined {
   if (voters.length > 1 || !voters.includes(id)) return undefined;
   return invalid(
-    `${id} is the only voter, and a cluster needs one: promote another member first, or stop the node if the cluster is to end.`,
+    `${id} is the only voter, and a cluster needs one: promote another member first, or stop the node to shut down the cluster.`,
   );
 }
 
@@ -223,14 +223,13 @@ function notReplaceable(
   { voters }: Configuration,
   { id, by }: { readonly id: NodeId; readonly by: NodeId },
 ): MembershipRefusal | undefined {
-  if (id === by) return invalid(`${id} cannot take its own place: name the node that is to follow it.`);
+  if (id === by) return invalid(`${id} cannot replace itself: specify a different node.`);
   if (voters.includes(id)) return undefined;
-  return invalid(`${id} has no vote that ${by} could take over: remove it instead.`);
+  return invalid(`${id} is not a voter, so ${by} cannot replace it: remove it instead.`);
 }
 
 function alreadyChanging(): MembershipRefusal {
-  const detail =
-    "Another change of the membership is under way, and they are made one at a time. Nothing was changed; try again in a moment.";
+  const detail = "Another membership change is in progress. Nothing was changed; try again in a moment.";
   return { kind: "failed", code: "ALREADY_CHANGING", detail, retryAfterMs: 500 };
 }
 
@@ -241,7 +240,7 @@ function notCaughtUp(
   const id = promote.find((learner) => !caughtUp.includes(learner));
   if (id === undefined) return undefined;
   const { match, last } = held(id);
-  const detail = `${id} is known to hold ${match} of ${last} entries and has to catch up before it may vote, or the others would wait for it. Nothing was changed; "raftally member list" shows how far it is.`;
+  const detail = `${id} has ${match} of ${last} log entries and must catch up before it can become a voter. Nothing was changed; "raftally member list" shows its progress.`;
   return { kind: "failed", code: "NOT_CAUGHT_UP", detail, retryAfterMs: 1_000 };
 }
 
@@ -255,7 +254,7 @@ function notResponsive(
 ): MembershipRefusal | undefined {
   const id = promote.find((learner) => !responsive(learner));
   if (id === undefined) return undefined;
-  const detail = `${id} does not answer now, and the others would wait for its vote. Nothing was changed: see that ${id} runs and can be reached, and try again.`;
+  const detail = `${id} is not responding, so it cannot become a voter. Nothing was changed; check that ${id} is running and reachable, and try again.`;
   return { kind: "failed", code: "NOT_CAUGHT_UP", detail, retryAfterMs: 1_000 };
 }
 
@@ -265,8 +264,8 @@ function lostQuorum(view: LeaderView, change: ConfigurationChange): MembershipRe
   if (!changesVoters(configuration, change)) return undefined;
   const after = configurationAfter(configuration, change).voters;
   for (const [half, when] of [
-    [configuration.voters, "Until the change is made"],
-    [after, "After this change"],
+    [configuration.voters, "During the change,"],
+    [after, "After this change,"],
   ] as const) {
     const needed = majority(half.length);
     const present = half.filter(reachable).length;
@@ -274,7 +273,7 @@ function lostQuorum(view: LeaderView, change: ConfigurationChange): MembershipRe
     const silent = half.filter((id) => !reachable(id)).join(", ");
     return refusal(
       "WOULD_LOSE_QUORUM",
-      `${when} ${needed} of ${half.length} voters would have to answer, and ${present} can be reached now (not ${silent}). Bring ${silent} back first, or remove or replace it before any other.`,
+      `${when} ${needed} of ${half.length} voters must be available, but only ${present} can be reached (not ${silent}). First restart, remove or replace ${silent}.`,
     );
   }
   return undefined;
@@ -297,10 +296,10 @@ export function refusedByCore(reason: "changing" | "behind" | "invalid"): Member
       return alreadyChanging();
     case "behind": {
       const detail =
-        "The learner has fallen behind again and has to catch up before it may vote. Nothing was changed.";
+        "The learner has fallen behind again and must catch up before it can become a voter. Nothing was changed.";
       return { kind: "failed", code: "NOT_CAUGHT_UP", detail, retryAfterMs: 1_000 };
     }
     case "invalid":
-      return invalid('The membership has changed meanwhile; look at "raftally member list".');
+      return invalid('The membership has changed in the meantime; check "raftally member list".');
   }
 }

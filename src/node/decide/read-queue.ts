@@ -62,7 +62,7 @@ interface NodeState {
 const TIME_UNKNOWN: NodeRefusal = {
   kind: "failed",
   code: "UPGRADE_PENDING",
-  detail: "the current period is known once every member runs this version and a majority has told its time",
+  detail: "the current period is unknown until every member is upgraded and a majority has reported its time",
   retryAfterMs: 250,
 };
 
@@ -317,7 +317,7 @@ function behind(minIndex: number, readMs: number, { applied, committed }: LogPos
   return {
     kind: "failed",
     code: "READ_TIMEOUT",
-    detail: `The read asks for a state that has applied entry ${minIndex}; within ${readMs} ms this node has applied up to ${applied} and knows that ${committed} is committed. Retry, or ask another node.`,
+    detail: `The read requires entry ${minIndex}, but after ${readMs} ms this node has applied only up to ${applied} (commit index: ${committed}). Retry, or ask another node.`,
     retryAfterMs: 500,
   };
 }

@@ -442,7 +442,7 @@ export class NodeReducer {
   }
 
   #originRefusal(origin: Origin): NodeRefusal | undefined {
-    if (this.#accepted.covers(origin)) return unknown("the leader has received it before");
+    if (this.#accepted.covers(origin)) return unknown("the leader had already received it");
     return this.#leads(origin.term) ? undefined : NO_LEADER;
   }
 

@@ -6,7 +6,7 @@ export function overloaded(what: "writes" | "reads"): NodeRefusal {
   return {
     kind: "failed",
     code: "OVERLOADED",
-    detail: `Too many ${what} are waiting in this node. Nothing was applied; retry a little later.`,
+    detail: `Too many ${what} are waiting on this node. Nothing was applied; retry shortly.`,
     retryAfterMs: 1_000,
   };
 }
@@ -42,7 +42,7 @@ export function diverged(alarm: string | undefined): NodeRefusal {
   return {
     kind: "failed",
     code: "STATE_DIVERGED",
-    detail: alarm ?? "The state of this node is wrong.",
+    detail: alarm ?? "The state of this node has diverged.",
     retryAfterMs: 5_000,
   };
 }
@@ -67,7 +67,6 @@ export const STOPPED: NodeRefusal = {
 export const NOTHING_YET: NodeRefusal = {
   kind: "failed",
   code: "NO_LEADER",
-  detail:
-    "This node has only begun to join and holds nothing yet. Ask another one, or wait until it catches up.",
+  detail: "This node is still joining and has no data yet. Ask another node, or wait until it catches up.",
   retryAfterMs: 1_000,
 };

@@ -88,7 +88,7 @@ export class TransferQueue {
       if (nowMs - arrivedMs < (begunIn === undefined ? holdMs : writeMs)) return undefined;
       if (begunIn !== undefined)
         return unknown(`${to ?? "the successor"} has not taken over within ${writeMs} ms, but still may`);
-      return this.#options.raft.transferring ? failed("Another transfer is under way.") : noLeader(holdMs);
+      return this.#options.raft.transferring ? failed("Another transfer is in progress.") : noLeader(holdMs);
     });
   }
 
@@ -120,7 +120,7 @@ export class TransferQueue {
     if (problem !== undefined || raft.transferring) return problem;
     if (!begin(to)) {
       const voters = configuration.voters.filter((id) => id !== self).join(", ");
-      return failed(`Leadership cannot be handed to any of ${voters} now. ${self} remains the leader.`);
+      return failed(`Leadership cannot be transferred to any of ${voters} now. ${self} remains the leader.`);
     }
     transfer.begunIn = term;
     return undefined;
@@ -132,14 +132,17 @@ export class TransferQueue {
     const { voters, members } = configuration;
     if (to === undefined) {
       if (voters.some((id) => id !== self)) return undefined;
-      return invalid(`${self} is the only voter, so nobody else can lead. Promote another member first.`);
+      return invalid(
+        `${self} is the only voter, so no other node can become the leader. Promote another member first.`,
+      );
     }
     if (memberOf(configuration, to) === undefined) {
       const names = members.map(({ id }) => id).join(", ");
-      const detail = `${to} is no member of this cluster; its members are ${names}.`;
+      const detail = `${to} is not a member of this cluster; its members are ${names}.`;
       return { kind: "failed", code: "MEMBER_NOT_FOUND", detail, retryAfterMs: undefined };
     }
-    if (!voters.includes(to)) return invalid(`${to} has no vote, so it cannot lead. Promote it first.`);
+    if (!voters.includes(to))
+      return invalid(`${to} is not a voter, so it cannot become the leader. Promote it first.`);
     if (!isReachable(to)) return failed(`${to} cannot be reached from ${self}, which remains the leader.`);
     return undefined;
   }

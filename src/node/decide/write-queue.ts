@@ -243,7 +243,7 @@ export class WriteQueue {
   #settleForwardedBefore(term: Term): void {
     const { lost, hidden } = this.#forwarded.takeOutdated(term);
     this.#requeue(lost);
-    this.#respondToGroup(hidden, unknown("the entry is hidden behind a snapshot"));
+    this.#respondToGroup(hidden, unknown("a snapshot replaced the log entry"));
   }
 
   #awaitOutcomes({ index, term }: Entry, found: readonly Located<PendingWrite>[]): void {
@@ -304,7 +304,7 @@ export class WriteQueue {
         this.#committed.set(outcome.at.index, { group, at: outcome.at });
         return;
       case "unknown":
-        return this.#respondToGroup(group, unknown("the entry is hidden behind a snapshot"));
+        return this.#respondToGroup(group, unknown("a snapshot replaced the log entry"));
       case "rejected":
         if (outcome.reason === "overloaded") return this.#respondToGroup(group, overloaded("writes"));
         this.#requeue(group);
@@ -333,7 +333,8 @@ export class WriteQueue {
   diverged(index: number): void {
     const found = this.#committed.get(index);
     this.#committed.delete(index);
-    if (found !== undefined) this.#respondToGroup(found.group, unknown("the state of this node is wrong"));
+    if (found !== undefined)
+      this.#respondToGroup(found.group, unknown("the state of this node has diverged"));
   }
 
   /**

@@ -108,7 +108,7 @@ export class ScriptScheduler {
    */
   submit(attempt: ScriptAttempt, origin: Origin | undefined, callback: PendingJob["callback"]): void {
     if (origin !== undefined && this.#origins.covers(origin))
-      return callback(unknown("the leader has received it before"));
+      return callback(unknown("the leader had already received it"));
     const term = this.#node.leadingTerm();
     if (term === undefined || (origin?.term ?? term) !== term) return callback(noLeader(0));
     if (this.#waitingBytes >= WAITING_BYTES_MAX) return callback(overloaded("writes"));

@@ -66,27 +66,23 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
     log: ({ configuration }) => ({
       level: "info",
       event: "configuration",
-      detail: formatMembers(configuration, ["voters", "until now", "learners"]),
+      detail: formatMembers(configuration, ["voters", "outgoing voters", "learners"]),
     }),
     stream: ({ configuration, index }, { self }) => {
-      const members = formatMembers(configuration, [
-        "the voters",
-        "until the change is through also",
-        "the learners",
-      ]);
-      return streamEvent("configuration", `${self} knows ${members} (entry ${index})`);
+      const members = formatMembers(configuration, ["the voters", "the outgoing voters", "the learners"]);
+      return streamEvent("configuration", `${self} now has ${members} (entry ${index})`);
     },
   },
   autoremove: {
     log: ({ peer, silentMs }) => ({
       level: "warn",
       event: "autoremove",
-      detail: `${peer} was not heard of for ${formatSeconds(silentMs, 0)}, so this leader removes it from the cluster`,
+      detail: `${peer} has not responded for ${formatSeconds(silentMs, 0)}, so this leader is removing it from the cluster`,
     }),
     stream: ({ peer, silentMs }, { self }) =>
       streamEvent(
         "configuration",
-        `${self} removes ${peer}, which was not heard of for ${formatSeconds(silentMs, 0)}`,
+        `${self} removes ${peer}, which has not responded for ${formatSeconds(silentMs, 0)}`,
         peer,
       ),
   },
@@ -97,14 +93,14 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
       detail: `snapshot at ${index} replaces the log`,
     }),
     stream: ({ index }, { self }) =>
-      streamEvent("snapshot", `${self} puts a snapshot at entry ${index} in the place of its log`),
+      streamEvent("snapshot", `${self} replaces its log with the snapshot at entry ${index}`),
   },
   compact: {
     log: ({ index }) => ({ level: "info", event: "compact", detail: `the log begins after ${index}` }),
   },
   transfer: {
     stream: ({ to, ended }, { self }) =>
-      ended ? undefined : streamEvent("role", `${self} hands its leadership over to ${to}`, to),
+      ended ? undefined : streamEvent("role", `${self} transfers leadership to ${to}`, to),
   },
   progress: {
     stream: ({ peer, state }, { self }) =>
@@ -120,7 +116,7 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
     stream: ({ last, committed }, { self, term }) =>
       streamEvent(
         "started",
-        `${self} takes part, in term ${term} with ${last} entries of the log, ${committed} of them known to be committed`,
+        `${self} started in term ${term} with ${last} log entries, ${committed} of them known to be committed`,
       ),
   },
   stopping: { stream: (_, { self }) => streamEvent("stopping", `${self} stops`) },
@@ -149,7 +145,7 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
   snapshotRestored: {
     count: "snapshotsInstalled",
     stream: ({ index }, { self }) =>
-      streamEvent("snapshot", `${self} has replaced its counters by the snapshot at entry ${index}`),
+      streamEvent("snapshot", `${self} has replaced its counters with the snapshot at entry ${index}`),
   },
   snapshotSent: {
     count: "snapshotsSent",

@@ -69,8 +69,8 @@ export class TelemetryFeed {
     if (seq !== undefined && seq >= first - 1) return seq;
     const reason =
       seq === undefined
-        ? "the process of this node is another one since: its events are numbered anew"
-        : "what came after that event is not remembered any more";
+        ? "this node has restarted since that event, so its events have new numbers"
+        : "the events after that event are no longer available";
     this.#listener({ kind: "resync", id: `${run}-${first - 1}`, reason });
     return first - 1;
   }

@@ -108,7 +108,7 @@ export function refuseHalfRecovered(directory: string): void {
   if (!isHalfRecovered(directory)) return;
   throw new IdentityError(
     "recovering",
-    `${directory} was being recovered when that was interrupted; run \`raftally recover\` on it again, which finishes it.`,
+    `${directory} holds an interrupted recovery; run \`raftally recover\` on it again to finish.`,
   );
 }
 
@@ -127,7 +127,7 @@ function refuseWithoutSelf({ id }: Identity, { directory, members }: OpenDirecto
   if (members.length === 0 || members.some((member) => member.id === id)) return;
   throw new IdentityError(
     "otherMembers",
-    `${directory} belongs to node ${id}, which is not in the list of members; give it its row, or no list at all.`,
+    `${directory} belongs to node ${id}, which is not in the list of members; add it to the list, or omit the list.`,
   );
 }
 
@@ -145,7 +145,7 @@ function refuseOtherMembers(identity: Identity, { directory, members }: OpenDire
   if (known === given) return;
   throw new IdentityError(
     "otherMembers",
-    `${directory} was made for the members ${known}, not for ${given}; start it with the list it was made with.`,
+    `${directory} was created with the members ${known}, not ${given}; start it with the original list.`,
   );
 }
 
@@ -243,8 +243,8 @@ export async function joinDirectory(
 function notFormed(directory: string, { clusterId }: Identity): IdentityError {
   return new IdentityError(
     "otherMembers",
-    `${directory} was made for an initial member of the new cluster "${clusterId}", which has not formed yet; start ` +
-      "it with its list of members as before, or name another data directory to join a cluster.",
+    `${directory} belongs to an initial member of the new cluster "${clusterId}", which has not formed yet; start ` +
+      "it with the same list of members as before, or use a different data directory to join a cluster.",
   );
 }
 

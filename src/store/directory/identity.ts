@@ -189,7 +189,7 @@ export class IdentityFile {
     if (held === undefined || !INCARNATION.test(incarnation)) {
       throw new IdentityError(
         "otherNode",
-        `"${id}" with incarnation "${incarnation}" is no member of this cluster.`,
+        `"${id}" with incarnation "${incarnation}" is not a member of this cluster.`,
       );
     }
     if (held.incarnation === incarnation) return this.#identity;
@@ -263,19 +263,19 @@ export async function refuseData(
   const refuse = (what: string, otherwise = "") =>
     new IdentityError(
       "alreadyInitialised",
-      `${directory} ${what}; a new node needs an empty directory, so name another one or move the old one away${otherwise}.`,
+      `${directory} ${what}; a new node needs an empty directory, so use a different directory or move this one away${otherwise}.`,
     );
-  if (names.includes(IDENTITY_FILE)) throw refuse("is the data directory of a node already");
+  if (names.includes(IDENTITY_FILE)) throw refuse("is already the data directory of a node");
   if (names.includes(RESTORING_FILE) && !ignorable.includes(RESTORING_FILE)) {
-    throw refuse("holds a restore that was interrupted", ", or run `raftally restore` on it again");
+    throw refuse("holds an interrupted restore", ", or run `raftally restore` on it again");
   }
   const unexpected = names.filter((name) => !isIgnorable(name) && !ignorable.includes(name));
   if (unexpected.includes(LOG_FOLDER)) {
     const lost = `has lost its ${IDENTITY_FILE} but still has a log`;
-    throw refuse(lost, ` (to bring back the node that it was, ${LOST_ADVICE})`);
+    throw refuse(lost, ` (to replace that node, ${LOST_ADVICE})`);
   }
   if (unexpected.length > 0) {
-    throw refuse(`has no ${IDENTITY_FILE} but other files (${unexpected.slice(0, 3).join(", ")})`);
+    throw refuse(`has no ${IDENTITY_FILE} but contains other files (${unexpected.slice(0, 3).join(", ")})`);
   }
 }
 
@@ -321,8 +321,8 @@ export async function loadIdentity(
   if (identity === undefined || !("joining" in identity)) return identity;
   throw new IdentityError(
     "joining",
-    `${directory} belongs to node "${identity.id}", which has asked to join a cluster and is no member yet; ` +
-      "start it with `--join` as before, or name another data directory.",
+    `${directory} belongs to node "${identity.id}", which has asked to join a cluster but is not a member yet; ` +
+      "start it with `--join` as before, or use a different data directory.",
   );
 }
 
@@ -346,14 +346,14 @@ export async function loadAnyIdentity(
     throw new IdentityError(
       "otherCluster",
       `${directory} belongs to cluster "${clusterId}", not to "${expected.clusterId}"; ` +
-        "name the right cluster, or another data directory.",
+        "specify the correct cluster ID, or use a different data directory.",
     );
   }
   if (expected.id !== undefined && identity.id !== expected.id) {
     throw new IdentityError(
       "otherNode",
       `${directory} belongs to node "${identity.id}", not to "${expected.id}"; ` +
-        "start it under its own id, or name another data directory.",
+        "start it with its own ID, or use a different data directory.",
     );
   }
   return identity;
@@ -370,7 +370,7 @@ async function list(disk: Disk, directory: string): Promise<readonly string[]> {
 function unwritable(directory: string, cause: unknown): IdentityError {
   return new IdentityError(
     "unwritable",
-    `${directory} cannot be written (${reason(cause)}); give this user the right to write there, or name another directory.`,
+    `${directory} cannot be written (${reason(cause)}); give this user write permission, or use a different directory.`,
     cause,
   );
 }
@@ -457,7 +457,7 @@ function decodeMemberOfCluster(
     self.incarnation !== incarnation ||
     (formed && known.some((member) => member?.incarnation === undefined))
   ) {
-    throw damaged(path, "its list of members is wrong");
+    throw damaged(path, "its list of members is invalid");
   }
   const { format } = fields;
   const identity: Identity = { format, clusterId, id: self.id, incarnation, formed, members: known };
@@ -481,14 +481,14 @@ function isIncarnation(value: unknown): value is string {
 }
 
 function wrongField(path: string, name: string): IdentityError {
-  return damaged(path, `its field ${name} is missing or wrong`);
+  return damaged(path, `its field ${name} is missing or invalid`);
 }
 
 function damaged(path: string, found: string, cause?: unknown): IdentityError {
   return new IdentityError(
     "unreadable",
     `${path} is damaged (${found}); the identity never changes once this node is a member, so restore this file ` +
-      `from any copy made after that, or else ${LOST_ADVICE}.`,
+      `from any later copy; if you have none, ${LOST_ADVICE}.`,
     cause,
   );
 }

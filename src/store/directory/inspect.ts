@@ -238,7 +238,7 @@ async function inspectState(
   const whole = await fileSize(file);
   if (whole === undefined) return { skipped: "there is none", isRebuilt: true };
   const size = whole + ((await fileSize(`${file}-wal`)) ?? 0);
-  if (size > STATE_BYTES_MAX) return { skipped: "it is too large to be copied for this", isRebuilt: false };
+  if (size > STATE_BYTES_MAX) return { skipped: "it is too large to copy for this check", isRebuilt: false };
   const copy = await scratch.reserve(size);
   if (copy === undefined) return { skipped: `there is no room for a copy in ${tmpdir()}`, isRebuilt: false };
   for (const suffix of ["", "-wal"]) {
@@ -262,7 +262,7 @@ function readState(copy: string, clusterId: string): FoundState {
       // Run SQLite's integrity check, because nothing else detects a damaged index, which hides rows from lookups by
       // key.
       const found = database.pragma("integrity_check(1)", { simple: true });
-      if (found !== "ok") throw stateDamage(STATE_FILE, `SQLite finds it damaged (${String(found)})`);
+      if (found !== "ok") throw stateDamage(STATE_FILE, `SQLite reports it as damaged (${String(found)})`);
       verifyRows(database, totals, STATE_FILE);
       readDigests(database, STATE_FILE);
       const { counters, digest } = totals;
@@ -370,7 +370,7 @@ function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): voi
     return inLog !== undefined && incarnation !== inLog.incarnation;
   });
   if (other === undefined) return;
-  const found = `it knows ${other.id} by another incarnation than the log does`;
+  const found = `it disagrees with the log about the incarnation (data directory ID) of ${other.id}`;
   throw new CorruptionError({ file: IDENTITY_FILE, found });
 }
 
@@ -378,6 +378,6 @@ function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): voi
 async function checkLock(directory: string): Promise<void> {
   const size = await fileSize(join(directory, LOCK_FILE));
   if (size === undefined || size === 0) return;
-  const advice = "remove this file while no node runs here: it is only locked, and holds nothing";
+  const advice = "stop the node and remove this file, which is only a lock and holds no data";
   throw new CorruptionError({ file: LOCK_FILE, found: `it holds ${size} bytes`, advice });
 }

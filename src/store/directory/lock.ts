@@ -36,14 +36,14 @@ export function lockDirectory(directory: string): DirectoryLock {
     if ((cause as { code?: unknown }).code === "SQLITE_BUSY") {
       throw new IdentityError(
         "inUse",
-        `${directory} is in use by another process; stop that one first, or name another data directory.`,
+        `${directory} is in use by another process; stop that process first, or use a different data directory.`,
         cause,
       );
     }
     const reason = cause instanceof Error ? cause.message : String(cause);
     throw new IdentityError(
       "unwritable",
-      `${directory} cannot be written (${reason}); give this user the right to write there, or name another directory.`,
+      `${directory} cannot be written (${reason}); give this user write permission, or use a different directory.`,
       cause,
     );
   }

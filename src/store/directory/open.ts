@@ -418,7 +418,7 @@ export function planRepair(found: StoreContent): Repair {
   if (reaches) return { install: undefined, restore: latest, takeSnapshot: false };
   throw new CorruptionError({
     file: "state.db",
-    found: `it holds the entries up to ${state.index}, the log begins after ${base.index}, and no snapshot closes the gap`,
+    found: `it holds the entries up to ${state.index}, but the log begins after ${base.index}, and no snapshot covers the gap`,
   });
 }
 
@@ -463,7 +463,7 @@ function checkAgreement(
   if (chain === undefined || chain === at.chain) return;
   throw new CorruptionError({
     file,
-    found: `up to entry ${at.index} it holds another history than the log, whose chain of hashes differs there`,
+    found: `up to entry ${at.index} it holds a different history than the log (the chain hashes differ)`,
   });
 }
 

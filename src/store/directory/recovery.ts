@@ -79,7 +79,7 @@ const PARTS: readonly string[] = [LOG_FOLDER, SNAPSHOT_FOLDER, STATE_FILE, IDENT
 
 const NEEDS_CLUSTER_ID = "recovery: a new recovery needs a cluster id";
 const DAMAGE_ADVICE =
-  "a damaged directory is not recovered, because what is missing in it would be missing for good: recover that of " +
+  "a damaged directory cannot be recovered, because its missing data would be lost permanently: recover the directory of " +
   "another surviving node, or restore a backup with `raftally restore`";
 
 /**
@@ -163,7 +163,7 @@ function requireDirectory(directory: string): void {
   if (existsSync(join(directory, IDENTITY_FILE))) return;
   throw new IdentityError(
     "unreadable",
-    `${directory} is not the data directory of a node (it has no ${IDENTITY_FILE}); name one of a surviving node.`,
+    `${directory} is not the data directory of a node (it has no ${IDENTITY_FILE}); specify the directory of a surviving node.`,
   );
 }
 
@@ -184,8 +184,8 @@ function refuseOtherRecovery({ identity }: Recovery, { directory, clusterId }: R
   if (clusterId === undefined || identity.clusterId === clusterId) return;
   throw new IdentityError(
     "otherCluster",
-    `an earlier recovery of ${directory} to cluster "${identity.clusterId}" had been interrupted and is finished now; ` +
-      `start the node with that cluster id, or recover it to "${clusterId}" once more.`,
+    `an earlier recovery of ${directory} to cluster "${identity.clusterId}" was interrupted and has now been completed; ` +
+      `start the node with that cluster ID, or run the command again to recover it to "${clusterId}".`,
   );
 }
 
@@ -239,7 +239,7 @@ async function formedIdentity(directory: string): Promise<Identity> {
   if (!old.formed) {
     throw new IdentityError(
       "otherMembers",
-      `${directory} belongs to a node whose cluster never formed, so that there is nothing to recover; make a new cluster.`,
+      `${directory} belongs to a node whose cluster never formed, so there is nothing to recover; create a new cluster.`,
     );
   }
   return old;
@@ -251,7 +251,7 @@ async function oldIdentity({ directory, clusterId }: NewRecovery): Promise<Ident
     throw new IdentityError(
       "otherCluster",
       `${directory} belongs to cluster "${clusterId}" now, and nodes of that cluster must not mix with the recovered ` +
-        "one; recover it under another cluster id.",
+        "cluster; specify a different cluster ID.",
     );
   }
   return old;
@@ -299,7 +299,7 @@ async function readSurvivorLog(
 function receivedNothing(directory: string, { clusterId }: Identity): IdentityError {
   return new IdentityError(
     "otherMembers",
-    `${directory} belongs to a node that joined cluster "${clusterId}" and has received nothing of it yet; ` +
+    `${directory} belongs to a node that joined cluster "${clusterId}" but has not received any data yet; ` +
       "recover the directory of another node.",
   );
 }
@@ -439,7 +439,7 @@ function refuseOldCluster(clusterId: string, backup: BackupManifest): void {
   if (clusterId !== backup.clusterId) return;
   throw new IdentityError(
     "otherCluster",
-    `the backup is of cluster "${clusterId}" itself, whose nodes may still be there; restore it under another cluster id.`,
+    `the backup was taken from cluster "${clusterId}", whose nodes may still be running; restore it with a different cluster ID.`,
   );
 }
 

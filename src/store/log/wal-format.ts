@@ -111,9 +111,8 @@ export function encodeSegmentHeader(owner: WalOwner, header: SegmentHeader): Buf
  */
 export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner): SegmentHeader {
   const damaged = (found: string) => new CorruptionError({ file, offset: 0, found });
-  if (bytes.length < SEGMENT_HEADER_BYTES) throw damaged("the segment header is cut short");
-  if (!bytes.subarray(0, 8).equals(SEGMENT_MAGIC))
-    throw damaged("the segment does not begin as a log segment");
+  if (bytes.length < SEGMENT_HEADER_BYTES) throw damaged("the segment header is truncated");
+  if (!bytes.subarray(0, 8).equals(SEGMENT_MAGIC)) throw damaged("the file is not a log segment");
   // Every format version keeps the version and length fields at these offsets, and ends its header with a checksum. A
   // damaged header can therefore be distinguished from a newer one.
   const version = bytes.readUInt32LE(8);
@@ -129,7 +128,7 @@ export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner
     );
   }
   if (!bytes.subarray(32, 48).equals(clusterHash(owner.clusterId))) {
-    throw new IdentityError("otherCluster", `${file} belongs to another cluster than "${owner.clusterId}".`);
+    throw new IdentityError("otherCluster", `${file} does not belong to cluster "${owner.clusterId}".`);
   }
   const incarnation = bytes.toString("hex", 48, 64);
   if (incarnation !== owner.incarnation) {
@@ -176,12 +175,12 @@ type AppendRead =
 export function readAppend(bytes: Buffer, at: number, seed: number): AppendRead {
   if (isZero(bytes, at)) return { kind: "unwritten" };
   if (at + APPEND_HEADER_BYTES > bytes.length)
-    return { kind: "damaged", found: "an append header is cut short" };
+    return { kind: "damaged", found: "an append header is truncated" };
   if (APPEND_MAGIC.compare(bytes, at, at + 4) !== 0) {
-    return { kind: "damaged", found: "no append begins where one should" };
+    return { kind: "damaged", found: "an append header is missing" };
   }
   const end = at + APPEND_HEADER_BYTES + bytes.readUInt32LE(at + 8);
-  if (end > bytes.length) return { kind: "damaged", found: "an append reaches beyond the end of the file" };
+  if (end > bytes.length) return { kind: "damaged", found: "an append extends past the end of the file" };
   if (crc32c(bytes.subarray(at + APPEND_CHECKED_FROM, end), seed) !== bytes.readUInt32LE(at + 4)) {
     return { kind: "damaged", found: "the checksum of an append does not match" };
   }
@@ -431,7 +430,7 @@ function putMeta(into: Buffer, at: number, meta: SnapshotMeta): number {
 export function decodeRecords(payload: Buffer): LogRecord[] {
   const records: LogRecord[] = [];
   for (let at = 0; at < payload.length; ) {
-    if (at + RECORD_HEADER_BYTES > payload.length) throw new MalformedRecord("a record header is cut short");
+    if (at + RECORD_HEADER_BYTES > payload.length) throw new MalformedRecord("a record header is truncated");
     const start = at + RECORD_HEADER_BYTES;
     const end = start + payload.readUInt32LE(at + 1);
     if (end > payload.length) throw new MalformedRecord("a record is longer than its append");
@@ -474,7 +473,7 @@ function decodeRecord(kind: number, bytes: Buffer): LogRecord {
 }
 
 function requireLength(bytes: Buffer, count: number): void {
-  if (bytes.length < count) throw new MalformedRecord("a record is shorter than its kind needs");
+  if (bytes.length < count) throw new MalformedRecord("a record is too short for its type");
 }
 
 function readUint64(bytes: Buffer, at: number): number {
@@ -532,6 +531,6 @@ function decodeConfiguration(text: Buffer): Configuration {
 }
 
 function decodeNodeId(value: string): NodeId {
-  if (!isNodeId(value)) throw new MalformedRecord("a node id is not one");
+  if (!isNodeId(value)) throw new MalformedRecord("a node id is invalid");
   return nodeId(value);
 }

@@ -154,7 +154,7 @@ function checkNumbers(numbers: readonly number[]): void {
   if (numbers.length === 0) {
     throw new CorruptionError({
       file: `${LOG_FOLDER}/`,
-      found: "the log is missing, though identity.json says that this directory was initialised",
+      found: "the log is missing, although identity.json says that this directory was initialized",
     });
   }
   for (const [position, segment] of numbers.entries()) {
@@ -203,7 +203,7 @@ function readSegment(
   const header = decodeSegmentHeader(bytes, file, context.owner);
   const start = { file, offset: 0 };
   if (header.segment !== segment)
-    throw damage(start, `this is segment ${header.segment} under another's name`);
+    throw damage(start, `this is segment ${header.segment} with the wrong file name`);
   if (soFar !== undefined && header.firstAppend !== soFar.nextAppend) {
     throw damage(
       start,
@@ -227,12 +227,12 @@ function readSegment(
       requireTornTail(
         bytes,
         { ...context, at, seed, next },
-        read.kind === "damaged" ? read.found : "nothing but zeros follows",
+        read.kind === "damaged" ? read.found : "only zeros follow",
       );
       break;
     }
     if (read.number !== next) {
-      throw damage({ file, offset: at }, `append ${read.number} stands where append ${next} should`);
+      throw damage({ file, offset: at }, `found append ${read.number} instead of append ${next}`);
     }
     const location = { file, offset: at, segment };
     const records = decode(read.payload, location);
@@ -260,12 +260,12 @@ function requireTornTail(
   const { file, next } = at;
   const location = { file, offset: at.at };
   if (!at.isLast) {
-    const proof = "later segments exist, so it had been written whole";
+    const proof = "later segments exist, so it had been written completely";
     throw damage(location, `append ${next} is damaged or missing (${found}), and ${proof}`);
   }
   const later = findAppend(bytes, at.at + 1, at.seed);
   if (later === undefined) return;
-  const proof = `the intact append ${later.number} follows at byte ${later.at}, so it had been written whole`;
+  const proof = `the intact append ${later.number} follows at byte ${later.at}, so it had been written completely`;
   throw damage(location, `append ${next} is damaged (${found}), and ${proof}`);
 }
 
@@ -279,7 +279,7 @@ function decode(payload: Buffer, location: RecordLocation): LogRecord[] {
       (kind) => cause instanceof kind,
     );
     if (!isMalformed || !(cause instanceof Error)) throw cause;
-    throw damage(location, `an append is intact but makes no sense (${cause.message})`, cause);
+    throw damage(location, `an append has a valid checksum but invalid content (${cause.message})`, cause);
   }
 }
 
@@ -296,7 +296,7 @@ function replayAppend(
     return reading;
   }
   if (first?.kind !== "restate") {
-    throw damage(location, "the segment does not open by restating the log before it");
+    throw damage(location, "the segment does not begin with a summary of the previous log");
   }
   const reading = soFar ?? { shape: new LogShape(first.base), entries: [], nextAppend: 0 };
   if (soFar === undefined) replayRecord(first, location, reading);
@@ -312,7 +312,7 @@ function replayAppend(
  */
 function replayLaterRecord(record: LogRecord, location: RecordLocation, reading: ReadState): void {
   if (record.kind === "restate") {
-    throw damage(location, "the log before this segment is restated a second time");
+    throw damage(location, "the segment has a second summary of the previous log");
   }
   replayRecord(record, location, reading);
 }
@@ -360,7 +360,7 @@ function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
   if (record.kind === "compact") {
     const held = reading.entries.find((entry) => entry.index === record.base.index);
     if (held !== undefined && held.chain !== record.base.chain) {
-      return `the log is compacted to entry ${held.index} with another chain hash than it holds`;
+      return `the log is compacted to entry ${held.index} with a chain hash that does not match that entry`;
     }
     const successor = reading.entries.find((entry) => entry.index === record.base.index + 1);
     return successor === undefined ? undefined : checkLink(record.base, successor);

@@ -121,7 +121,7 @@ export class LogShape {
       return `it says that the log before it begins after entry ${base.index}, and that log begins after ${this.base.index}`;
     }
     if (hardState.term !== own.term || hardState.vote !== own.vote || hardState.commit !== own.commit) {
-      return "it restates another term, vote or commit index than the log before it";
+      return "its term, vote or commit index differs from that of the previous log";
     }
     return undefined;
   }

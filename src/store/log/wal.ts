@@ -504,7 +504,7 @@ export async function createLog(
   await disk.makeDirectory(folder);
   const used = ((await disk.list(folder)) ?? []).filter((name) => segmentNumber(name) !== undefined);
   if (used.length > 0 && !(used.length === 1 && (await isAsCreated(disk, directory, owner)))) {
-    const found = "there is a log, though identity.json says that it was never begun";
+    const found = "a log exists, although identity.json says that it was never created";
     throw new CorruptionError({ file: `${LOG_FOLDER}/`, found });
   }
   const shape = new LogShape(base);

@@ -194,7 +194,7 @@ export async function extractBackup(
     }
     refuseNewerState(path, target, manifest);
     const mismatch = await findMismatch(target, manifest);
-    if (mismatch !== undefined) throw damaged(path, `the state inside is not what it says: ${mismatch}`);
+    if (mismatch !== undefined) throw damaged(path, `its state does not match its manifest: ${mismatch}`);
     return manifest;
   });
 }
@@ -224,7 +224,7 @@ async function startWriting(
   const orNoRoom = <T>(work: Promise<T>): Promise<T> =>
     work.catch((cause: unknown) => {
       const found = cause instanceof Error ? cause.message : String(cause);
-      const message = `the backup cannot be unpacked to ${target} (${found}); make room there and try again.`;
+      const message = `the backup cannot be unpacked to ${target} (${found}); free some space there and try again.`;
       throw new BackupError("noRoom", message, cause);
     });
   const file = await orNoRoom(disk.create(target));
@@ -250,8 +250,7 @@ async function withBackup<T>(
     const header = Buffer.concat([prefix, await reader.take(length - PREFIX_BYTES)]);
     if (header.length < length) throw truncated(path, "it ends within its header");
     const manifest = decodeHeader(header, path);
-    if (isNoConfiguration(manifest.meta.configuration))
-      throw damaged(path, "it names no member of its cluster");
+    if (isNoConfiguration(manifest.meta.configuration)) throw damaged(path, "it lists no cluster members");
     if (reader.bytes !== undefined) checkLength(path, manifest, length, reader.bytes);
     return await work(reader, { manifest, header });
   } catch (error) {
@@ -274,18 +273,18 @@ async function toBackupError(path: string, error: unknown): Promise<unknown> {
   if (error instanceof BackupError && ["damaged", "truncated"].includes(error.code)) {
     const changed = await detectTextConversion(path, error.code === "truncated");
     if (changed === undefined) return error;
-    const message = `${path} was copied as a text, which changed its ${changed}; copy the original again in binary mode, or take another backup.`;
+    const message = `${path} was copied in text mode, which changed its ${changed}; copy the original again in binary mode, or take another backup.`;
     return new BackupError("damaged", message, error);
   }
   if (!(error instanceof Error && "code" in error)) return error;
   // These are zlib's error codes: https://nodejs.org/api/zlib.html#error-codes
   if (error.code === "Z_BUF_ERROR") return truncated(path, "it ends within its compressed data");
-  if (error.code === "Z_DATA_ERROR") return damaged(path, "its compressed data are", error);
+  if (error.code === "Z_DATA_ERROR") return damaged(path, "its compressed data is invalid", error);
   if (!("syscall" in error)) return error;
   if (error.code === "EISDIR")
     return new BackupError(
       "unreadable",
-      `${path} is a directory; name a backup in it, such as the latest.`,
+      `${path} is a directory; specify a backup file in it, such as the latest.`,
       error,
     );
   return new BackupError("unreadable", `${path} cannot be read (${error.message}).`, error);
@@ -385,7 +384,7 @@ class BackupReader {
 /** The gzip magic number (RFC 1952, section 2.3.1). */
 const GZIP: Buffer = Buffer.from([0x1f, 0x8b]);
 
-const AS_TEXT = "a backup that was saved as a text, which cannot be undone";
+const AS_TEXT = "a backup that was irreversibly converted to text";
 const COPY_AGAIN = "copy the original again in binary mode, or take another backup";
 
 /** The magic numbers of formats that may contain a backup but that this reader does not support. */
@@ -518,7 +517,7 @@ export function headerLength(prefix: Buffer, path: string): number {
   if (!start.equals(MAGIC.subarray(0, start.length))) {
     throw new BackupError(
       "foreign",
-      `${path} is not a backup of Raftally; name a file that \`raftally backup\` wrote.`,
+      `${path} is not a Raftally backup; specify a file that \`raftally backup\` wrote.`,
     );
   }
   if (prefix.length < PREFIX_BYTES) throw truncated(path, `it ends after ${prefix.length} bytes`);
@@ -543,7 +542,7 @@ export function decodeHeader(header: Buffer, path: string): BackupManifest {
     const message = `${path} has backup format ${format} and this version of Raftally reads format ${FORMAT}; use the version that wrote it, or a newer one.`;
     throw new BackupError("newerFormat", message);
   }
-  if (format !== FORMAT) throw damaged(path, `its format ${format} never existed`);
+  if (format !== FORMAT) throw damaged(path, `its format ${format} is invalid`);
   try {
     return parseManifest(header.toString("utf8", PREFIX_BYTES, end));
   } catch (cause) {
@@ -576,5 +575,5 @@ function damaged(path: string, found: string, cause?: unknown): BackupError {
 }
 
 function truncated(path: string, found: string): BackupError {
-  return new BackupError("truncated", `${path} is cut short (${found}); ${ADVICE}.`);
+  return new BackupError("truncated", `${path} is truncated (${found}); ${ADVICE}.`);
 }

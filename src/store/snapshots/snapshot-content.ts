@@ -27,12 +27,12 @@ export function inspect(file: string, name: string): StateMeta {
 export function findMismatch(file: string, manifest: SnapshotManifest): string | undefined {
   const { bytes, sha256 } = readWhole(file);
   if (bytes !== manifest.bytes) return `it has ${bytes} bytes and not ${manifest.bytes}`;
-  if (sha256 !== manifest.sha256) return "its checksum is another";
+  if (sha256 !== manifest.sha256) return "its checksum does not match";
   try {
     const { clusterId, position, totals } = inspect(file, file);
     if (clusterId !== manifest.clusterId) return "it belongs to another cluster";
-    if (!samePosition(position, manifest.meta)) return "it is at another position";
-    return totals.digest === manifest.digest ? undefined : "its state has another digest";
+    if (!samePosition(position, manifest.meta)) return "its log position does not match";
+    return totals.digest === manifest.digest ? undefined : "its state digest does not match";
   } catch (error) {
     if (!isContentError(error)) throw error;
     return error.message;

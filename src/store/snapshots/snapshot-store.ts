@@ -413,12 +413,12 @@ async function readSnapshot(disk: Disk, path: string, clusterId: string): Promis
   if (!path.endsWith(`${snapshotName(manifest.meta)}.json`)) {
     throw new CorruptionError({
       file: path,
-      found: "it has another snapshot's name",
+      found: "its file name belongs to a different snapshot",
       advice: SNAPSHOT_ADVICE,
     });
   }
   if (manifest.clusterId !== clusterId) {
-    const sentence = `${path} belongs to cluster ${manifest.clusterId}, and this node to ${clusterId}: use the directory of this node's own cluster.`;
+    const sentence = `${path} belongs to cluster ${manifest.clusterId}, and this node to ${clusterId}: use a data directory of this node's cluster.`;
     throw new IdentityError("otherCluster", sentence);
   }
   const file = path.replace(/\.json$/, ".db");

@@ -89,7 +89,7 @@ export class CommitThread {
     for (let polls = 0; polls < POLLS_MAX; polls++)
       if (Atomics.wait(this.#answered, 0, this.#received, this.#options.pollMs ?? POLL_MS) !== "timed-out")
         return;
-    throw new Error("the thread that commits to state.db does not answer");
+    throw new Error("the thread that commits to state.db is not responding");
   }
 
   /** Resolves when no request is pending. Never resolves if a request failed. */

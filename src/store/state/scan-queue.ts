@@ -63,9 +63,7 @@ export class ScanQueue {
   run(query: ScanQuery, prepare: () => WaitingScan["ready"]): Promise<ScanResult> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#queue.length >= WAITING_MAX)
-      return Promise.resolve(
-        refused("Too many questions that look at every counter are waiting in this node."),
-      );
+      return Promise.resolve(refused("Too many queries that scan all counters are waiting on this node."));
     return new Promise((resolve, reject) => {
       this.#queue.push({ query, ready: prepare(), sinceMs: performance.now(), resolve, reject });
       this.#work();
@@ -120,7 +118,7 @@ export class ScanQueue {
     const isLate = performance.now() - sinceMs > WAIT_MS_MAX;
     const rows = await ready;
     if (this.#failure !== undefined) throw this.#failure;
-    if (isLate) return refused("Other questions that look at every counter took too long.");
+    if (isLate) return refused("The query timed out while it waited for other scans.");
     // A checkpoint waits for the running commit, so do not delay a scan that does not read state.db.
     if (rows === undefined && performance.now() - this.#gapMs > GAP_EVERY_MS) {
       await this.#options.onGap();

@@ -69,7 +69,10 @@ export function runScan(query: ScanQuery, source: RowSource, isTimedOut: () => b
   } catch (error) {
     if (!(error instanceof ScanTimeout)) throw error;
     const rows = query.kind === "scanHolds" ? "holds" : "counters";
-    return { kind: "tooMuch", detail: `It would have had to look at more ${rows} than there was time for.` };
+    return {
+      kind: "tooMuch",
+      detail: `The query could not scan all matching ${rows} within the time limit.`,
+    };
   }
 }
 

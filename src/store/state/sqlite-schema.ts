@@ -221,7 +221,7 @@ export function readMeta(database: Database, clusterId?: string): StateMeta {
   const file = database.name;
   const format = readFormat(database);
   if (database.pragma("application_id", { simple: true }) !== APPLICATION_ID) {
-    throw stateDamage(file, "it is not a state of Raftally");
+    throw stateDamage(file, "it is not a Raftally state file");
   }
   if (format > FORMAT_WITH_SETTINGS)
     throw new NewerFormatError(file, `format ${format} is above ${FORMAT_WITH_SETTINGS}`);
@@ -232,10 +232,10 @@ export function readMeta(database: Database, clusterId?: string): StateMeta {
     )
     .raw()
     .get();
-  if (columns === undefined) throw stateDamage(file, "its row of meta is missing");
+  if (columns === undefined) throw stateDamage(file, "its meta row is missing");
   const meta = parseMeta(file, columns);
   if (clusterId !== undefined && meta.clusterId !== clusterId) {
-    const message = `${file} belongs to cluster ${meta.clusterId}, and this node to ${clusterId}: use the directory of this node's own cluster.`;
+    const message = `${file} belongs to cluster ${meta.clusterId}, and this node to ${clusterId}: use a data directory of this node's cluster.`;
     throw new IdentityError("otherCluster", message);
   }
   return meta;
@@ -244,10 +244,10 @@ export function readMeta(database: Database, clusterId?: string): StateMeta {
 function parseMeta(file: string, columns: Columns): StateMeta {
   const [clusterId, applied, atTerm, chain, configuration, configurationIndex, totals, hash] = columns;
   const typed = typeof clusterId === "string" && typeof configuration === "string";
-  if (!typed || typeof totals !== "string") throw stateDamage(file, "its row of meta is damaged");
+  if (!typed || typeof totals !== "string") throw stateDamage(file, "its meta row is damaged");
   const parts = [clusterId, Number(applied), Number(atTerm), Number(chain), configuration];
   if (hash52([...parts, Number(configurationIndex), totals]) !== hash) {
-    throw stateDamage(file, "its row of meta does not match its hash");
+    throw stateDamage(file, "its meta row does not match its hash");
   }
   return {
     clusterId,
@@ -372,7 +372,7 @@ export function verifyRows(database: Database, totals: Totals, file: string = da
     sessions === totals.sessions &&
     settings === totals.settings;
   if (!counted || digest !== totals.digest) {
-    throw stateDamage(file, "its rows do not add up to its digest, so some are missing or too many");
+    throw stateDamage(file, "its rows do not match its digest, so it has missing or extra rows");
   }
   // The state's digest and row counts do not cover the `digests` table, so verify that table separately.
   readDigests(database, file);

@@ -332,7 +332,7 @@ function databaseBytes(database: Database): number {
  */
 function verifyWhole(database: Database, totals: Totals): void {
   const found = database.pragma("integrity_check(1)", { simple: true });
-  if (found !== "ok") throw stateDamage(database.name, `SQLite finds it damaged (${String(found)})`);
+  if (found !== "ok") throw stateDamage(database.name, `SQLite reports it as damaged (${String(found)})`);
   verifyRows(database, totals);
 }
 
@@ -358,7 +358,7 @@ function prepareReplacement(path: string, snapshot: string, manifest: SnapshotMa
   const database = openToRead(copy);
   try {
     if (!samePosition(readMeta(database, manifest.clusterId).position, manifest.meta)) {
-      const found = "it is not at the index that its manifest says";
+      const found = "its index does not match its manifest";
       throw new CorruptionError({ file: snapshot, found, advice: SNAPSHOT_ADVICE });
     }
   } finally {

@@ -173,7 +173,7 @@ export class StoredState implements StoredRows {
     if (count !== expected)
       throw stateDamage(
         this.#database.name,
-        "it has other outcomes than it counts, so some are missing or too many",
+        "its number of remembered responses is wrong, so it has missing or extra rows",
       );
   }
 
