@@ -87,9 +87,9 @@ export function refusalText(
   const some = allowed.length === 0 ? undefined : allowed.join(", and ");
   if (token !== undefined)
     return some === undefined
-      ? `the token ${token} has no right to ${permission}`
+      ? `the token ${token} lacks the ${permission} permission`
       : `the token ${token} may ${some}`;
-  const needed = `this needs a token with the right to ${permission}`;
+  const needed = `this needs a token with the ${permission} permission`;
   return some === undefined ? needed : `${needed}; without one you may ${some}`;
 }
 

@@ -70,10 +70,11 @@ const NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 
 /** Returns why a token name is invalid, or undefined if it is valid. */
 export function tokenNameProblem(name: string): string | undefined {
-  if (name === OPERATOR_NAME) return "is taken: it is that of the token that comes from the secret";
+  if (name === OPERATOR_NAME)
+    return "is reserved for the operator token, which is derived from the cluster secret";
   return NAME.test(name)
     ? undefined
-    : "must have 1 to 64 of a-z, 0-9, dot, _ and -, and begin with a letter or digit";
+    : "must have 1 to 64 characters (a-z, 0-9, dot, _ and -), and begin with a letter or digit";
 }
 
 export function encodeToken({ hash, may, createdMs, expiresMs, tenant, rateLimit }: Token): string {

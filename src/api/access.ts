@@ -209,7 +209,7 @@ export function toProblemError({ code, detail, retryAfterMs }: NodeRefusal): Pro
 export function unknownTokenError(): ProblemError {
   return new ProblemError(
     "TOKEN_REQUIRED",
-    "the cluster does not know this token; it may have ended or been revoked",
+    "the cluster does not know this token; it may have expired or been revoked",
   );
 }
 
@@ -252,12 +252,12 @@ export function checkRoutePermission(caller: Caller, need: RoutePermission): voi
   if (need === "operator") {
     if (caller.isOperator) return;
     const detail =
-      "this takes the operator's token: `raftally token operator` prints it where the cluster's secret is";
+      "this needs the operator token: run `raftally token operator` on a machine that has the cluster secret";
     throw new ProblemError(caller.token === undefined ? "TOKEN_REQUIRED" : "NOT_ALLOWED", detail);
   }
   if (need === "known") {
     if (mayReadStatus(caller)) return;
-    throw new ProblemError("TOKEN_REQUIRED", "what nodes tell of themselves is for those with a token");
+    throw new ProblemError("TOKEN_REQUIRED", "node status and metrics need a token");
   }
   const missing = unmet(caller.permissions, [{ permission: need, start: undefined }]);
   if (missing !== undefined) throw permissionError(caller, missing);

@@ -1,7 +1,7 @@
 /** Validates the node ids, peer addresses and URLs in membership requests. */
 
 /** Describes a valid node id in error messages, after "must be". */
-export const NODE_ID_FORM = "1 to 32 of a-z, 0-9 and - (not first or last)";
+export const NODE_ID_FORM = "1 to 32 characters (a-z, 0-9 and -) without a leading or trailing -";
 
 const HOST_PORT = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?):([0-9]{1,5})$/;
 /** The maximum length of host:port. It leaves room for a port after the longest host name, which has 253 characters. */

@@ -135,7 +135,7 @@ function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], g
   const candidates = routes.filter((route) => matches(route.path, path));
   if (candidates.length === 0) {
     const advice = routes.some((route) => matchesWithSlashes(route, context.req.method, path))
-      ? "a slash in a key is written %2F. If it was sent like that, a proxy on the way has decoded it, and has to pass paths on as they come"
+      ? "encode a slash in a key as %2F. If you did, a proxy has decoded it: configure the proxy to pass paths unchanged"
       : "GET / lists the routes";
     const detail = `there is no ${path.slice(0, 200)}; ${advice}`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
@@ -144,7 +144,7 @@ function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], g
     if (gate.knows(context)) return preflightResponse(allowed(candidates), call.requestId());
     throw new ProblemError(
       "FOREIGN_ORIGIN",
-      "only pages that a member of the cluster has served may ask for this",
+      "only pages that were served by a member of the cluster may request this",
     );
   }
   const requestMethod = context.req.method === "HEAD" ? "GET" : context.req.method;
@@ -153,11 +153,11 @@ function refuseRoute(context: ApiContext, routes: readonly RouteDeclaration[], g
     // The request has the shape of a known route, but one of its path parameters is empty. Under /v1, `parse` throws an
     // error that names the parameter. Other paths get the general 404 below.
     if (path.startsWith("/v1/")) matching.param?.parse(call);
-    const detail = `there is no ${path.slice(0, 200)}: a part of it is empty`;
+    const detail = `there is no ${path.slice(0, 200)}: the path has an empty segment`;
     return problemResponse("ROUTE_NOT_FOUND", { detail }, call.requestId());
   }
   const allow = allowed(candidates);
-  const detail = `${context.req.method} does not fit ${path.slice(0, 200)}; allowed: ${allow}`;
+  const detail = `${context.req.method} is not allowed for ${path.slice(0, 200)}; allowed: ${allow}`;
   return problemResponse("METHOD_NOT_ALLOWED", { detail, allow }, call.requestId());
 }
 
@@ -203,6 +203,6 @@ function respondToError(error: Error, context: ApiContext, options: ApiOptions):
   if (error instanceof ProblemError) return problemResponse(error.code, error.particulars, requestId);
   if (error instanceof InvariantViolation) options.onFatal(error);
   else options.onError?.(error, requestId);
-  const detail = "an unexpected error; the node's log has it under this request id";
+  const detail = "an unexpected error occurred; search the node's log for this request id";
   return problemResponse("INTERNAL", { detail }, requestId);
 }

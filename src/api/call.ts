@@ -224,7 +224,7 @@ function refuseOtherTypes(call: Call): void {
   if (encoding !== undefined && encoding.toLowerCase() !== "identity") {
     throw new ProblemError(
       "UNSUPPORTED_MEDIA_TYPE",
-      "Content-Encoding is not supported; send the body as it is",
+      "Content-Encoding is not supported; send the body uncompressed",
     );
   }
   const type = call.header("content-type");

@@ -7,7 +7,7 @@ import type { Expiry } from "../counter/index.ts";
 const DURATION_MS_MAX = 3_155_760_000_000;
 
 export const EXPIRY_FORM =
-  'a duration such as "90s" or "1h30m", at most 100 years, or a moment such as "2030-01-31T00:00:00Z"';
+  'a duration such as "90s" or "1h30m", at most 100 years, or a timestamp such as "2030-01-31T00:00:00Z"';
 
 /** Completes "must be" in the error message for an ambiguous duration. */
 export const UNAMBIGUOUS_FORM =

@@ -11,7 +11,7 @@ import type { RateLimiter } from "./rate-limit.ts";
  * origin, and any page can make them do so.
  */
 const NO_ORIGIN =
-  "a browser says null for files, for sandboxed frames, after a redirect between other origins, and some do where the " +
+  "browsers send the origin null for files, sandboxed frames and cross-origin redirects, and sometimes if the " +
   "Referrer-Policy is no-referrer";
 
 export class Gate {
@@ -44,7 +44,7 @@ export class Gate {
       changesSomething(context.req.method) &&
       !this.#origins.allows(origin, context)
     ) {
-      const advice = origin === "null" ? NO_ORIGIN : "--allow-origin would let them";
+      const advice = origin === "null" ? NO_ORIGIN : "add the origin to --allow-origin to permit this";
       const detail = `pages of ${JSON.stringify(origin.slice(0, 100))} may not change anything here; ${advice}`;
       throw new ProblemError("FOREIGN_ORIGIN", detail);
     }

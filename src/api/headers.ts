@@ -14,7 +14,7 @@ export function parseIdempotencyToken(call: Call, sessions: boolean): Idempotenc
   const session = call.header("raftally-session");
   if (key === undefined && session === undefined) return undefined;
   if (key !== undefined && session !== undefined) {
-    throw new ProblemError("INVALID_HEADER", "give either Idempotency-Key or Raftally-Session, not both");
+    throw new ProblemError("INVALID_HEADER", "specify either Idempotency-Key or Raftally-Session, not both");
   }
   if (key !== undefined) return { kind: "key", key: parseIdempotencyKey(key) };
   if (!sessions)
@@ -28,7 +28,7 @@ export function parseIdempotencyToken(call: Call, sessions: boolean): Idempotenc
  */
 export function refuseRetries(call: Call): void {
   if (call.header("idempotency-key") === undefined && call.header("raftally-session") === undefined) return;
-  throw new ProblemError("INVALID_HEADER", "this takes no idempotency key and no session");
+  throw new ProblemError("INVALID_HEADER", "this route does not accept an idempotency key or a session");
 }
 
 /**
@@ -56,7 +56,7 @@ export function expectedRevision(call: Call, creates: boolean): ExpectedRevision
   const none = call.header("if-none-match");
   if (match === undefined && none === undefined) return undefined;
   if (match !== undefined && none !== undefined) {
-    throw new ProblemError("INVALID_HEADER", "give either If-Match or If-None-Match, not both");
+    throw new ProblemError("INVALID_HEADER", "specify either If-Match or If-None-Match, not both");
   }
   if (none !== undefined) {
     if (creates && none.trim() === "*") return 0;
@@ -75,7 +75,7 @@ export function parseIfMatch(text: string): ExpectedRevision {
   if (tag === "*") return "any";
   const revision = Number(ETAG.exec(tag)?.[1] ?? "0");
   if (revision >= 1 && revision <= Number.MAX_SAFE_INTEGER) return revision;
-  const wanted = 'If-Match must be * or one revision as ETag gives it, such as "12"';
+  const wanted = 'If-Match must be * or a single ETag value, such as "12"';
   throw new ProblemError("INVALID_HEADER", `${wanted}; got ${JSON.stringify(tag.slice(0, 64))}`);
 }
 
@@ -98,13 +98,13 @@ export function parseIdempotencyKey(text: string): string {
   const quoted = text.startsWith('"');
   if (!quoted && !BARE.test(text)) {
     const allowed = "visible ASCII characters except commas";
-    throw new ProblemError("INVALID_HEADER", `Idempotency-Key without quotes may hold ${allowed} only`);
+    throw new ProblemError("INVALID_HEADER", `Idempotency-Key without quotes may contain only ${allowed}`);
   }
   const key = quoted ? QUOTED.exec(text)?.[1]?.replace(/\\(["\\])/g, "$1") : text;
   if (key === undefined) {
     throw new ProblemError(
       "INVALID_HEADER",
-      "Idempotency-Key begins with a quote but is not one quoted ASCII string",
+      "Idempotency-Key begins with a quote but is not a valid quoted ASCII string",
     );
   }
   const problem = idempotencyKeyProblem(key);

@@ -65,7 +65,7 @@ export async function findRange(service: NodeService, key: string, query: RangeQ
   if (query.anchor !== undefined && query.per !== "month") throw invalid('anchor needs per to be "month"');
   const per = encodePeriod(key, query);
   if (query.from !== undefined && query.last !== undefined)
-    throw invalid("give either from or last, not both");
+    throw invalid("specify either from or last, not both");
   const start = query.from === undefined ? 0 : parseTime("from", query.from, zone).from;
   const end =
     query.to === undefined ? (await clusterTime(service)) + 1 : parseTime("to", query.to, zone).until;

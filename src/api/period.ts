@@ -98,7 +98,7 @@ function findConflict({
 }: PeriodOptions): [field: string, message: string] | undefined {
   if (anchor !== undefined && per !== "month") return ["anchor", 'needs per to be "month"'];
   if (per !== undefined || (zone === undefined && at === undefined)) return undefined;
-  return [zone === undefined ? "at" : "zone", "needs per, the period that it is for"];
+  return [zone === undefined ? "at" : "zone", "needs per, which sets the period"];
 }
 
 /** Refuses an option of a request body that needs another `per`. */

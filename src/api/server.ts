@@ -248,14 +248,14 @@ const HOST = /^[\w.:[\]-]{1,255}$/;
 
 /** Redirects to HTTPS on the same port, so that clients that still have an http:// URL keep working. */
 function toHttps({ headers: { host = "" }, url = "/" }: IncomingMessage): EarlyRefusal {
-  const detail = "this node answers https only: use a URL that begins with https://";
+  const detail = "this node serves only https: use a URL that begins with https://";
   const refusal = { code: "MALFORMED_REQUEST", detail } as const;
   return HOST.test(host) ? { ...refusal, status: 307, location: `https://${host}${url}` } : refusal;
 }
 
 const EXPECTATION_UNKNOWN: EarlyRefusal = {
   code: "INVALID_HEADER",
-  detail: "the only Expect header that is understood is 100-continue",
+  detail: "the only supported Expect header is 100-continue",
   status: 417,
 };
 
@@ -312,7 +312,7 @@ const CLIENT_ERRORS: Readonly<Record<string, EarlyRefusal>> = {
   },
   ERR_HTTP_REQUEST_TIMEOUT: {
     code: "MALFORMED_REQUEST",
-    detail: "the request did not arrive whole in time",
+    detail: "the request timed out before it was complete",
     status: 408,
   },
   HPE_INVALID_URL: {

@@ -66,7 +66,7 @@ export function eventText({ event, id, retryMs, data }: SseEvent): string {
 /** Refuses a HEAD request, which streams do not support. Returns undefined for GET. */
 export function refuseHead(call: Call): Response | undefined {
   if (call.method === "GET") return undefined;
-  const detail = `${call.method} does not fit ${pathOf(call.target).slice(0, 200)}; allowed: GET`;
+  const detail = `${call.method} is not allowed for ${pathOf(call.target).slice(0, 200)}; allowed: GET`;
   return problemResponse("METHOD_NOT_ALLOWED", { detail, allow: "GET" }, call.requestId());
 }
 

@@ -52,8 +52,8 @@ const UNENCODED = /[^!-~]|[#\\]/;
 /** Percent-decodes `text`. If that fails, `problem` is a phrase that completes an error message. */
 export function decodeStrictly(text: string): string | { readonly problem: string } {
   if (PLAIN.test(text)) return text;
-  if (UNENCODED.test(text)) return { problem: "holds a character that has to be percent-encoded" };
-  if (BROKEN_ESCAPE.test(text)) return { problem: "holds a % that is not followed by two hex digits" };
+  if (UNENCODED.test(text)) return { problem: "contains a character that has to be percent-encoded" };
+  if (BROKEN_ESCAPE.test(text)) return { problem: "contains a % that is not followed by two hex digits" };
   try {
     return decodeURIComponent(text);
   } catch {

@@ -13,17 +13,17 @@ const SHOWN_MAX = 80;
 /** @param bytes - a body that is not valid UTF-8. */
 export function whyNotUtf8(bytes: Buffer): string {
   if (encodingOf(bytes) !== "utf-8") {
-    return "it is UTF-16, as > and Out-File of Windows PowerShell write it; save it as UTF-8, there with -Encoding utf8";
+    return "it is UTF-16, which Windows PowerShell writes with > and Out-File; save it as UTF-8 (in PowerShell, with -Encoding utf8)";
   }
   const [first, second] = bytes;
-  if (first === 0x1f && second === 0x8b) return "it is compressed with gzip; send it as it is";
+  if (first === 0x1f && second === 0x8b) return "it is compressed with gzip; send it uncompressed";
   const before = bytes.toString("utf8").split("\ufffd", 1)[0] ?? "";
   const at = Buffer.byteLength(before);
   const rest = new TextDecoder("windows-1252").decode(bytes.subarray(at, at + SHOWN_MAX / 2));
   const [letter = ""] = rest;
   const byte = bytes.toString("hex", at, at + 1).toUpperCase();
   return (
-    `byte ${at + 1} is ${byte}, which is ${visible(letter)} in the code page of Western Windows. Windows PowerShell sends ` +
+    `byte ${at + 1} is ${byte}, which is ${visible(letter)} in the Windows-1252 code page. Windows PowerShell sends ` +
     "UTF-8 from files that it saved with -Encoding utf8, and from Invoke-RestMethod with -ContentType " +
     `'application/json; charset=utf-8'; got ${visible(before.slice(-SHOWN_MAX / 2) + rest)}`
   );
@@ -54,27 +54,27 @@ const CAUSES: readonly { readonly sign: RegExp; readonly cause: string }[] = [
   {
     sign: /^'/,
     cause:
-      "it begins with a single quote, which cmd.exe does not take for one: put the body in double quotes there, with a " +
+      "it begins with a single quote, which cmd.exe does not treat as quoting: in cmd.exe, put the body in double quotes, with a " +
       "backslash before each double quote inside",
   },
   {
     sign: /^[{[][\s{[]*[\u201c-\u201f\u00ab\u00bb]/,
-    cause: "its quotes are typographic ones, as word processors make them: type straight ones",
+    cause: "it has typographic quotes, such as a word processor inserts: use straight quotes",
   },
   {
     sign: /^[{[][\s{[]*'/,
-    cause: "names and text need double quotes, and these are single ones, as Python prints a dict",
+    cause: "names and text need double quotes, but the body has single quotes, like a printed Python dict",
   },
   {
     sign: /^[{[][^"]*[A-Za-z_][^"]*$/,
     cause:
-      "names and text need double quotes, and there are none. Windows PowerShell, and PowerShell before 7.3, take them " +
-      "out of what they hand to curl.exe: put a backslash before each of them there",
+      "names and text need double quotes, and there are none. Windows PowerShell, and PowerShell before 7.3, remove them " +
+      "from the arguments of curl.exe: in these shells, put a backslash before each double quote",
   },
   {
     sign: /^[{[][\s{[]*\\"/,
     cause:
       "there is a backslash before the double quotes, which only cmd.exe, Windows PowerShell and PowerShell before 7.3 " +
-      "need: leave it out elsewhere",
+      "need: omit it in other shells",
   },
 ];

@@ -147,7 +147,12 @@ export class WatchHub {
       // The watcher is ahead of this node, which has yet to catch up.
       if (watcher.position > answer.revision) continue;
       if (watcher.position < answer.since) {
-        this.#resync(watcher, result, answer.revision, "the changes since then are not remembered any more");
+        this.#resync(
+          watcher,
+          result,
+          answer.revision,
+          "the changes since that revision are no longer available",
+        );
       } else if (watcher.position >= answer.upTo && answer.upTo < answer.revision) left.push(watcher);
       else {
         const text = cache.of(watcher);

@@ -51,14 +51,14 @@ export async function createToken(
     return await caller.run({ ...limits, request, effect, attemptTimeoutMs, decode: decodeNewToken });
   } catch (error) {
     if (!(error instanceof OutcomeUnknown)) throw error;
-    const lost = `an answer was lost, and with it perhaps the token ${name}: revoke it, and create it again`;
+    const lost = `a response was lost, so the token ${name} may exist although you did not receive it: revoke it, and create it again`;
     throw new OutcomeUnknown(undefined, `${lost} (${error.message})`, error.attempts, error);
   }
 }
 
 export async function revokeToken(caller: Caller, name: string, limits: CallLimits): Promise<void> {
   if (typeof name !== "string" || !TOKEN_NAME.test(name)) {
-    throw new Refused("TOKEN_NOT_FOUND", `${JSON.stringify(name)} cannot be the name of a token`, []);
+    throw new Refused("TOKEN_NOT_FOUND", `${JSON.stringify(name)} is not a valid token name`, []);
   }
   const request: HttpRequest = { method: "DELETE", path: `${TOKENS}/${name}`, headers: ACCEPT };
   const decode = ({ json }: { readonly json: Json | undefined }): void => void anyObject(json, "answer");

@@ -148,7 +148,7 @@ async function send(
  * only to the leader.
  */
 async function findLeader(base: string, fetchFn: typeof fetch, signal: AbortSignal): Promise<AttemptResult> {
-  const reason = "it does not lead, and does not say who does";
+  const reason = "it is not the leader, and did not name the leader";
   try {
     const headers = { accept: "application/json" };
     const response = await fetchFn(`${base}/v1/cluster`, { headers, signal });

@@ -263,7 +263,7 @@ function mayAttempt(call: Call<unknown>, progress: CallProgress, leftMs: number)
     return call.effect.kind === "none" || attempts.length === 0 || leftMs >= LAST_ATTEMPT_MS_MIN;
   }
   if (isKeyed(call) && performance.now() - unknownSinceMs > KEY_MS_MAX) {
-    throw unknown(call, `${summary(attempts, last)}; sent again now, it might count twice`, progress);
+    throw unknown(call, `${summary(attempts, last)}; another retry could count twice`, progress);
   }
   return true;
 }
@@ -421,7 +421,7 @@ function summary(attempts: readonly Attempt[], last: Retry | undefined): string 
   if (latest.size === 0) return "the deadline had passed before the first attempt";
   const tried = [...latest].map(([url, result]) => `${url}: ${result}`).join("; ");
   const todo = distrust(last?.cause)?.todo;
-  return `${last?.detail ?? "no node took the request"} (${tried})${todo === undefined ? "" : `; ${todo}`}`;
+  return `${last?.detail ?? "no node accepted the request"} (${tried})${todo === undefined ? "" : `; ${todo}`}`;
 }
 
 function describe(verdict: Verdict<unknown>): string {

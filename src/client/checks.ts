@@ -59,11 +59,12 @@ export function optionalInt64(name: string, value: Int64 | undefined): bigint | 
 export function checkKey(key: string): void {
   // JavaScript callers may pass undefined, which must not become the key "undefined".
   if (typeof key !== "string")
-    throw new Refused("INVALID_KEY", `a key is text, not ${describeType(key)}`, []);
+    throw new Refused("INVALID_KEY", `a key must be a string, not ${describeType(key)}`, []);
   if (key === "" || key === "." || key === "..") {
-    throw new Refused("INVALID_KEY", 'a key is 1 to 512 bytes of UTF-8, and not "." or ".."', []);
+    throw new Refused("INVALID_KEY", 'a key must be 1 to 512 bytes of UTF-8, and not "." or ".."', []);
   }
-  if (HALF_SURROGATE.test(key)) throw new Refused("INVALID_KEY", "the key holds half a surrogate pair", []);
+  if (HALF_SURROGATE.test(key))
+    throw new Refused("INVALID_KEY", "the key contains an unpaired surrogate", []);
   if (key.length > KEY_UNITS_SAFE && new TextEncoder().encode(key).length > KEY_BYTES_MAX) {
     throw new Refused("INVALID_KEY", `the key is longer than ${KEY_BYTES_MAX} bytes of UTF-8`, []);
   }
@@ -91,7 +92,7 @@ export function checkText(name: string, text: string): void {
     throw new Refused("INVALID_QUERY", `${name} must be a string, not ${describeType(text)}`, []);
   }
   if (HALF_SURROGATE.test(text))
-    throw new Refused("INVALID_QUERY", `${name} holds half a surrogate pair`, []);
+    throw new Refused("INVALID_QUERY", `${name} contains an unpaired surrogate`, []);
 }
 
 /** Returns `?a=b&c=d`, or "" if all parameters are undefined. @throws {Refused} INVALID_QUERY. */
@@ -120,7 +121,7 @@ export function milliseconds(name: string, value: number): number {
 export function formatTime(time: string | Date | undefined, name = "expires"): string | undefined {
   if (!(time instanceof Date)) return time;
   if (!Number.isNaN(time.getTime())) return time.toISOString();
-  throw new Refused("INVALID_BODY", `${name} is a Date that is no moment`, []);
+  throw new Refused("INVALID_BODY", `${name} is an invalid Date`, []);
 }
 
 /** @throws {RangeError} with a message that says what is wrong with `url`. */
@@ -136,7 +137,7 @@ export function parseBaseUrl(url: string): string {
   const { protocol, host } = new URL(redacted);
   const shown = `${protocol}//${host}`;
   throw new RangeError(
-    `a node's URL begins with http:// or https:// and has no query, user or password: ${shown}…`,
+    `a node's URL must begin with http:// or https:// and have no query, user or password: ${shown}…`,
   );
 }
 

@@ -124,7 +124,7 @@ type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOper
 const IDEMPOTENCY_KEY = /^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/;
 
 function selectFetch({ fetch: given, ca }: ClientOptions): typeof fetch {
-  if (given !== undefined && ca !== undefined) throw new RangeError("give either fetch or ca, not both");
+  if (given !== undefined && ca !== undefined) throw new RangeError("specify either fetch or ca, not both");
   if (ca !== undefined) return fetchTrusting(ca);
   // Browsers require fetch to be called on the global object.
   return given ?? ((input, init) => fetch(input, init));
@@ -590,12 +590,12 @@ export class RaftallyClient {
       return this.#sessions.write({ request: { ...request, headers }, decode, limits, place });
     }
     if (place !== undefined)
-      throw new Refused("INVALID_HEADER", "place is for a client that uses sessions", []);
+      throw new Refused("INVALID_HEADER", "the option place needs a client that uses sessions", []);
     const idempotencyKey = options.idempotencyKey ?? randomId();
     if (!IDEMPOTENCY_KEY.test(idempotencyKey)) {
       throw new Refused(
         "INVALID_HEADER",
-        "an idempotency key is 1 to 255 printable ASCII characters, no space at either end",
+        "an idempotency key must be 1 to 255 printable ASCII characters, without leading or trailing spaces",
         [],
       );
     }
@@ -654,7 +654,7 @@ function setRequest(key: string, value: Int64, options: SetOptions): HttpRequest
   const { ifRevision, ifAbsent, ifExists } = options;
   const conditions = [ifRevision !== undefined, ifAbsent === true, ifExists === true];
   if (conditions.filter((is) => is).length > 1) {
-    throw new Refused("INVALID_HEADER", "give one of ifRevision, ifAbsent and ifExists, not several", []);
+    throw new Refused("INVALID_HEADER", "specify only one of ifRevision, ifAbsent and ifExists", []);
   }
   const headers: Record<string, string> = {};
   if (ifAbsent === true || ifRevision === 0) headers["if-none-match"] = "*";
@@ -681,7 +681,7 @@ function holdRequest(key: string, action: string, once: string, change: Partial<
 /** @throws {Refused} INVALID_KEY, INVALID_HEADER. */
 function deleteRequest(key: string, { ifRevision, ifExists }: DeleteOptions): HttpRequest {
   if (ifRevision !== undefined && ifExists === true) {
-    throw new Refused("INVALID_HEADER", "give either ifRevision or ifExists, not both", []);
+    throw new Refused("INVALID_HEADER", "specify either ifRevision or ifExists, not both", []);
   }
   const headers: Record<string, string> = {};
   if (ifExists === true) headers["if-match"] = "*";
@@ -733,7 +733,7 @@ function formatETag(revision: number): string {
   if (Number.isSafeInteger(revision) && revision >= 1) return `"${revision}"`;
   throw new Refused(
     "INVALID_HEADER",
-    "ifRevision must be the revision of a counter: a whole number from 1 on",
+    "ifRevision must be the revision of a counter: a whole number of at least 1",
     [],
   );
 }

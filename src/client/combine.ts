@@ -277,12 +277,12 @@ export class Combining {
   #checkRoom(): void {
     if (this.#signal?.aborted === true) throw this.#signal.reason;
     if (this.#closed !== undefined)
-      throw new Unavailable("SHUTTING_DOWN", "it was closed before this call", []);
+      throw new Unavailable("SHUTTING_DOWN", "the combining client was already closed", []);
     if (this.#pending >= this.#pendingMax) {
-      throw new Unavailable("OVERLOADED", `${this.#pending} calls wait for their answer already`, []);
+      throw new Unavailable("OVERLOADED", `${this.#pending} calls are already waiting for a response`, []);
     }
     if (this.#bytes >= this.#bytesMax) {
-      const detail = `the sums of the calls that wait for their answer take up ${this.#bytes} bytes already`;
+      const detail = `the calls that are waiting for a response already use ${this.#bytes} bytes`;
       throw new Unavailable("OVERLOADED", detail, []);
     }
   }
@@ -389,7 +389,11 @@ export class Combining {
     const left = Math.min(deadline - performance.now(), this.#timeoutMs);
     const grace = Math.min(GRACE_MS, this.#timeoutMs / 10);
     if (left >= grace || !this.#isDown) return Math.max(left, grace);
-    throw new Unavailable("UNREACHABLE", "its time passed behind requests that no node could serve", []);
+    throw new Unavailable(
+      "UNREACHABLE",
+      "the call timed out while it was queued behind requests that no node could serve",
+      [],
+    );
   }
 
   #release(sum: PendingSum): void {
@@ -437,7 +441,8 @@ export class Combining {
 function refusalForSum(sum: PendingSum, error: unknown): unknown {
   if (!(error instanceof Refused)) return error;
   const { calls } = sum;
-  const detail = calls === 1 ? error.message : `${error.message} (That is the sum of ${calls} calls.)`;
+  const detail =
+    calls === 1 ? error.message : `${error.message} (This amount is the sum of ${calls} combined calls.)`;
   return new Refused(error.code, detail, error.attempts);
 }
 

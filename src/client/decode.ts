@@ -276,7 +276,7 @@ export function decodeAccess({ json }: HttpResponse): Anyone {
 }
 
 export function decodeBackup({ headers, stream }: HttpResponse): BackupDownload {
-  if (stream === undefined) throw new Malformed("the answer has no body");
+  if (stream === undefined) throw new Malformed("the response has no body");
   const header = (name: string): string => {
     const value = headers.get(name);
     if (value === null) throw new Malformed(`the header ${name} is missing`);

@@ -84,7 +84,7 @@ export function chargesForQuotas(quotas: readonly KeyedQuota[]): readonly Charge
 
 function toCharge({ max, cost = 1, window, ...rest }: KeyedQuota): Charge {
   checkKey(rest.key);
-  if (window !== undefined && rest.per !== undefined) throw invalid("give either window or per, not both");
+  if (window !== undefined && rest.per !== undefined) throw invalid("specify either window or per, not both");
   if (rest.expires !== undefined && rest.per === undefined) {
     throw invalid('expires needs per; for a window that starts with its first call, use "window"');
   }

@@ -140,7 +140,7 @@ function memberPath(id: string): string {
 
 function checkedId(id: string): string {
   if (typeof id === "string" && NODE_ID.test(id)) return id;
-  const detail = `${JSON.stringify(id)} is nobody's id: 1 to 32 of a-z, 0-9 and - (not first or last)`;
+  const detail = `${JSON.stringify(id)} is not a valid node id, which has 1 to 32 characters (a-z, 0-9 and -) without a leading or trailing -`;
   throw new Refused("MEMBER_NOT_FOUND", detail, []);
 }
 

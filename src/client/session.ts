@@ -206,7 +206,7 @@ function withDeadline<T>(
 }
 
 function sessionExpired(place: Place, cause: RaftallyError): OutcomeUnknown {
-  const detail = "the session of this write has expired, and with it what was remembered of its outcome";
+  const detail = "the session of this write has expired, so its outcome is no longer stored";
   return new OutcomeUnknown(undefined, detail, cause.attempts, cause, place);
 }
 
@@ -234,7 +234,7 @@ class Session {
     let waiter: ((seq: number) => void) | undefined;
     return withDeadline<number>(
       { deadline, signal },
-      "too many writes of this session had no answer yet",
+      "too many writes of this session are still waiting for a response",
       (resolve) => {
         waiter = resolve;
         this.#waiting.push(resolve);
@@ -254,8 +254,7 @@ class Session {
   retake(place: Place): number {
     const { session, seq } = place;
     if (session !== this.id || this.#pending.get(seq) !== "unknown") {
-      const detail =
-        "what was remembered of this write's outcome has been let go of, or it is being asked for now";
+      const detail = "the outcome of this write is no longer stored, or another retry of it is in progress";
       throw new OutcomeUnknown(undefined, detail, [], undefined, place);
     }
     this.#pending.set(seq, "inFlight");

@@ -156,7 +156,7 @@ async function* follow<T>(
           if (value !== undefined) yield value;
           if (isAborted(signal)) return;
         }
-        throw new Error("the node ended it");
+        throw new Error("the node closed the stream");
       } catch (error) {
         if (isAborted(signal)) return;
         caller.streamFailed(base);
@@ -202,7 +202,7 @@ async function connect(
 function decodeConnection({ stream, headers, base }: HttpResponse): Connected {
   const type = headers.get("content-type") ?? "";
   if (stream === undefined || !type.startsWith("text/event-stream")) {
-    throw new Malformed("the answer is no stream of events");
+    throw new Malformed("the response is not an event stream");
   }
   return { stream, base };
 }
@@ -253,7 +253,7 @@ class StreamConnection {
 /** @throws {Error} if `read` takes longer than `ms`. */
 function withTimeout<T>(read: Promise<T>, ms: number): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`nothing came for ${ms} ms`)), ms);
+    const timer = setTimeout(() => reject(new Error(`nothing arrived for ${ms} ms`)), ms);
     void read.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

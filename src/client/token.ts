@@ -81,6 +81,6 @@ async function awaitToken(token: Promise<string>, signal: AbortSignal | null | u
     return await Promise.race([token, aborted]);
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    throw new NotSent(`the function token gave none: ${why}`, { cause });
+    throw new NotSent(`the token function failed: ${why}`, { cause });
   }
 }

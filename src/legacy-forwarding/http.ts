@@ -163,7 +163,7 @@ export class HttpForwarder {
         const hint = sent.status === 307 ? parseRedirect(sent, call) : undefined;
         if (hint === undefined) this.#hasReached = true;
         if (hint === undefined) return this.#finalRelayedResponse(sent, { call, repeatable, progress });
-        progress.reason = `${target.leader} does not lead any more`;
+        progress.reason = `${target.leader} is no longer the leader`;
         target = hint;
         continue;
       }
@@ -191,7 +191,7 @@ export class HttpForwarder {
     if (sent.status < 300) return response;
     const code = parseErrorCode(sent.body);
     if (code !== undefined && LEADER_GONE.has(code)) {
-      about.progress.reason = "the leader is handing over";
+      about.progress.reason = "the leader is transferring leadership";
       // NOT_LEADER is a redirect, and is never passed on to the client, because the client may be unable to reach the
       // cluster's internal network.
       about.progress.refusal = code === "NOT_LEADER" ? undefined : response;
@@ -199,7 +199,7 @@ export class HttpForwarder {
     }
     if (code === "OUTCOME_UNKNOWN" && about.repeatable) {
       about.progress.unknown = true;
-      about.progress.reason = "the leader could not say whether it was done";
+      about.progress.reason = "the leader reported an unknown outcome";
       return undefined;
     }
     return this.#finalResponse(response, about.progress);
@@ -265,8 +265,8 @@ export class HttpForwarder {
     if (!unknown && refusal !== undefined) return refusal;
     const code = unknown ? "OUTCOME_UNKNOWN" : "NO_LEADER";
     const detail = unknown
-      ? `the request was passed on to the leader and may have been carried out: ${reason}`
-      : `the request could not be passed on to the leader: ${reason}`;
+      ? `the request was forwarded to the leader and may have been applied: ${reason}`
+      : `the request could not be forwarded to the leader: ${reason}`;
     return request.fail(code, detail);
   }
 }

@@ -145,7 +145,7 @@ class RelayExchange implements Dispatcher.DispatchHandler {
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
     this.#bytes += chunk.length;
     this.#chunks.push(chunk);
-    if (this.#bytes > RESPONSE_BYTES_MAX) this.#stop("its answer is longer than any that a node gives");
+    if (this.#bytes > RESPONSE_BYTES_MAX) this.#stop("its response is too long to come from a node");
   }
 
   onResponseEnd(): void {
@@ -193,7 +193,7 @@ const REASONS: Readonly<Record<string, string>> = {
   EAI_AGAIN: "its host name could not be looked up",
   EHOSTUNREACH: "its host cannot be reached",
   ENETUNREACH: "its network cannot be reached",
-  UND_ERR_CONNECT_TIMEOUT: `it took no connection in ${CONNECT_MS} ms`,
+  UND_ERR_CONNECT_TIMEOUT: `it did not accept a connection within ${CONNECT_MS} ms`,
   UND_ERR_SOCKET: "the connection broke",
 };
 

@@ -49,7 +49,7 @@ const UNREAD_MS = 30_000;
  */
 const LINGER_MS = 100;
 
-const OVERLOADED = error("OVERLOADED Too many commands wait for a leader. Nothing was changed");
+const OVERLOADED = error("OVERLOADED Too many commands are waiting for a leader. Nothing was changed");
 const DATABASES_UNKNOWN = error("CLUSTERDOWN No leader, nothing was changed");
 /**
  * Matches the first word of an HTTP POST line or Host header. A malicious web page can make a browser send an HTTP

@@ -34,7 +34,7 @@ function read(key: string): Read {
 
 /** The generic error reply for a refused operation. Commands use it when they have no more specific reply. */
 function refusalReply(outcome: Outcome | undefined): string {
-  if (outcome?.kind !== "refused") return error("ERR the operation gave nothing");
+  if (outcome?.kind !== "refused") return error("ERR the operation returned no result");
   return outcome.code === "COUNTER_OVERFLOW" ? OVERFLOW : error(`${outcome.code} ${outcome.detail}`);
 }
 
@@ -239,7 +239,7 @@ export function msetnx(input: CommandInput): OperationPlan {
   // The size is checked here, because a later refusal would also fail the other pipelined commands that run together
   // with this one.
   if (changes.length > BATCH_MAX)
-    throw new CommandError(`ERR too much for one step: at most ${BATCH_MAX} counters, all or none`);
+    throw new CommandError(`ERR too many keys: an atomic command can change at most ${BATCH_MAX} counters`);
   return count([{ kind: "batch", changes }], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));
 }
 

@@ -17,7 +17,7 @@ import { CommandError, type OperationPlan } from "./plan.ts";
 import { bytesOf } from "./replies.ts";
 
 const WRONG = "WRONGPASS invalid username-password pair or user is disabled.";
-const NOT_YET = "CLUSTERDOWN This node cannot say now whether it knows the token";
+const NOT_YET = "CLUSTERDOWN This node cannot verify the token right now";
 const NO_PASSWORD =
   "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 

@@ -180,7 +180,7 @@ async function readPage(
       "ERR matching the pattern took too long; use a simpler one, or SCAN with a small COUNT",
     );
   if (answer.kind !== "list" && answer.kind !== "scan")
-    throw new CommandError("ERR the node gave another answer");
+    throw new CommandError("ERR the node returned an unexpected result");
   const keys = answer.rows.map(({ key }) => key);
   const lastListed = answer.more ? keys.at(-1) : undefined;
   const last = answer.kind === "scan" ? answer.last : lastListed;

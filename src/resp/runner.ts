@@ -246,7 +246,7 @@ export class Runner {
     const [first] = keys;
     if (keys.length === 1 && first !== undefined) return [await this.#readCounter(first)];
     const answer = await this.#query({ kind: "getMany", keys });
-    if (answer.kind !== "getMany") throw new CommandError("ERR the node gave another answer");
+    if (answer.kind !== "getMany") throw new CommandError("ERR the node returned an unexpected result");
     return keys.map((key, at) => {
       const expiresAt = answer.ends?.[at];
       const row = { key, value: answer.values[at] ?? 0n, revision: answer.revisions[at] ?? 0 };
@@ -313,7 +313,7 @@ export class Runner {
   /** Reads one counter. The node batches single-counter reads across all connections. */
   async #readCounter(key: string): Promise<Outcome> {
     const answer = await this.#query({ kind: "get", key });
-    if (answer.kind !== "get") throw new CommandError("ERR the node gave another answer");
+    if (answer.kind !== "get") throw new CommandError("ERR the node returned an unexpected result");
     const { row = { key, value: 0n, revision: 0 } } = answer;
     return readOutcome(row);
   }
@@ -520,7 +520,7 @@ function listResult(outcome: Outcome): ListDone {
  */
 function toCommandError({ code, detail }: Failure): CommandError {
   if (code === "OUTCOME_UNKNOWN")
-    return new CommandError("UNKNOWNOUTCOME It may or may not have been carried out.");
+    return new CommandError("UNKNOWNOUTCOME The command may or may not have been applied.");
   if (code === "NO_LEADER" || code === "SHUTTING_DOWN" || code === "READ_TIMEOUT")
     return new CommandError("CLUSTERDOWN No leader, nothing was changed");
   return new CommandError(`${code.replaceAll("_", "")} ${detail}`);

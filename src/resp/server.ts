@@ -158,7 +158,7 @@ function securePort(
 ): SecurePort {
   const refuse = (socket: Socket): void => {
     socket.on("error", () => undefined);
-    socket.end(error("ERR This node takes connections with TLS only: use rediss://"));
+    socket.end(error("ERR This node accepts only TLS connections: use rediss://"));
     socket.once("finish", () => socket.destroy());
   };
   return new SecurePort({

@@ -10,6 +10,6 @@ import tls from "node:tls";
  */
 export function trustOnly(certificates: string): void {
   const each = certificates.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
-  if (each === null) throw new Error("it holds no certificate in PEM form");
+  if (each === null) throw new Error("it contains no certificate in PEM format");
   tls.setDefaultCACertificates(each);
 }

@@ -57,7 +57,7 @@ export async function checkClusterVersion(
 
 function redirectOrRefuse({ leader }: ClusterView): NotApplied {
   if (leader !== undefined) return { kind: "redirect", leader: leader.id, url: leader.url };
-  const detail = "no leader is known; an election may be under way";
+  const detail = "no leader is known; an election may be in progress";
   return { kind: "failed", code: "NO_LEADER", detail, retryAfterMs: RETRY_MS };
 }
 

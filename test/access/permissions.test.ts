@@ -66,7 +66,7 @@ describe("a right", () => {
       'the token shop may count in keys that begin with "stock:" or "views:"',
     );
     expect(refusalText({ permissions: {}, token: undefined }, { permission: "read", start: "x" })).toBe(
-      "this needs a token with the right to read",
+      "this needs a token with the read permission",
     );
   });
 });

@@ -39,7 +39,7 @@ describe("a badge", () => {
     await expectRefusal(
       await get(bench, "/hit/a/b.svg"),
       "ROUTE_NOT_FOUND",
-      /a slash in a key is written %2F/,
+      /encode a slash in a key as %2F/,
     );
   });
 

@@ -150,7 +150,11 @@ it("takes text for JSON from pages only, which a beacon can send without asking 
 
 it("says of a page without an origin why it has none", async () => {
   const response = await post(bench, INCREMENT, { headers: { Origin: "null" } });
-  await expectRefusal(response, "FOREIGN_ORIGIN", /a browser says null for files, .*Referrer-Policy/);
+  await expectRefusal(
+    response,
+    "FOREIGN_ORIGIN",
+    /browsers send the origin null for files, .*Referrer-Policy/,
+  );
 });
 
 it("lets pages ask that whoever runs the node has named", async () => {

@@ -263,11 +263,11 @@ describe("what is no end", () => {
     [{ expires: 60 }, /^expires must be a string; got 60$/],
     [{ expires: "0s" }, /^expires must be a duration/],
     [{ expires: "40000d" }, /at most 100 years/],
-    [{ expires: "2030-01-31" }, /or a moment such as/],
+    [{ expires: "2030-01-31" }, /or a timestamp such as/],
     [{ expires: "never" }, /^expires must be/],
     [{ hold: "1m" }, "hold needs once, the member that holds"],
     [{ hold: "1m", once: "a", expires: "1m" }, "hold does not go together with expires"],
-    [{ renew: true }, "renew needs expires or hold, the end to renew"],
+    [{ renew: true }, "renew needs expires or hold"],
   ])("is refused: %j", async (body, detail) => {
     await expectRefusal(await increment(body), "INVALID_BODY", detail);
     expect(bench.service.index).toBe(0);

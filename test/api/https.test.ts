@@ -186,7 +186,7 @@ describe("a server with a certificate", () => {
     expect(plain.headers.get("location")).toBe(`https://127.0.0.1:${port}${INCREMENT}?a=b`);
     expect(await plain.json()).toMatchObject({
       status: 307,
-      detail: "this node answers https only: use a URL that begins with https://",
+      detail: "this node serves only https: use a URL that begins with https://",
     });
     expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
     expect((await fetch(`http://127.0.0.1:${port}/readyz?leader`)).status).toBe(200);

@@ -108,7 +108,7 @@ describe.each(CHANGES)("%s %s", (method, path, body, request) => {
   it("takes no idempotency key, for it could not keep its promise", async () => {
     const headers = { "Content-Type": "application/json", "Idempotency-Key": "k" };
     const init = body === undefined ? { method, headers } : { method, headers, body };
-    await expectRefusal(await bench.api.request(path, init), "INVALID_HEADER", /says what was done$/);
+    await expectRefusal(await bench.api.request(path, init), "INVALID_HEADER", /to check the result$/);
     expect(bench.service.changes).toEqual([]);
   });
 });
@@ -155,7 +155,13 @@ describe("a change of the membership is refused", () => {
     ["PATCH", `${MEMBERS}/n1`, '{"id":"n2"}', "INVALID_BODY", 'unknown field "id"; known: peer, api'],
     ["PATCH", `${MEMBERS}/n1`, '{"peer":"x"}', "INVALID_BODY", /^peer must be host:port/],
     ["PATCH", `${MEMBERS}/n1`, undefined, "INVALID_BODY", /^a body such as \{"peer"/],
-    ["PATCH", `${MEMBERS}/n9`, '{"peer":"a:1"}', "MEMBER_NOT_FOUND", "n9 is no member; the members are n1"],
+    [
+      "PATCH",
+      `${MEMBERS}/n9`,
+      '{"peer":"a:1"}',
+      "MEMBER_NOT_FOUND",
+      "n9 is not a member; the members are n1",
+    ],
     ["POST", `${MEMBERS}/n1/replace`, undefined, "INVALID_BODY", 'a body such as {"by":"n4"} is needed'],
     ["POST", `${MEMBERS}/n1/replace`, '{"by":"_"}', "INVALID_BODY", /^by must be 1 to 32/],
     ["POST", `${MEMBERS}/n1/replace`, '{"with":"n4"}', "INVALID_BODY", 'unknown field "with"; known: by'],
@@ -166,7 +172,7 @@ describe("a change of the membership is refused", () => {
       `${MEMBERS}/N1`,
       undefined,
       "MEMBER_NOT_FOUND",
-      /^"N1" in the path is nobody's id; an id is 1 to/,
+      /^"N1" in the path is not a valid node id; an id has 1 to/,
     ],
     ["DELETE", `${MEMBERS}/%zz`, undefined, "MEMBER_NOT_FOUND", /^"%zz" in the path/],
     ["DELETE", `${MEMBERS}/`, undefined, "MEMBER_NOT_FOUND", /^"" in the path/],

@@ -160,7 +160,7 @@ describe("listing by pattern and order", () => {
   it.each([
     ["order=size", 'order must be key, value or -value; got "size"'],
     ["match=", "match must not be empty: no key is"],
-    [`match=${"a".repeat(1_025)}`, "match must take at most 1024 bytes of UTF-8"],
+    [`match=${"a".repeat(1_025)}`, "match must be at most 1024 bytes of UTF-8"],
     ["limit=0", 'limit must be a whole number from 1 to 1000; got "0"'],
     [
       "sort=key",
@@ -239,15 +239,15 @@ describe("an expression", () => {
   it("takes 100 names and no more", async () => {
     const names = (count: number): string => Array.from({ length: count }, (_, n) => `k${n}`).join(",");
     expect((await get(bench, `/v1/query?expression=${names(100)}`)).status).toBe(200);
-    const detail = "expression must hold at most 100 names";
+    const detail = "expression must contain at most 100 names";
     await expectRefusal(await get(bench, `/v1/query?expression=${names(101)}`), "INVALID_QUERY", detail);
   });
 
   it.each([
     ["", "INVALID_QUERY", "expression is missing: name counters, such as expression=a,b,items:*"],
     ["?expression=", "INVALID_QUERY", "expression is missing: name counters, such as expression=a,b,items:*"],
-    ["?expression=a,,b", "INVALID_QUERY", "expression holds an empty name"],
-    ["?expression=a,", "INVALID_QUERY", "expression holds an empty name"],
+    ["?expression=a,,b", "INVALID_QUERY", "expression contains an empty name"],
+    ["?expression=a,", "INVALID_QUERY", "expression contains an empty name"],
     ["?expression=a&expression=b", "INVALID_QUERY", "expression is given more than once"],
     ["?expression=%ff", "INVALID_QUERY", "expression is not valid UTF-8 after percent-decoding"],
     ["?expression=..", "INVALID_KEY", /^the key "\.\." in expression must not be/],

@@ -31,7 +31,7 @@ describe("reading a counter", () => {
     await expectRefusal(
       await get(bench, "/v1/counters/nope"),
       "COUNTER_NOT_FOUND",
-      '"nope" has never been written, was deleted, or has ended',
+      '"nope" has never been written, was deleted, or has expired',
     );
   });
 

@@ -272,10 +272,10 @@ describe("a header is refused", () => {
     ["a key of 256", { "Idempotency-Key": "k".repeat(256) }, /^Idempotency-Key must have at most 255/],
     ["a bare key with a space", { "Idempotency-Key": "a b" }, /^Idempotency-Key without quotes/],
     ["two bare keys", { "Idempotency-Key": "a, b" }, /^Idempotency-Key without quotes/],
-    ["two quoted keys", { "Idempotency-Key": '"a", "b"' }, /not one quoted ASCII string/],
-    ["a key with parameters", { "Idempotency-Key": '"a";v=1' }, /not one quoted ASCII string/],
-    ["an open quote", { "Idempotency-Key": '"abc' }, /not one quoted ASCII string/],
-    ["a wrong escape", { "Idempotency-Key": '"a\\n"' }, /not one quoted ASCII string/],
+    ["two quoted keys", { "Idempotency-Key": '"a", "b"' }, /not a valid quoted ASCII string/],
+    ["a key with parameters", { "Idempotency-Key": '"a";v=1' }, /not a valid quoted ASCII string/],
+    ["an open quote", { "Idempotency-Key": '"abc' }, /not a valid quoted ASCII string/],
+    ["a wrong escape", { "Idempotency-Key": '"a\\n"' }, /not a valid quoted ASCII string/],
     ["no ASCII", { "Idempotency-Key": "clé" }, /^Idempotency-Key without quotes/],
     [
       "both kinds of place",
@@ -317,8 +317,8 @@ describe("a header is refused", () => {
 describe("a target is refused", () => {
   it.each([
     ["/v1/counters//increment", "the key must not be empty"],
-    ["/v1/counters/%zz/increment", "the key in the path holds a % that is not followed by two hex digits"],
-    ["/v1/counters/a%/increment", "the key in the path holds a % that is not followed by two hex digits"],
+    ["/v1/counters/%zz/increment", "the key in the path contains a % that is not followed by two hex digits"],
+    ["/v1/counters/a%/increment", "the key in the path contains a % that is not followed by two hex digits"],
     ["/v1/counters/%ff/increment", "the key in the path is not valid UTF-8 after percent-decoding"],
     ["/v1/counters/%c0%af/increment", "the key in the path is not valid UTF-8 after percent-decoding"],
     ["/v1/counters/%ed%a0%80/increment", "the key in the path is not valid UTF-8 after percent-decoding"],
@@ -360,7 +360,7 @@ describe("a target is refused", () => {
     const response = await bench.api.request(path, { method });
     expect(response.status).toBe(404);
     if (method === "HEAD") return;
-    await expectRefusal(response, "ROUTE_NOT_FOUND", /; a slash in a key is written %2F\. .* decoded it/);
+    await expectRefusal(response, "ROUTE_NOT_FOUND", /; encode a slash in a key as %2F\. .* decoded it/);
   });
 
   it("a path that no key explains by naming the list of routes", async () => {
@@ -396,7 +396,7 @@ describe("a target is refused", () => {
     expect(response.status).toBe(405);
     expect(response.headers.get("allow")).toBe(allow);
     if (method !== "HEAD")
-      await expectRefusal(response, "METHOD_NOT_ALLOWED", new RegExp(`^${method} does not fit`));
+      await expectRefusal(response, "METHOD_NOT_ALLOWED", new RegExp(`^${method} is not allowed for`));
     expect(bench.service.index).toBe(before);
   });
 
@@ -420,8 +420,8 @@ describe("a target is refused", () => {
     ["GET", "/v1/counters?limit=1001", 'limit must be a whole number from 1 to 1000; got "1001"'],
     ["GET", "/v1/counters?limit=1e2", 'limit must be a whole number from 1 to 1000; got "1e2"'],
     ["GET", "/v1/counters?prefix=%ff", "prefix is not valid UTF-8 after percent-decoding"],
-    ["GET", "/v1/counters?prefix=%2", "prefix holds a % that is not followed by two hex digits"],
-    ["GET", `/v1/counters?prefix=${"a".repeat(513)}`, "prefix must take at most 512 bytes of UTF-8"],
+    ["GET", "/v1/counters?prefix=%2", "prefix contains a % that is not followed by two hex digits"],
+    ["GET", `/v1/counters?prefix=${"a".repeat(513)}`, "prefix must be at most 512 bytes of UTF-8"],
     ["GET", "/v1/counters?cursor=", /^cursor must be/],
     ["GET", "/v1/counters?cursor=MWE=", /^cursor must be/],
     ["GET", "/v1/counters?cursor=%20", /^cursor must be/],

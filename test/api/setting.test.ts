@@ -139,7 +139,7 @@ describe("a condition", () => {
     "that cannot be checked exactly is refused: If-Match: %s",
     async (value) => {
       await post(bench, INCREMENT);
-      const wanted = /^If-Match must be \* or one revision as ETag gives it, such as "12"; got /;
+      const wanted = /^If-Match must be \* or a single ETag value, such as "12"; got /;
       await expectRefusal(await put(5, { "If-Match": value }), "INVALID_HEADER", wanted);
       expect(bench.service.counter("hits")?.value).toBe(1n);
     },
@@ -147,7 +147,7 @@ describe("a condition", () => {
 
   it("of both kinds, or on a revision that must not be, is refused", async () => {
     const both = await put(5, { "If-Match": '"1"', "If-None-Match": "*" });
-    await expectRefusal(both, "INVALID_HEADER", "give either If-Match or If-None-Match, not both");
+    await expectRefusal(both, "INVALID_HEADER", "specify either If-Match or If-None-Match, not both");
     const tag = await put(5, { "If-None-Match": '"1"' });
     await expectRefusal(tag, "INVALID_HEADER", /^If-None-Match can only be \*/);
   });

@@ -50,7 +50,11 @@ describe("a body that cannot be read is refused with its true cause, and shown",
       Buffer.from('{"once":"caf\xe9"}', "latin1"),
       /UTF-8: byte 13 is E9, which is é in .* charset=utf-8'; got \{"once":"café"\}$/,
     ],
-    ["gzip that nothing announces", gzipSync('{"by":5}'), /it is compressed with gzip; send it as it is$/],
+    [
+      "gzip that nothing announces",
+      gzipSync('{"by":5}'),
+      /it is compressed with gzip; send it uncompressed$/,
+    ],
     [
       "quotes that PowerShell took out",
       "{by:5}",
@@ -63,7 +67,11 @@ describe("a body that cannot be read is refused with its true cause, and shown",
       "'{by:5}'",
       /begins with a single quote, .*cmd\.exe.*; got '\{by:5\}'$/,
     ],
-    ["single quotes inside", "{'by': 5}", /double quotes, and these are single ones, .*; got \{'by': 5\}$/],
+    [
+      "single quotes inside",
+      "{'by': 5}",
+      /double quotes, but the body has single quotes, .*; got \{'by': 5\}$/,
+    ],
     ["single quotes around sound JSON", `'{"by":5}'`, /begins with a single quote/],
     ["backslashes that a shell left", '{\\"by\\":5}', /backslash before the double quotes/],
     ["quotes of a word processor", "{“by”:5}", /typographic/],
@@ -95,7 +103,7 @@ describe("a body that cannot be read is refused with its true cause, and shown",
     const response = await post(bench, "/increment", { body: gzipSync("{}"), headers });
     expect(response.status).toBe(415);
     expect(await response.json()).toMatchObject({
-      error: "Content-Encoding is not supported; send the body as it is",
+      error: "Content-Encoding is not supported; send the body uncompressed",
     });
     expect((await get(bench, "/v1/counters")).status).toBe(200);
   });

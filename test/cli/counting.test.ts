@@ -242,7 +242,9 @@ describe("raftally watch", () => {
     );
     const ran = await raftally(["watch", "--prefix", "a", "--after", "4", "--limit", "2", "--url", node.url]);
     expect(ran.out).toBe("5 a\\u{9}b\n9 a\\u{9}b");
-    expect(ran.error).toContain(`(${node.url} is lost: the node ended it; going on at another node)`);
+    expect(ran.error).toContain(
+      `(${node.url} is lost: the node closed the stream; going on at another node)`,
+    );
     expect(ran.error).toContain("(changes may have been missed: too old)");
     expect(node.asked.map(({ headers }) => headers["last-event-id"])).toEqual(["4", "5"]);
   });

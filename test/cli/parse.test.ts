@@ -184,7 +184,7 @@ describe("what is refused", () => {
     ],
     [
       "serve --id N1",
-      '--id must be 1 to 32 of a-z, 0-9 and - (not first or last); it is "N1"; did you mean n1?',
+      '--id must be 1 to 32 characters (a-z, 0-9 and -) without a leading or trailing -; it is "N1"; did you mean n1?',
     ],
     [
       "serve --listen 4000",

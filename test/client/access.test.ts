@@ -38,7 +38,9 @@ describe("tokens", () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));
     const error = await failure(clientOf(node).createToken("shop", SHOP.may));
     expect(error).toBeInstanceOf(OutcomeUnknown);
-    expect(String(error)).toContain("perhaps the token shop: revoke it, and create it again");
+    expect(String(error)).toContain(
+      "the token shop may exist although you did not receive it: revoke it, and create it again",
+    );
     // The first time the cluster says no by itself.
     const taken = await failure(clientOf(await fakeNode(problem("TOKEN_EXISTS"))).createToken("shop", {}));
     expect(taken).toMatchObject({ name: "Refused", code: "TOKEN_EXISTS" });
@@ -102,7 +104,7 @@ describe("a token that a function gives", () => {
       const client = new RaftallyClient({ urls: [node.url], token, discoverMs: 0, timeoutMs: 150 });
       const error = await failure(client.increment("k"));
       expect(error).toBeInstanceOf(Unavailable);
-      expect(String(error)).toContain("the function token gave none");
+      expect(String(error)).toContain("the token function failed");
       expect(String(error)).not.toContain("se cret");
     }
     expect(node.asked).toEqual([]);

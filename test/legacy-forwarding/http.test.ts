@@ -186,7 +186,7 @@ describe("when the leader cannot be reached", () => {
     forwardWithin(100, 60_000);
     const url = await deadUrl();
     leaders(url);
-    const detail = /^the request could not be passed on to the leader: n\d+ at .*: nothing listens there$/;
+    const detail = /^the request could not be forwarded to the leader: n\d+ at .*: nothing listens there$/;
     await expectRefusal(await post(follower, INCREMENT), "NO_LEADER", detail);
   });
 
@@ -225,7 +225,7 @@ describe("when the leader leads no more", () => {
     leaders(a.url);
     const response = await post(follower, INCREMENT);
     expect(response.headers.get("location")).toBeNull();
-    await expectRefusal(response, "NO_LEADER", /does not lead any more$/);
+    await expectRefusal(response, "NO_LEADER", /is no longer the leader$/);
     expect(a.asked.length + b.asked.length).toBeLessThan(40);
   });
 
@@ -267,7 +267,7 @@ describe("when the answer is lost after the request was sent", () => {
     await expectRefusal(
       response,
       "OUTCOME_UNKNOWN",
-      /^the request was passed on .* may have been carried out: n2 at/,
+      /^the request was forwarded .* may have been applied: n2 at/,
     );
     expect(leader.asked.length).toBe(1);
   });

@@ -55,7 +55,7 @@ it("does what the token has the right to, command by command", async () => {
     1,
     'NOPERM the token shop may count in keys that begin with "stock:" or "views:"',
     "1",
-    "NOPERM the token shop has no right to write",
+    "NOPERM the token shop lacks the write permission",
     1,
     'NOPERM the token shop may read keys that begin with "stock:"',
   ]);

@@ -153,7 +153,7 @@ it.concurrent("carries out equal adds as far as they go", async () => {
 it.concurrent("says what may have counted in an error that no client sends again for", async () => {
   const { service, client } = await start();
   service.refusal = { kind: "failed", code: "OUTCOME_UNKNOWN", detail: "lost", retryAfterMs: 0 };
-  expect(await client.ask(...INCR)).toBe("-UNKNOWNOUTCOME It may or may not have been carried out.\r\n");
+  expect(await client.ask(...INCR)).toBe("-UNKNOWNOUTCOME The command may or may not have been applied.\r\n");
 });
 
 it.concurrent("carries out no transaction if a watched counter has changed", async () => {
@@ -345,7 +345,7 @@ describe("much at once", () => {
     const refused = replies.filter((reply) => !reply.startsWith(":"));
     expect(replies.indexOf(refused[0] ?? "")).toBeGreaterThanOrEqual(20_000);
     expect(new Set(refused)).toEqual(
-      new Set(["-OVERLOADED Too many commands wait for a leader. Nothing was changed\r\n"]),
+      new Set(["-OVERLOADED Too many commands are waiting for a leader. Nothing was changed\r\n"]),
     );
   });
 
@@ -358,7 +358,9 @@ describe("much at once", () => {
       "-ERR too much for one step: at most 10000 operations\r\n",
     );
     expect(await client.ask("DEL", ...keys(10_000))).toBe(":9999\r\n");
-    expect(await client.ask("MSETNX", ...pairs(1_001))).toMatch("at most 1000 counters, all or none");
+    expect(await client.ask("MSETNX", ...pairs(1_001))).toMatch(
+      "an atomic command can change at most 1000 counters",
+    );
     expect(await client.ask("MSETNX", ...pairs(1_000))).toBe(":1\r\n");
     expect(await client.ask("MGET", ...keys(15_000))).toMatch(/^\*15000\r\n\$1\r\n5/);
     // Together they are more than an entry may hold.

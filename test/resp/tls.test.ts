@@ -47,7 +47,7 @@ it("answers redis:// and rediss:// on one port, and goes on when the certificate
 
 it("refuses clients without TLS if it is told to", async () => {
   const server = await serve(true);
-  const refusal = "-ERR This node takes connections with TLS only: use rediss://\r\n";
+  const refusal = "-ERR This node accepts only TLS connections: use rediss://\r\n";
   expect(await plainClient(server).ask("INCR", "a")).toBe(refusal);
   expect(await secureClient(server).incr("a")).toBe(1);
 });

@@ -46,7 +46,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   INVALID_HEADER: explain(
     "A header that affects the request is invalid, or this route does not support it.",
     "Correct or remove the header that `detail` names.",
-    "give either Idempotency-Key or Raftally-Session, not both",
+    "specify either Idempotency-Key or Raftally-Session, not both",
   ),
   MALFORMED_REQUEST: explain(
     "The request is not valid HTTP/1.1, or the node did not receive all of it in time.",
@@ -102,7 +102,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "This request requires authentication, and it has no token or an unknown token. An unknown token may " +
       "have expired or been revoked.",
     "Send `Authorization: Bearer TOKEN`. An operator can create a token with `raftally token create`.",
-    "the cluster does not know this token; it may have ended or been revoked",
+    "the cluster does not know this token; it may have expired or been revoked",
   ),
   NOT_ALLOWED: explain(
     "The token lacks the required permission, or has it only for other keys. `prefixes` lists the key " +
@@ -143,7 +143,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   COUNTER_NOT_FOUND: explain(
     "The counter was never written, was deleted, or has expired. A counter that was set to 0 still exists.",
     "Most applications can treat the value as 0. An increment also starts a missing counter at 0.",
-    '"visits" has never been written, was deleted, or has ended',
+    '"visits" has never been written, was deleted, or has expired',
   ),
   HOLD_NOT_FOUND: explain(
     "The hold has expired, was released, or was never created. The error also occurs if you release or " +
@@ -233,7 +233,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The node waited 3 seconds and found no leader. Either an election is in progress, or a majority of the " +
       "nodes cannot reach each other.",
     `${SAME_KEY} If the error persists, check \`/readyz?verbose\` on each node.`,
-    "no leader is known; an election may be under way",
+    "no leader is known; an election may be in progress",
   ),
   OVERLOADED: explain(
     "Too many requests are waiting on this node, or the node's disk has no room for a backup. The node did " +
@@ -271,7 +271,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   MEMBER_NOT_FOUND: explain(
     "The cluster has no member with this ID.",
     "List the members with `GET /v1/cluster/members`.",
-    "n9 is no member; the members are n1, n2, n3",
+    "n9 is not a member; the members are n1, n2, n3",
   ),
   MEMBER_UNREACHABLE: explain(
     "The member named in the `node` parameter is down, or the node that received the request cannot reach it.",
@@ -316,6 +316,6 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "An unexpected error occurred. For details, search the node's log for the request ID in `instance`.",
     "Check the log and report the bug. A write may have been applied, so retry it only with the same " +
       "idempotency key.",
-    "an unexpected error; the node's log has it under this request id",
+    "an unexpected error occurred; search the node's log for this request id",
   ),
 };

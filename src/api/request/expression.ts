@@ -28,18 +28,18 @@ export function parseExpression(raw: string | undefined): Names {
   }
   const names = raw.split(",", NAMES_MAX + 1);
   if (names.length > NAMES_MAX) {
-    throw new ProblemError("INVALID_QUERY", `expression must hold at most ${NAMES_MAX} names`);
+    throw new ProblemError("INVALID_QUERY", `expression must contain at most ${NAMES_MAX} names`);
   }
   const keys = new Set<string>();
   const globs = new Set<string>();
   for (const name of names) {
     const text = decodeStrictly(name.replaceAll("+", "%20"));
     if (typeof text === "object") throw new ProblemError("INVALID_QUERY", `expression ${text.problem}`);
-    if (text === "") throw new ProblemError("INVALID_QUERY", "expression holds an empty name");
+    if (text === "") throw new ProblemError("INVALID_QUERY", "expression contains an empty name");
     if (Buffer.byteLength(text) > GLOB_BYTES_MAX) {
       throw new ProblemError(
         "INVALID_QUERY",
-        `a name in expression must take at most ${GLOB_BYTES_MAX} bytes of UTF-8`,
+        `a name in expression must be at most ${GLOB_BYTES_MAX} bytes of UTF-8`,
       );
     }
     const { isLiteral, prefix } = compileGlob(text);

@@ -74,7 +74,7 @@ export function wholeNumber(min: number, max: number, message?: string) {
 export function limitedText(bytesMax: number) {
   return z
     .string()
-    .refine((text) => Buffer.byteLength(text) <= bytesMax, `must take at most ${bytesMax} bytes of UTF-8`);
+    .refine((text) => Buffer.byteLength(text) <= bytesMax, `must be at most ${bytesMax} bytes of UTF-8`);
 }
 
 /** A parameter that needs no value, such as `?verbose`. It is undefined if it is absent. */

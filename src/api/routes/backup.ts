@@ -55,7 +55,7 @@ const takeBackup = route({
   async handle({ call }, { service, writeBackup, onError }) {
     // HEAD is refused, because the node would copy its state for nothing.
     if (call.method !== "GET") {
-      const detail = `${call.method} does not fit /v1/backup; allowed: GET, PUT`;
+      const detail = `${call.method} is not allowed for /v1/backup; allowed: GET, PUT`;
       return problemResponse("METHOD_NOT_ALLOWED", { detail, allow: "GET, PUT" }, call.requestId());
     }
     const result = await service.backup();

@@ -73,7 +73,7 @@ const MEMBER_ID: PathInput<NodeId> = {
     const shown = JSON.stringify(segment.slice(0, 64));
     throw new ProblemError(
       "MEMBER_NOT_FOUND",
-      `${shown} in the path is nobody's id; an id is ${NODE_ID_FORM}`,
+      `${shown} in the path is not a valid node id; an id has ${NODE_ID_FORM}`,
     );
   },
 };
@@ -97,7 +97,7 @@ const NO_RETRY_HEADERS: Input<void> = {
     refuseConditions(call);
     for (const name of ["idempotency-key", "raftally-session"] as const) {
       if (call.header(name) === undefined) continue;
-      const detail = `${name} does not apply to changes of the cluster; GET /v1/cluster/members says what was done`;
+      const detail = `${name} does not apply to membership changes; use GET /v1/cluster/members to check the result`;
       throw new ProblemError("INVALID_HEADER", detail);
     }
   },
@@ -520,7 +520,7 @@ function moveRequest(
 ): MembershipRequest | MembershipRefusal {
   const found = members.find((member) => member.id === id);
   if (found === undefined) {
-    const detail = `${id} is no member; the members are ${members.map((member) => member.id).join(", ")}`;
+    const detail = `${id} is not a member; the members are ${members.map((member) => member.id).join(", ")}`;
     return { kind: "failed", code: "MEMBER_NOT_FOUND", detail, retryAfterMs: undefined };
   }
   const { incarnation: own, peer, api } = found;

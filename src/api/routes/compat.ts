@@ -414,7 +414,7 @@ const queryLabels = route({
     // Many clients percent-encode the separating commas, so the expression is split after decoding.
     const names = new Set(given.expression.split(","));
     if (names.size > PAGE_MAX) {
-      throw new ProblemError("INVALID_QUERY", `expression must hold at most ${PAGE_MAX} labels`);
+      throw new ProblemError("INVALID_QUERY", `expression must contain at most ${PAGE_MAX} labels`);
     }
     // A name that is not a valid key cannot exist, so it is skipped.
     const keys = [...names].filter((name) => keyProblem(name) === undefined);

@@ -131,7 +131,7 @@ const readAsset = route({
   handle({ call, param: name }, node) {
     const asset = dashboard(node)?.assets.get(name);
     if (asset === undefined) {
-      const detail = "there is no such file; a page that was loaded before an update has to be loaded again";
+      const detail = "there is no such file; reload the page if the node was upgraded";
       throw new ProblemError("ROUTE_NOT_FOUND", detail);
     }
     return assetResponse(call, asset, {

@@ -42,7 +42,7 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
   const refuse = (field: string, message: string): void =>
     context.addIssue({ code: "custom", path: [field], message });
   if (body.renew === true && body.expires === undefined && body.hold === undefined)
-    refuse("renew", "needs expires or hold, the end to renew");
+    refuse("renew", "needs expires or hold");
   checkPeriod(body, context);
   if (body.hold !== undefined && body.once === undefined) refuse("hold", "needs once, the member that holds");
   if (body.hold !== undefined && body.expires !== undefined)

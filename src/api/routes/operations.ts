@@ -92,7 +92,10 @@ function decodeOperation(text: string): Operation {
 }
 
 function notRedisError(): ProblemError {
-  return new ProblemError("INVALID_BODY", "operation must be a list of what Redis clients can do");
+  return new ProblemError(
+    "INVALID_BODY",
+    "operation must be a list of operations that Redis commands can produce",
+  );
 }
 
 /** Whether a Redis command can produce this change. Other changes must use their own routes, which validate them. */

@@ -77,7 +77,7 @@ const readCounter = route({
     const read = await readAsCaller(call, service, { kind: "get", ...counter }, given);
     const { row, key: found = counter.key } = read.answer;
     if (row === undefined) {
-      const detail = `${JSON.stringify(found)} has never been written, was deleted, or has ended`;
+      const detail = `${JSON.stringify(found)} has never been written, was deleted, or has expired`;
       return problemResponse("COUNTER_NOT_FOUND", { detail }, call.requestId());
     }
     const headers = readHeaders(call, read.age);

@@ -238,7 +238,7 @@ const createToken = route({
     // If the token's setting already exists, the write fails with a revision mismatch.
     const refused: WriteResponder["refused"] = ({ code }) => {
       if (code !== "REVISION_MISMATCH") return undefined;
-      const detail = `there is a token named ${name}; revoke it first, or choose another name`;
+      const detail = `a token named ${name} already exists; revoke it first, or choose another name`;
       return problemResponse("TOKEN_EXISTS", { detail }, call.requestId());
     };
     return await changeSetting(call, operation, { done, refused }, node);

@@ -163,7 +163,7 @@ async function readStart(
     const [read, { index, answer }] = both;
     if (index === read.index) return { read, row: answer.row };
   }
-  throw new ProblemError("OVERLOADED", "the counter changed too fast to say where it is; retry");
+  throw new ProblemError("OVERLOADED", "the counter changed too quickly to start the watch; retry");
 }
 
 /** @throws {ProblemError} INVALID_QUERY, INVALID_KEY. */
@@ -175,7 +175,7 @@ function parseFilter({
   readonly prefix?: string | undefined;
 }): WatchFilter {
   if (key === undefined) return { kind: "prefix", prefix: prefix ?? "" };
-  if (prefix !== undefined) throw new ProblemError("INVALID_QUERY", "give either key or prefix, not both");
+  if (prefix !== undefined) throw new ProblemError("INVALID_QUERY", "specify either key or prefix, not both");
   const problem = keyProblem(key);
   if (problem !== undefined) throw new ProblemError("INVALID_KEY", `the key ${problem}`);
   return { kind: "key", key };

@@ -37,7 +37,7 @@ function problemOf({ id, disk, reducer }: SimNode, message: Message): string | u
       return undefined;
     case "appendResponse":
       // If a later term has truncated the entries in the same turn, they were never written. The message does no harm:
-      // its receiver does not lead any more, and the disk has the entries of the later term.
+      // its receiver is no longer the leader, and the disk has the entries of the later term.
       if (hardState.term > message.term) return undefined;
       if (message.ok && disk.synced.chainAt(message.match) === undefined && message.match > last.index) {
         return `match ${message.match}, but the disk ends at ${last.index} (P5)`;
