@@ -123,7 +123,6 @@ export {
   type Limits,
   type List,
   type ListedOperation,
-  type MetLimit,
   type Operation,
   type Outcome,
   type Payload,
