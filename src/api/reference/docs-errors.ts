@@ -82,12 +82,12 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The path exists, but does not support this HTTP method. GET never changes a counter, except on the " +
       "badge route, which is off by default.",
     "Use a method from the `Allow` header.",
-    "GET does not fit /v1/counters/visits/increment; allowed: POST",
+    "GET is not allowed for /v1/counters/visits/increment; allowed: POST",
   ),
   QUERY_TOO_LARGE: explain(
     "The query scans so many counters that it takes too long.",
     "Use a narrower prefix or glob pattern, or list the counters in key order, one page at a time.",
-    "the question took longer than 2 s; narrow it by a prefix",
+    "The query could not scan all matching counters within the time limit.",
   ),
   FOREIGN_ORIGIN: explain(
     "A web page from another origin tried to change data. Only pages served by the cluster's nodes, and " +
@@ -119,7 +119,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   TOKEN_EXISTS: explain(
     "A token with this name already exists.",
     "Choose another name, or revoke the existing token first.",
-    "there is a token named shop; revoke it first, or choose another name",
+    "a token named shop already exists; revoke it first, or choose another name",
   ),
   TOKEN_NOT_FOUND: explain(
     "No token has this name. The token may already have been revoked.",
@@ -227,7 +227,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "Only the leader accepts writes, and this node is not the leader. The `Location` header has the URL of " +
       "the same request on the leader.",
     "Follow the redirect with the same method and body, as `curl -L` does. To avoid redirects, send `Prefer: forward` or start the nodes with `--writes forward`.",
-    "n2 leads: ask it at http://127.0.0.1:4001",
+    "n2 is the leader and accepts writes at http://127.0.0.1:4001",
   ),
   NO_LEADER: explain(
     "The node waited 3 seconds and found no leader. Either an election is in progress, or a majority of the " +
@@ -287,18 +287,18 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "Another membership change or leadership transfer is in progress. The cluster performs only one at a " +
       "time.",
     "Wait and retry. `GET /v1/cluster/members` shows the progress of the other change.",
-    "another change is under way",
+    "Another membership change is in progress.",
   ),
   WOULD_LOSE_QUORUM: explain(
     "After this change, the reachable voters would not be a majority, and the cluster would stop.",
     "First restart or replace the nodes that are down. `dryRun=true` shows how many voters would be " +
       "reachable after the change.",
-    "of 2 voters 1 can be reached, which is no majority",
+    "After this change, 2 of 2 voters must be available, but only 1 can be reached (not n3).",
   ),
   NOT_CAUGHT_UP: explain(
     "The learner does not have most of the log yet. Promoting it now would slow down the cluster.",
     "Wait until the learner has no `catchUp` field in `GET /v1/cluster/members?from=leader`, and then retry.",
-    "n4 has 80 % of the log",
+    "n4 has 800 of 1000 log entries and must catch up before it can become a voter.",
   ),
   INVALID_CHANGE: explain(
     "The change is not possible with the current members. For example, a voter cannot be promoted, and the " +

@@ -29,7 +29,6 @@ export function ChaosNodes({ local, leader, busy, onAction }: ChaosNodesProps): 
               <span class="chaos-role">{node.id === leader ? "leads" : undefined}</span>
             </span>
             <span class="chaos-state">{stateText(node, local)}</span>
-            {/* biome-ignore lint/a11y/useSemanticElements: these buttons are not a form, so a fieldset does not fit. */}
             <div class="chaos-buttons" role="group" aria-label={`Actions for ${node.id}`}>
               {nodeChoices(node).map(({ verb, text, enabled }, position) => (
                 // The key is the position, not the action, so that "Pause" turns into "Resume" and keeps the focus.

@@ -43,7 +43,6 @@ export function EventsPanel(): VNode {
         {matching.length === 0 ? (
           <p class="faint">{events.length === 0 ? "No events yet." : "No event matches the filter."}</p>
         ) : (
-          // biome-ignore lint/a11y/noNoninteractiveTabindex: the list scrolls, so keyboard users must be able to focus it.
           <ol class="feed" tabIndex={0} aria-label="Events, newest first">
             {matching.map((event) => (
               <EventRow key={event.key} event={event} />
