@@ -26,8 +26,7 @@ export const LOST_ADVICE: string =
   "start a node with a new ID and an empty directory using `raftally serve --join`, and then " +
   "run `raftally member replace OLD NEW`";
 
-const CORRUPTION_ADVICE: string =
-  "this node may have lost data that it acknowledged, so do not restart it on this directory: " + LOST_ADVICE;
+const CORRUPTION_ADVICE: string = `this node may have lost data that it acknowledged, so do not restart it on this directory: ${LOST_ADVICE}`;
 
 /**
  * Data that the node has acknowledged is damaged or missing. The node must not serve, vote, or
