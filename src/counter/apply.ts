@@ -3,7 +3,7 @@
 import { assert } from "../base/index.ts";
 import { tryChange } from "./changes.ts";
 import { changesOf } from "./codec.ts";
-import { removeExpired } from "./expiry.ts";
+import { NEVER, removeExpired } from "./expiry.ts";
 import {
   effectiveWindow,
   expireOutcomes,
@@ -148,7 +148,8 @@ interface BatchRefusal {
 
 /**
  * If a batch has reached a limit that resets, such as an hourly quota, this tries the remaining changes too, and returns
- * the refusal whose limit resets last. A retry before that time would fail again. The caller must undo the changes.
+ * the refusal whose limit resets last, or never. A retry before that time would fail again. The caller must undo the
+ * changes.
  */
 function longestWait(
   transaction: Transaction,
@@ -156,8 +157,9 @@ function longestWait(
   first: BatchRefusal,
   base: number,
 ): BatchRefusal {
-  const resetTime = ({ limit }: CommandRefusal): number => limit?.expiry?.at ?? 0;
-  if (transaction.format !== 3 || resetTime(first.reason) === 0) return first;
+  if (transaction.format !== 3 || first.reason.limit?.expiry === undefined) return first;
+  const resetTime = ({ limit }: CommandRefusal): number =>
+    limit === undefined ? 0 : (limit.expiry?.at ?? NEVER);
   let longest = first;
   for (let position = first.position + 1; position < changes.length; position++) {
     const result = tryChange(transaction, changes[position] as Change, base);

@@ -186,4 +186,16 @@ describe("a batch in which several quotas are used up", () => {
     expect(refusal).toMatchObject({ position, expiresAt: "2030-03-01T00:00:00.000Z" });
     expect(await (await get(bench, "/v1/counters/other")).json()).toMatchObject({ value: 1 });
   });
+
+  const LIFETIME = { key: "trial", max: 1 };
+
+  it.each([
+    [[HOURLY, LIFETIME, MONTHLY], 1],
+    [[LIFETIME, HOURLY], 0],
+  ])("suggests no wait if one quota never resets", async (operations, position) => {
+    expect((await batch(...operations)).status).toBe(200);
+    const response = await batch(...operations);
+    expect(response.headers.get("retry-after")).toBeNull();
+    expect(await expectRefusal(response, "LIMIT_REACHED")).toMatchObject({ position });
+  });
 });

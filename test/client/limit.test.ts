@@ -123,6 +123,16 @@ describe("several quotas", () => {
     expect(await client.limit(quotas)).toEqual(denied(0n, 11 * HOUR_MS + 45 * MINUTE_MS, 1));
   });
 
+  it("report an infinite wait if a used-up quota never resets", async () => {
+    const { client } = start();
+    const quotas = [
+      { key: "k", max: 1, per: "hour" },
+      { key: "trial", max: 1 },
+    ] as const;
+    await client.limit(quotas);
+    expect(await client.limit(quotas)).toEqual(denied(0n, Infinity, 1));
+  });
+
   it("may limit the calendar month and the billing month of one key", async () => {
     const { client, service } = start();
     // The API resolves billing months with the real clock.

@@ -240,7 +240,7 @@ export class NaiveModel {
     if (first === undefined) return { kind: "done", results, replayed: false };
     Object.assign(this, before);
     if (this.#format !== 3 || first.limit?.expiry === undefined) return first;
-    const resetTime = ({ limit }: Refusal): number => limit?.expiry?.at ?? Number.NEGATIVE_INFINITY;
+    const resetTime = ({ limit }: Refusal): number => (limit ? (limit.expiry?.at ?? Infinity) : -Infinity);
     const longest = refusals.reduce((best, one) => (resetTime(one) > resetTime(best) ? one : best));
     this.#note("batches that reported a later limit than their first", longest !== first);
     return longest;
