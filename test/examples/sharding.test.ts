@@ -7,9 +7,10 @@ import { promisify } from "node:util";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { Cluster } from "../../chaos/index.ts";
+import { Cluster, startProgram } from "../../chaos/index.ts";
 import { httpSlot, redisSlot } from "../../examples/sharding/slots.ts";
-import { RaftallyClient, Refused } from "../../src/client/index.ts";
+import { type PeriodOptions, RaftallyClient, Refused } from "../../src/client/index.ts";
+import { PERIOD_UNITS } from "../../src/counter/index.ts";
 import { counted, fakeNode, hangUp, inTurn, json, redirect, routes } from "../client/fake-node.ts";
 import { failure } from "../client/kit.ts";
 import { requires } from "../support/capability.ts";
@@ -23,6 +24,7 @@ const PRUNE = join(import.meta.dirname, "../../examples/sharding/prune.ts");
 const KEYS: readonly string[] = [
   ...["plain", "a/b", "a b", "a+b", "a?b+c", "100%", "%41", "a&key=b;c", "a#b", "x.svg", 'q"q', "b\\s"],
   ...["größe", "访问", "🙂", "{user:7}:views", "x{user:7}{y}", "{}x{y}", "{open", "{größe}:2026-12-24"],
+  ...["order:2026", "sku:1234", "sku:4711", "yearly:1234", "yearlyish:2026", "a:2026-W5", "a:2026-12@31"],
 ];
 /** Enough keys that both clusters own some. */
 const OLD_KEYS: readonly string[] = Array.from({ length: 8 }, (_, at) => `old:${at}:${"x".repeat(at)}`);
@@ -30,10 +32,19 @@ const OLD_KEYS: readonly string[] = Array.from({ length: 8 }, (_, at) => `old:${
 const AMBIGUOUS =
   OLD_KEYS.map((key) => `${key}:2026-12`).find((key) => httpSlot(key) < 32 !== redisSlot(key) < 32) ?? "";
 
+/** Every kind of period, and the hour and the minute that are repeated when daylight saving time ends. */
+const PERIODS: readonly PeriodOptions[] = [
+  ...PERIOD_UNITS.map((per) => ({ per, at: "2026-12-24T15:04:00Z" })),
+  { per: "month", anchor: "2026-01-31T09:30:00Z", at: "2026-12-24T15:04:00Z" },
+  { per: "hour", zone: "Europe/Berlin", at: "2026-10-25T01:30:00Z" },
+  { per: "minute", zone: "Europe/Berlin", at: "2026-10-25T01:30:00Z" },
+];
+
 interface Shards extends ShardProxies {
   /** Returns a client for the cluster that owns `slot`. */
   owner(slot: number): RaftallyClient;
   readonly urls: readonly [string, string];
+  readonly cluster: Cluster;
 }
 
 const cleanups: (() => Promise<void>)[] = [];
@@ -65,6 +76,7 @@ async function split(): Promise<Shards> {
   const b = cluster.clientOf("b1");
   return {
     ...proxies,
+    cluster,
     owner: (slot) => (slot < 32 ? client : b),
     urls: [first ?? "", cluster.node("b1").url],
   };
@@ -95,6 +107,12 @@ async function send(url: string, request: string, body?: unknown): Promise<reado
   return [response.status, Number(response.headers.get("shard-slot") ?? Number.NaN)];
 }
 
+/** Runs prune.ts on cluster a (0) or b (1), and returns its output. */
+async function prune(at: 0 | 1, ...flags: string[]): Promise<string> {
+  const options = ["--url", (await shards()).urls[at], "--keep", at === 0 ? "0-31" : "32-63"];
+  return (await run(process.execPath, [PRUNE, ...options, ...flags])).stdout;
+}
+
 describe("the proxies", PATIENT, () => {
   it.each(KEYS)("send %s to the same slot on every route", async (key) => {
     const { url, redisPort, owner } = await shards();
@@ -106,6 +124,9 @@ describe("the proxies", PATIENT, () => {
       [`PUT ${counter}`, { value: 1 }],
       [`DELETE ${counter}`],
       [`POST ${counter}/increment`, { once: "a", hold: "1h" }],
+      [`POST ${counter}/resize`, { once: "a", by: 1 }],
+      [`GET ${counter}/holds`],
+      [`GET ${counter}/history?per=day`],
       [`POST ${counter}/confirm`, { once: "a" }],
       [`POST ${counter}/increment`, { once: "b", hold: "1h" }],
       [`POST ${counter}/release`, { once: "b" }],
@@ -137,15 +158,24 @@ describe("the proxies", PATIENT, () => {
   it("hash a period key like its base key: HAProxy always, and twemproxy with a hash tag", async () => {
     const { url, redisPort } = await shards();
     const [redis, client] = [connectRedis(redisPort), new RaftallyClient({ urls: [url] })];
-    for (const base of ["visits", "größe:day", "signups:2025-01", "{visits}:eu", "{b}", "{c}"]) {
-      for (const per of ["hour", "day", "month"] as const) {
-        const { key } = await client.increment(base, { per });
-        expect(await send(url, `GET /v1/counters/${encodeURIComponent(key)}`)).toEqual([200, httpSlot(base)]);
+    const withoutYears = ["visits", "größe:day", "signups:2025-01", "signups:2025-W01", "shop:2026"];
+    for (const base of [...withoutYears, "yearly", "yearly:acme", "{visits}:eu", "{b}", "{c}"]) {
+      for (const period of PERIODS) {
+        if (period.per === "year" && withoutYears.includes(base)) continue;
+        const { key } = await client.increment(base, { ...period, once: "a", hold: "1h" });
+        for (const spelling of [encodeURI(key), encodeURIComponent(key)]) {
+          const counter = `/v1/counters/${spelling}`;
+          const requests: (readonly [string, unknown?])[] = [
+            [`GET ${counter}`],
+            [`GET ${counter}/holds`],
+            [`POST ${counter}/resize`, { once: "a", by: 1 }],
+          ];
+          for (const [request, body] of requests)
+            expect(await send(url, request, body), request).toEqual([200, httpSlot(base)]);
+        }
         if (base.startsWith("{")) expect(await redis.get(key)).toBe("1");
       }
     }
-    // The hour that is repeated when daylight saving time ends.
-    expect(await send(url, "GET /v1/counters/visits:2026-10-25T02b")).toEqual([404, httpSlot("visits")]);
   });
 });
 
@@ -158,6 +188,7 @@ describe("HAProxy", PATIENT, () => {
       () => client.combining().increment("refused"),
       () => new RaftallyClient({ urls: [url], exactlyOnce: "sessions" }).increment("refused"),
       () => client.sum(),
+      () => client.top({ prefix: "refused", per: "day" }),
       () => client.list(),
       () => client.query(["refused"]),
       () => client.watch({ prefix: "refused" }).next(),
@@ -179,6 +210,22 @@ describe("HAProxy", PATIENT, () => {
     const inSession = await fetch(`${url}/v1/counters/refused/increment`, { method: "POST", headers });
     expect(await inSession.text()).toContain("the sharding proxy");
     for (const slot of [0, 63]) expect((await owner(slot).list({ match: "*refused*" })).counters).toEqual([]);
+  });
+
+  it("refuses to count per year unless it can route the year's key", async () => {
+    const { url, owner } = await shards();
+    const client = new RaftallyClient({ urls: [url] });
+    const calls = [
+      () => client.increment("unlisted", { per: "year" }),
+      () => client.increment("unlisted:{}", { per: "year" }),
+      () => client.allocate("unlisted", 1, { per: "year" }),
+    ];
+    for (const call of calls) {
+      const error = await failure(call());
+      expect(error, String(call)).toBeInstanceOf(Refused);
+      expect(String(error)).toContain("add a hash tag");
+    }
+    for (const slot of [0, 63]) expect((await owner(slot).list({ prefix: "unlisted" })).counters).toEqual([]);
   });
 
   it("keeps the released client from bypassing it, even if a node redirects", async (context) => {
@@ -251,22 +298,11 @@ print(redis.Redis(host="127.0.0.1", port=${port}).pipeline(transaction=False).in
 
 describe("a split through backup and restore", PATIENT, () => {
   it("keeps holds, once IDs and idempotency keys, and leaves each counter in one cluster", async () => {
-    const { url, urls, owner } = await shards();
+    const { url, owner } = await shards();
     expect(new Set(OLD_KEYS.map((key) => httpSlot(key) < 32)).size).toBe(2);
-    const prune = async (at: 0 | 1, ...flags: string[]): Promise<string> =>
-      (
-        await run(process.execPath, [
-          PRUNE,
-          "--url",
-          urls[at],
-          "--keep",
-          at === 0 ? "0-31" : "32-63",
-          ...flags,
-        ])
-      ).stdout;
     expect(await prune(0)).toMatch(/^[1-9]\d* counters would be deleted/);
     for (const key of OLD_KEYS) expect((await owner(0).get(key))?.value).toBe(111n);
-    for (const at of [0, 1] as const) expect(await prune(at, "--yes")).toContain("only one of the proxies");
+    for (const at of [0, 1] as const) expect(await prune(at, "--yes")).toContain("may be stale copies");
     const client = new RaftallyClient({ urls: [url] });
     for (const key of OLD_KEYS) {
       expect(await owner(63 - httpSlot(key)).get(key)).toBeUndefined();
@@ -277,5 +313,63 @@ describe("a split through backup and restore", PATIENT, () => {
       expect(await client.release(key, "cart")).toMatchObject({ value: 101n });
     }
     for (const slot of [0, 63]) expect((await owner(slot).get(AMBIGUOUS))?.value).toBe(1n);
+  });
+
+  it("keeps the counter of every period in the cluster that owns its base key", async () => {
+    const { owner } = await shards();
+    const live: (readonly [RaftallyClient, string])[] = [];
+    for (const base of OLD_KEYS.flatMap((key) => [`live:${key}`, `live:${key}:2025`])) {
+      const client = owner(httpSlot(base));
+      const { results } = await client.batch(PERIODS.map((period) => ({ key: base, ...period })));
+      live.push(...results.map(({ key }) => [client, key] as const));
+    }
+    for (const at of [0, 1] as const) await prune(at, "--yes");
+    for (const [client, key] of live) expect((await client.get(key))?.value, key).toBe(1n);
+  });
+
+  it("keeps a key that resembles a period wherever it could be live, and deletes its other copies", async () => {
+    const { owner } = await shards();
+    const inA = (key: string): boolean => redisSlot(key) < 32;
+    const copies = OLD_KEYS.flatMap((old) => {
+      const base = `copy:${old}`;
+      // Each key is followed by the texts that a proxy may have hashed for it.
+      return [
+        [`${base}:1234`, `${base}:1234`],
+        [`${base}:2026`, `${base}:2026`, base],
+        [`${base}:2026-W52:2026-12`, `${base}:2026-W52:2026-12`, `${base}:2026-W52`, base],
+      ];
+    });
+    for (const slot of [0, 63]) await owner(slot).batch(copies.map(([key = ""]) => ({ key })));
+    for (const at of [0, 1] as const) {
+      const listed = (await prune(at, "--yes", "--list")).split("\n");
+      for (const [key = "", ...hashed] of copies) {
+        const here = hashed.map((text) => inA(text) === (at === 0));
+        expect((await owner(at * 63).get(key)) !== undefined, key).toBe(here.includes(true));
+        expect(listed.includes(key), key).toBe(here.includes(true) && here.includes(false));
+      }
+    }
+  });
+});
+
+describe("the migration after a change of the suffix rules", PATIENT, () => {
+  it("moves a counter that was written by its whole key to the cluster of its base key", async () => {
+    const { url, urls, owner, cluster } = await shards();
+    const [, slot] = await send(url, "GET /v1/counters/signups");
+    const [to, from] = slot < 32 ? urls : ([urls[1], urls[0]] as const);
+    const client = new RaftallyClient({ urls: [url] });
+    await owner(63 - slot).increment("signups:2020-W52", 7);
+    expect(await client.get("signups:2020-W52")).toBeUndefined();
+    const [file, match] = [join(cluster.directory, "weeks.csv"), "signups:????-W??*"];
+    const commands = [
+      ["export", file, "--match", match, "--url", from],
+      ["import", file, "--if-absent", "--yes", "--url", to],
+      ["delete", "--match", match, "--yes", "--url", from],
+    ];
+    for (const command of commands) {
+      const { exitCode, error } = await startProgram(command).ended;
+      expect(exitCode, error).toBe(0);
+    }
+    expect((await client.get("signups:2020-W52"))?.value).toBe(7n);
+    expect(await owner(63 - slot).get("signups:2020-W52")).toBeUndefined();
   });
 });
