@@ -62,7 +62,7 @@ export interface Lag {
 export interface ReducerOptions {
   readonly raft: RaftOptions;
   readonly settings: NodeSettings;
-  /** Returns the hour, day or month that contains a timestamp, using this machine's time zone data. */
+  /** Returns the calendar period that contains a timestamp, using this machine's time zone data. */
   readonly periodAt: PeriodAt;
   /** Identifies this process in the writes that it forwards. It must be a new random number at each start. */
   readonly senderId: number;
@@ -528,7 +528,7 @@ export class NodeReducer {
     // A time of 0 means that the cluster time is unknown. A majority of voters must report their clocks first, which
     // happens shortly after the first election.
     if (time === 0) return false;
-    // Writes to hourly, daily or monthly counters need the cluster time, which entries carry only after a cluster
+    // Writes to the counters of calendar periods need the cluster time, which entries carry only after a cluster
     // version upgrade. Such a write is accepted only after that upgrade, but a new leader may not know that the upgrade
     // is committed until its own first commit. The write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
@@ -564,7 +564,7 @@ export class NodeReducer {
   }
 
   /**
-   * Adds the cluster time to a read index response. The follower needs the time to read the right hour, day or month of
+   * Adds the cluster time to a read index response. The follower needs the time to read the right period of
    * a counter that restarts in each such period.
    */
   #withTime(message: Message, nowMs: number): Message {

@@ -130,8 +130,8 @@ export class WriteQueue {
   }
 
   /**
-   * Whether a waiting write changes an hourly, daily or monthly counter. The write's entry then needs the cluster time,
-   * which determines the current hour, day or month.
+   * Whether a waiting write changes the counter of a calendar period. The write's entry then needs the cluster time,
+   * which determines the current period.
    */
   get needsTime(): boolean {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
